@@ -80,3 +80,22 @@ fn new_seed_reference_needs_permission_on_its_target() {
     }
     assert!(write(&Value::Null, &seed("clusterRef", "shared")).expect("admitted")[0].contains("has tenants"));
 }
+
+#[test]
+fn bound_shoot_cannot_add_a_requirement_that_its_seed_lacks() {
+    let shoot = |field: &str, value: Value| json!({"metadata": {}, "spec": {"seedName": "a", field: value}});
+    let restricted = |name: &str| shoot("accessRestrictions", json!([{"name": name}]));
+    let tolerant =
+        |kind: &str| shoot("controlPlane", json!({"highAvailability": {"failureTolerance": {"type": kind}}}));
+    let plain = shoot("purpose", json!("testing"));
+    for (supported, mut unsupported, reason) in [
+        (restricted("eu-only"), restricted("us-only"), "AccessRestrictionMissing"),
+        (tolerant("node"), tolerant("zone"), "TooFewZones"),
+    ] {
+        update_shoot(&plain, &supported).expect("the Seed supports it");
+        assert!(update_shoot(&plain, &unsupported).expect_err(reason).contains(reason));
+        let stored = unsupported.clone();
+        unsupported["spec"]["purpose"] = json!("production");
+        update_shoot(&stored, &unsupported).expect("a stored requirement blocks no update");
+    }
+}

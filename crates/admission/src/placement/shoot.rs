@@ -1,10 +1,12 @@
 //! Shoots: their namespace, tolerations, seed selector and `spec.seedName`.
 
-use allotment_api::catalog::{Shoot, ShootSpec};
+use allotment_api::catalog::{AccessRestriction, Shoot, ShootSpec};
 use allotment_api::placement::{BINDING_SUBRESOURCE, SCHEDULER_CONFIG, Toleration};
 use allotment_api::reasons::PlacementReason;
 use allotment_core::agent::check_migration;
-use allotment_core::placement::{Refusal, ShootEntry, global_whitelist, is_whitelisted, selector_errors, selects};
+use allotment_core::placement::{
+    MIN_ZONES, Refusal, ShootEntry, global_whitelist, is_whitelisted, selector_errors, selects,
+};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_machinery::names;
@@ -97,28 +99,66 @@ fn check_fields(write: &Write<'_>, new: &ShootSpec, old: &ShootSpec, results: &L
     if write.operation == Operation::Create && name.len() > MAX_NAME_LENGTH {
         errors.push(FieldError::too_long(&Path::new("metadata").child("name"), MAX_NAME_LENGTH));
     }
-    let tolerance = |spec: &ShootSpec| Some(spec.control_plane.clone()?.high_availability?.failure_tolerance?.type_);
     let supported = ["node", "zone"];
     if let Some(kind) = tolerance(new).filter(|kind| !supported.contains(&kind.as_str()))
         && tolerance(old).as_ref() != Some(&kind)
     {
-        let path = Path::new("spec").child("controlPlane").child("highAvailability").child("failureTolerance");
-        errors.push(FieldError::not_supported(&path.child("type"), kind.as_str(), &supported));
+        errors.push(FieldError::not_supported(&tolerance_path(), kind.as_str(), &supported));
     }
     if let Some(selector) = new.seed_selector.as_ref().filter(|_| new.seed_selector != old.seed_selector) {
         let path = Path::new("spec").child("seedSelector");
         errors.extend(selector_errors(selector, &path));
         let unknown = "unknown field; use matchLabels, matchExpressions or providerTypes";
         errors.extend(selector.other.keys().map(|field| FieldError::forbidden(&path.child(field), unknown)));
-        if let Some(name) = seed_name(write.old).filter(|_| new.seed_name == old.seed_name)
-            && results.seed(name)?.is_some_and(|seed| !selects(selector, seed))
-        {
-            let reason = PlacementReason::SelectorMismatch;
-            let detail = format!("{reason}: must match Seed {name}, to which the Shoot is bound; migrate it first");
-            errors.push(FieldError::forbidden(&path, detail));
-        }
+    }
+    if let Some(seed) = seed_name(write.old).filter(|_| new.seed_name == old.seed_name) {
+        errors.extend(check_new_requirements(seed, new, old, results)?);
     }
     deny_if_any(errors)
+}
+
+/// Checks that the Seed `name` of a bound Shoot meets the requirements that a write adds.
+fn check_new_requirements(
+    name: &str,
+    new: &ShootSpec,
+    old: &ShootSpec,
+    results: &LookupResults,
+) -> Result<Vec<FieldError>, Halt> {
+    let (mut errors, spec) = (Vec::new(), Path::new("spec"));
+    let mut forbid = |path: Path, reason: PlacementReason, rule: &str| {
+        let detail = format!("{reason}: {rule} Seed {name}, to which the Shoot is bound; migrate it first");
+        errors.push(FieldError::forbidden(&path, detail));
+    };
+    if let Some(selector) = new.seed_selector.as_ref().filter(|_| new.seed_selector != old.seed_selector)
+        && results.seed(name)?.is_some_and(|seed| !selects(selector, seed))
+    {
+        forbid(spec.child("seedSelector"), PlacementReason::SelectorMismatch, "must match");
+    }
+    for (index, restriction) in new.access_restrictions.iter().enumerate() {
+        let is_in = |list: &[AccessRestriction]| list.iter().any(|entry| entry.name == restriction.name);
+        if !is_in(&old.access_restrictions)
+            && results.seed(name)?.is_some_and(|seed| !is_in(&seed.spec.access_restrictions))
+        {
+            let path = spec.child("accessRestrictions").index(index);
+            forbid(path, PlacementReason::AccessRestrictionMissing, "must be supported by");
+        }
+    }
+    let is_multi_zonal = |spec: &ShootSpec| tolerance(spec).as_deref() == Some("zone");
+    if is_multi_zonal(new)
+        && !is_multi_zonal(old)
+        && results.seed(name)?.is_some_and(|seed| seed.spec.provider.zones.len() < MIN_ZONES)
+    {
+        forbid(tolerance_path(), PlacementReason::TooFewZones, &format!("needs {MIN_ZONES} zones on"));
+    }
+    Ok(errors)
+}
+
+fn tolerance(spec: &ShootSpec) -> Option<String> {
+    Some(spec.control_plane.clone()?.high_availability?.failure_tolerance?.type_)
+}
+
+fn tolerance_path() -> Path {
+    Path::new("spec").child("controlPlane").child("highAvailability").child("failureTolerance").child("type")
 }
 
 fn check_tolerations(new: &[Toleration], old: &[Toleration], results: &LookupResults) -> Result<Vec<FieldError>, Halt> {

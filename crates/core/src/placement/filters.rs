@@ -10,7 +10,7 @@ use super::selector::{matches_labels, matches_provider, selects};
 use super::{Binding, Policy, Refusal, ShootEntry, Snapshot, Sources, Strategy, Usage};
 
 /// The number of zones in which an etcd quorum survives the loss of one.
-pub(super) const MIN_ZONES: usize = 3;
+pub const MIN_ZONES: usize = 3;
 
 /// The party that chose a Seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ mod usage;
 pub mod views;
 
 pub use config::{SchedulerConfig, Strategy, global_whitelist, is_whitelisted};
-pub use filters::Choice;
+pub use filters::{Choice, MIN_ZONES};
 pub use policy::{Binding, Policy, Source, Sources};
 pub use rejection::Refusal;
 pub use scheduler::Scheduler;
