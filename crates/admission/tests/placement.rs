@@ -3,7 +3,7 @@
 #![cfg(test)]
 
 use allotment_admission::placement::shoot::{self, Admitted, MigrationRoute};
-use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, seed};
+use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, misspelled_fields, seed};
 use allotment_admission::{Caller, Config, Operation, Write};
 use allotment_machinery::json::parse;
 use k8s_openapi::jiff::Timestamp;
@@ -97,5 +97,26 @@ fn bound_shoot_cannot_add_a_requirement_that_its_seed_lacks() {
         let stored = unsupported.clone();
         unsupported["spec"]["purpose"] = json!("production");
         update_shoot(&stored, &unsupported).expect("a stored requirement blocks no update");
+    }
+}
+
+#[test]
+fn warns_once_about_near_misses_of_known_fields() {
+    for (kind, spec, expected) in [
+        ("Seed", json!({"taint": []}), Some("spec.taint: unknown field, which has no effect; use taints")),
+        ("Seed", json!({"clusterref": {}}), Some("use clusterRef")),
+        ("Seed", json!({"provider": {"zone": "a"}}), Some("use zones")),
+        ("Shoot", json!({"seedSelecter": {}}), Some("use seedSelector")),
+        ("Seed", json!({"taints": [], "networks": {}, "dns": {}, "provider": {"providerConfig": {}}}), None),
+        ("Shoot", json!({"seedName": "a", "secretBindingName": "b", "networking": {}, "resources": []}), None),
+    ] {
+        let object = json!({"spec": spec});
+        let warnings = |old: &Value| {
+            run(kind, [old, &object], |_| Found::Nothing, |write, _| Ok(misspelled_fields(write))).expect("admitted")
+        };
+        let found = warnings(&Value::Null);
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{found:?}");
+        assert!(expected.is_none_or(|expected| found[0].ends_with(expected)), "{found:?}");
+        assert_eq!(warnings(&object), [""; 0]);
     }
 }

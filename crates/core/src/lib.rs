@@ -18,5 +18,6 @@ pub mod providers;
 pub mod quota;
 pub mod releases;
 pub mod requests;
+pub mod spelling;
 pub mod tenancy;
 pub mod write;

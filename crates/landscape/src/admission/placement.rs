@@ -6,7 +6,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use allotment_admission::placement::shoot::{Admitted, MigrationRoute, seed_name};
-use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, check_namespace, seed, shoot};
+use allotment_admission::placement::{
+    Found, Halt, Lookup, LookupResults, check_namespace, misspelled_fields, seed, shoot,
+};
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
 use allotment_api::requests::Cluster;
@@ -75,6 +77,7 @@ impl InProcessAdmission for PlacementAdmission {
             let takeover = |snapshot: &Snapshot| seed::takeover_warning(&snapshot.policy, &write);
             warnings
                 .extend(self.context.controllers.get().and_then(|controllers| controllers.with_placement(takeover)?));
+            warnings.extend(misspelled_fields(&write));
             return Ok(warnings);
         }
         if !matches!(request.subresource, "" | BINDING_SUBRESOURCE)
@@ -82,12 +85,14 @@ impl InProcessAdmission for PlacementAdmission {
         {
             return Ok(Vec::new());
         }
+        let mut warnings = misspelled_fields(&write);
         match self.run(request, |results| shoot::validate(&write, self.route, results)).await? {
-            Admitted::Now(warnings) => Ok(warnings),
+            Admitted::Now(more) => warnings.extend(more),
             Admitted::IfReserved(seed, shoot) => {
-                locks::with_timeout("Seed", self.reserve(request, &seed, shoot.into())).await.map(|()| Vec::new())
+                locks::with_timeout("Seed", self.reserve(request, &seed, shoot.into())).await?;
             }
         }
+        Ok(warnings)
     }
 
     /// Stores the `Scheduled` condition together with the scheduler's bind, which saves a write.
