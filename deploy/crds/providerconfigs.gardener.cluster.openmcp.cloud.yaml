@@ -65,6 +65,9 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              optIn:
+                description: If true, the profiles are used only if a request or its Purposes ask for the trait `infrastructure/vendor/<provider type>` or list the profile.
+                type: boolean
               providerRef:
                 description: Name of the ClusterProvider that uses this ProviderConfig.
                 maxLength: 253

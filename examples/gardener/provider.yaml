@@ -22,6 +22,8 @@ metadata:
   name: ledger
 spec:
   providerRef: gardener
+  # Serve only the requests that ask for the trait infrastructure/vendor/sandbox.
+  optIn: true
   shootTemplate:
     metadata:
       namespace: garden-ledger

@@ -45,6 +45,10 @@ pub struct GardenerConfigSpec {
     pub garden_kubeconfig_ref: Option<GardenKubeconfigRef>,
     /// The Shoot to create for each Cluster. The provider sets its name and Kubernetes version.
     pub shoot_template: ShootTemplate,
+    /// If true, the profiles are used only if a request or its Purposes ask for the trait
+    /// `infrastructure/vendor/<provider type>` or list the profile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub opt_in: bool,
     /// Maximum number of clusters per profile. Unlimited if unset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]

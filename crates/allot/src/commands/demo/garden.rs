@@ -24,8 +24,8 @@ pub(super) async fn run(client: &Client, release: &FleetRelease, steps: &mut Ste
     create_landscape(client, steps).await?;
     reserve_seed(client, steps).await?;
     add_provider(client, release, steps).await?;
-    let spec =
-        json!({"purposes": ["workload"], "dedicated": true, "traits": [{"trait": "kubernetes.io/apis/compute"}]});
+    let traits = json!([{"trait": "infrastructure/vendor/sandbox"}, {"trait": "kubernetes.io/apis/compute"}]);
+    let spec = json!({"purposes": ["workload"], "dedicated": true, "traits": traits});
     request_cluster(client, steps, serde_json::from_value(spec)?).await?;
     show_shoot(client, steps).await?;
     super::release::show(client, release, steps).await?;

@@ -33,7 +33,11 @@ impl Garden {
     pub(crate) async fn add_provider(&self) {
         self.apply_example("provider").await;
         let providers = Api::<ClusterProvider>::all(self.admin.clone());
-        wait_for(&providers, "gardener", |it| json!(it.status)["profiles"][1]["name"] == "ledger-workerless").await;
+        let provider =
+            wait_for(&providers, "gardener", |it| json!(it.status)["profiles"][1]["name"] == "ledger-workerless").await;
+        for profile in provider.status.unwrap_or_default().profiles {
+            assert_eq!(profile.opt_in_trait.as_deref(), Some("infrastructure/vendor/sandbox"), "{}", profile.name);
+        }
     }
 
     pub(super) async fn add_second_seed(&self) {

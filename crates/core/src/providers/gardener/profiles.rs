@@ -89,6 +89,7 @@ pub fn profiles(name: &str, config: &GardenerConfigSpec, versions: &[SupportedVe
                 .map(|name| SupportedTrait { trait_: Some(name), name: None })
                 .collect(),
             max_clusters: config.max_clusters,
+            opt_in_trait: config.opt_in.then(|| vendor.clone()),
             ..Profile::default()
         }
     })
