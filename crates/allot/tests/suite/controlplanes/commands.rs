@@ -49,7 +49,9 @@ async fn commands_describe_a_control_plane() {
     allot(&env, "tree -n team -o name", 0, &["nestedetcd.controlplane.cluster.x-k8s.io/demo\n"]);
     assert!(!allot(&env, "tree -n default", 0, &[]).contains("demo"));
     allot(&env, "certs", 0, &["pass -A"]);
-    allot(&env, "certs -A -o wide", 0, &["in 89d", "kubernetes-admin", "demo-apiserver.team.svc,", "10.96.0.1"]);
+    let wide = allot(&env, "certs -A -o wide", 0, &["kubernetes-admin", "demo-apiserver.team.svc,", "10.96.0.1"]);
+    // The full 90 days remain until the second of issuance has passed.
+    assert!(wide.contains("in 89d") || wide.contains("in 90d"), "{wide}");
     allot(&env, "certs demo -n team --rotate sa", 0, &["(2 keys)"]);
 
     // A control plane whose cluster name is taken must not show the other one's credentials.
