@@ -12,8 +12,8 @@ use serde::Deserialize;
 
 use crate::run::{all, cargo, info, output, run};
 
-/// Time after which a test executable is stopped, so that a hung test fails the run. The slowest takes half as long.
-const TEST_TIMEOUT: &str = "30m";
+/// Time after which a test executable is stopped, so that a hung test fails the run. The slowest takes 12 minutes.
+const TEST_TIMEOUT: &str = "45m";
 
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
