@@ -266,7 +266,7 @@ impl Scenario<'_> {
                 }
             }
         };
-        // A create that times out in admission can hold a place until its reservation expires, after 90 seconds.
+        // A create that fails after admission holds a place until its reservation expires, after 90 seconds.
         let shoots = tokio::time::timeout(2 * TIMEOUT, full).await.expect("the Seed fills up");
         assert_eq!(shoots.len(), 3);
         shoots
