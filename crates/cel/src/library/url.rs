@@ -167,7 +167,7 @@ fn decode(text: &str) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// Returns the path as written if that is a valid encoding, and otherwise encodes it anew.
+/// Returns the path as written if that is a valid encoding, and otherwise encodes it again.
 fn escape_path(path: &str) -> String {
     if consists_of(path, "-_.~$&+,/:;=@!'()*[]%") {
         return path.to_owned();

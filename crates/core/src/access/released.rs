@@ -3,8 +3,8 @@
 //! Deleting a ServiceAccount invalidates its tokens. That is not enough, because a finalizer can delay the deletion and
 //! Kubernetes recreates `default`. The accounts are therefore also removed from role bindings.
 //!
-//! A dedicated Cluster is handled once, so that an administrator can use it afterwards. Its bindings cannot be told
-//! from those of the system, so they stay, and the accounts lose their finalizers instead.
+//! A dedicated Cluster is handled once, so that an administrator can use it afterwards. Its bindings look like
+//! those of the system, so they stay, and the accounts lose their finalizers instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
