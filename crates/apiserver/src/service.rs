@@ -171,7 +171,13 @@ where
     let Some((tenant, path)) = resolve_tenant(server, &parts) else { return finish(server, &parts, plain_not_found()) };
     let info = RequestInfo::parse(&parts.method, path, &query);
     let verb = info.verb;
-    let response = match server.tenant(&tenant) {
+    let mut state = server.tenant(&tenant);
+    // In-process clients do not wait, because they are the controllers that start the tenant.
+    if state.is_none() && parts.extensions.get::<UserInfo>().is_none() {
+        server.wait_for_startup(&tenant).await;
+        state = server.tenant(&tenant);
+    }
+    let response = match state {
         None => not_served(server, &tenant, &parts),
         Some(state) => {
             let work = serve_tenant(server, Arc::clone(&state), &parts, info, &query, body);
@@ -199,14 +205,14 @@ fn resolve_tenant<'a>(server: &ApiServer, parts: &'a Parts) -> Option<(Tenant, &
     Some((tenant, path))
 }
 
-/// Responds for a tenant that is suspended or does not exist.
+/// Responds for a tenant that is starting, is suspended or does not exist.
 fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<ResponseBody> {
     // The tenant may have resumed since the lookup. A 404 would then look like a deleted object.
-    if !server.is_suspended(tenant) && server.tenant(tenant).is_none() {
+    if !server.is_unavailable(tenant) && server.tenant(tenant).is_none() {
         return plain_not_found();
     }
-    let message =
-        "this cluster is suspended: its etcd or API server has 0 replicas, or the object that owns it is gone";
+    let message = "this cluster is suspended: it is still starting, its etcd or API server has 0 replicas, or the \
+                   object that owns it is gone";
     status_response(&ApiError::unavailable(message), errors_accept(parts))
 }
 
@@ -216,7 +222,7 @@ fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<Re
 fn issuing_tenant(server: &ApiServer, parts: &Parts) -> Option<Tenant> {
     let issuer = auth::claimed_issuer(parts)?;
     let tenant = Tenant::logical(issuer.rsplit_once(TENANT_PREFIX)?.1);
-    (server.tenant(&tenant).is_some() || server.is_suspended(&tenant)).then_some(tenant)
+    (server.tenant(&tenant).is_some() || server.is_unavailable(&tenant)).then_some(tenant)
 }
 
 async fn serve_tenant<B>(

@@ -131,6 +131,7 @@ impl Platform {
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         let server = landscape.server().clone();
         server.start_event_expiry();
+        server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
 
         let tasks = Tasks::with_failure_signal(failure_signal);
         fatal::monitor(&tasks, &server, &store);

@@ -404,7 +404,8 @@ impl Replica {
         let serve = async {
             // Reuse the server from an earlier term. It has held the directory lock ever since.
             if served.is_none() {
-                *served = Some(self.serve(self.claim().await?)?);
+                let server = served.insert(self.serve(self.claim().await?)?).clusters.server();
+                server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
             }
             Ok(())
         };
@@ -413,12 +414,12 @@ impl Replica {
         let ClusterServer { clusters, pending, tasks: serving, .. } = served.as_mut().ok_or_else(not_running)?;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         controllers.synced().await;
-        // Delay new connections until the first reconciles finish. Otherwise existing clusters would return 404, and
-        // requests would be denied briefly because no provider is ready.
+        // Delay new connections until the first reconciles finish. Otherwise requests would be denied briefly
+        // because no provider is ready.
         let start = Instant::now();
         while !controllers.initial_reconciles_done() {
             if start.elapsed() >= FIRST_RECONCILE_TIMEOUT {
-                warn!("existing clusters are still starting, and return 404 until they are ready");
+                warn!("existing clusters are still starting, and return 503 until they are ready");
                 break;
             }
             tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;

@@ -1,23 +1,32 @@
 //! Changes to a tenant while the server runs: suspending it, pausing its controllers and replacing its settings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use allotment_store::Tenant;
+use allotment_store::{StoreError, Tenant};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::{ApiServer, TenantConfig};
 use crate::status::ApiError;
+
+/// How long after startup requests wait for a stored tenant.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state that applies to a tenant even while it is not served.
 #[derive(Debug, Default)]
 pub(super) struct Lifecycle {
     tenants: Mutex<TenantSets>,
     resync_requested: Notify,
+    /// Notified when a tenant leaves the `starting` set.
+    started: Notify,
 }
 
 #[derive(Debug, Default)]
 struct TenantSets {
+    /// The stored tenants that this process has not served yet, and until when their requests wait.
+    starting: BTreeMap<Tenant, Instant>,
     suspended: BTreeSet<Tenant>,
     paused: BTreeSet<Tenant>,
     resync: BTreeSet<Tenant>,
@@ -26,15 +35,23 @@ struct TenantSets {
 impl Lifecycle {
     /// Ends a suspension, if there is one.
     pub(super) fn resume(&self, tenant: &Tenant) {
+        self.finish_starting(tenant);
         if self.lock().suspended.remove(tenant) {
             self.request_resync(tenant);
         }
     }
 
     pub(super) fn forget(&self, tenant: &Tenant) {
+        self.finish_starting(tenant);
         let mut tenants = self.lock();
         tenants.suspended.remove(tenant);
         tenants.paused.remove(tenant);
+    }
+
+    fn finish_starting(&self, tenant: &Tenant) {
+        if self.lock().starting.remove(tenant).is_some() {
+            self.started.notify_waiters();
+        }
     }
 
     fn request_resync(&self, tenant: &Tenant) {
@@ -48,6 +65,30 @@ impl Lifecycle {
 }
 
 impl ApiServer {
+    /// Expects [`ApiServer::ensure_tenant`] for every tenant in the store. Call it before accepting connections.
+    ///
+    /// Requests to these tenants wait briefly and then get 503. A client would take a 404 to mean that its object was
+    /// deleted.
+    pub async fn expect_stored_tenants(&self) -> Result<(), StoreError> {
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
+        let stored = self.store().tenants().await?.into_iter().filter(|tenant| self.tenant(tenant).is_none());
+        let starting = stored.map(|tenant| (tenant, deadline)).collect();
+        self.shared.lifecycle.lock().starting = starting;
+        Ok(())
+    }
+
+    /// Waits until an expected tenant is served, suspended or removed, or until the startup timeout.
+    pub(crate) async fn wait_for_startup(&self, tenant: &Tenant) {
+        let lifecycle = &self.shared.lifecycle;
+        loop {
+            let started = lifecycle.started.notified();
+            let Some(deadline) = lifecycle.lock().starting.get(tenant).copied() else { return };
+            if self.stopping().run_until_cancelled(tokio::time::timeout_at(deadline, started)).await != Some(Ok(())) {
+                return;
+            }
+        }
+    }
+
     /// Like [`ApiServer::ensure_tenant`], but also updates the version, CAs and service account keys of a tenant that
     /// is already served. Its requests are not interrupted.
     pub async fn apply_tenant(&self, config: TenantConfig) -> Result<(), ApiError> {
@@ -68,6 +109,7 @@ impl ApiServer {
         let lock = self.shared.tenant_locks.get(tenant);
         let _guard = lock.lock().await;
         self.shared.lifecycle.lock().suspended.insert(tenant.clone());
+        self.shared.lifecycle.finish_starting(tenant);
         let state = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(tenant);
         if let Some(state) = state {
             state.stop_watches.cancel();
@@ -90,8 +132,10 @@ impl ApiServer {
         self.flow_control().set_tenant_seats(tenant, seats);
     }
 
-    pub(crate) fn is_suspended(&self, tenant: &Tenant) -> bool {
-        self.shared.lifecycle.lock().suspended.contains(tenant)
+    /// Returns whether a tenant has data but is suspended or has not started yet.
+    pub(crate) fn is_unavailable(&self, tenant: &Tenant) -> bool {
+        let tenants = self.shared.lifecycle.lock();
+        tenants.suspended.contains(tenant) || tenants.starting.contains_key(tenant)
     }
 
     pub(crate) fn has_paused_controllers(&self, tenant: &Tenant) -> bool {

@@ -379,3 +379,27 @@ async fn permissions_are_per_tenant() {
         assert_eq!(response.code, code, "{tenant}: {}", response.body);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn stored_tenant_is_never_reported_missing_after_a_restart() {
+    let fixture = Fixture::new().await;
+    fixture.tenant("a").await;
+    fixture.tenant("b").await;
+    let fixture = fixture.restarted().await;
+    fixture.server.expect_stored_tenants().await.expect("the store lists its tenants");
+    let anonymous = async |id: &str| {
+        let request = Request::get(format!("/clusters/{id}/api/v1/namespaces")).body(Full::default());
+        fixture.execute(request.expect("a request")).await.code
+    };
+
+    // The request arrives first, waits, and reaches the tenant's authentication.
+    let (waited, ()) = tokio::join!(biased; anonymous("a"), fixture.tenant("a"));
+    assert_eq!(waited, anonymous("a").await);
+    assert!(matches!(waited, 401 | 403), "{waited}");
+
+    assert_eq!(fixture.get(&format!("{B}/api/v1/namespaces")).await.code, 503);
+    assert_eq!(anonymous("b").await, 503);
+    assert_eq!(anonymous("absent").await, 404);
+    fixture.server.remove_tenant(&Tenant::logical("b")).await.expect("the tenant is removed");
+    assert_eq!(anonymous("b").await, 404);
+}
