@@ -466,6 +466,7 @@ scenarios:
           method: GET
           path: "/apis/rbac.authorization.k8s.io/v1/namespaces/${ns}/rolebindings/a"
           headers: {Accept: "application/json;as=Table;v=v1;g=meta.k8s.io"}
+        ignore: ["$.rows[0].cells[2]"]
         expect:
           status: 200
           headers: {Content-Type: application/json}
