@@ -23,6 +23,7 @@ use crate::admission::{CONTROLLERS, Context};
 use crate::areas;
 use crate::client::{client_of, weak_client_of};
 use crate::error::LandscapeError;
+use crate::install::definitions::Definitions;
 use crate::install::manifests::Installer;
 use crate::logical_clusters::{LogicalClusters, LogicalClustersConfig, OptionalAreas};
 use crate::readiness::ControllersSynced;
@@ -148,7 +149,15 @@ impl Landscape {
     /// # Errors
     /// Fails if a request to the API server fails.
     pub async fn ensure(&self) -> Result<(), LandscapeError> {
-        Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure().await
+        self.ensure_with(Definitions::generate()).await
+    }
+
+    /// Like [`Landscape::ensure`], with CRDs that were generated in advance.
+    ///
+    /// # Errors
+    /// Fails if a request to the API server fails.
+    pub async fn ensure_with(&self, definitions: Definitions) -> Result<(), LandscapeError> {
+        Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure(definitions).await
     }
 
     /// Starts all controllers in `tasks`, using `client` for the platform API.

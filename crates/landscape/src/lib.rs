@@ -29,4 +29,5 @@ pub use deprecated::*;
 pub use embedded::{Config, Landscape};
 pub use error::LandscapeError;
 pub use external::{ExternalConfig, ExternalLandscape, LEASE};
+pub use install::definitions::Definitions;
 pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};

@@ -32,7 +32,7 @@ use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{FailureSignal, Tasks};
 use allotment_core::quota::TenantLimits;
-use allotment_landscape::{Config, Landscape};
+use allotment_landscape::{Config, Definitions, Landscape};
 use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys, SubjectName};
 use allotment_store::{Embedded, OpenError};
 use anyhow::Context as _;
@@ -93,6 +93,7 @@ impl Platform {
     ///
     /// `failure_signal` is triggered if an essential task fails, including during startup.
     pub(crate) async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
+        let definitions = tokio::task::spawn_blocking(Definitions::generate);
         if let Some(path) = &options.kubeconfig {
             outputs::check_kubeconfig(path)?;
         }
@@ -156,7 +157,8 @@ impl Platform {
         landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
-        landscape.ensure().await.map_err(anyhow::Error::from)?;
+        let definitions = definitions.await.context("cannot generate the CRDs")?;
+        landscape.ensure_with(definitions).await.map_err(anyhow::Error::from)?;
         let settings = Settings {
             access_token_lifetime: options.access_token_lifetime,
             provisioning_deadline: options.provisioning_deadline,

@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use crate::areas::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
+use crate::install::definitions::Definitions;
 use crate::install::{purposes, roles};
 
 /// Annotation with the version of the platform that installed a CRD.
@@ -42,9 +43,9 @@ impl<'a> Installer<'a> {
         Installer { foreign_log: Some(throttle), ..self }
     }
 
-    /// Installs everything that is missing.
-    pub(crate) async fn ensure(&self) -> Result<(), LandscapeError> {
-        futures::future::try_join3(self.namespaces(), self.crds(), self.roles()).await?;
+    /// Installs everything that is missing. `definitions` must be those of the installer's areas.
+    pub(crate) async fn ensure(&self, definitions: Definitions) -> Result<(), LandscapeError> {
+        futures::future::try_join3(self.namespaces(), self.ensure_crds(definitions), self.roles()).await?;
         self.defaults().await
     }
 
@@ -115,9 +116,13 @@ impl<'a> Installer<'a> {
 
     /// Installs or upgrades all CRDs concurrently and waits until they are established.
     pub(crate) async fn crds(&self) -> Result<(), LandscapeError> {
+        self.ensure_crds(Definitions::of(self.areas)).await
+    }
+
+    async fn ensure_crds(&self, Definitions(by_area): Definitions) -> Result<(), LandscapeError> {
         let mut installs = Vec::new();
-        for area in self.areas {
-            installs.extend((area.crds)().into_iter().map(|crd| self.ensure_crd(area, crd)));
+        for (area, crds) in self.areas.iter().zip(by_area) {
+            installs.extend(crds.into_iter().map(|crd| self.ensure_crd(area, crd)));
         }
         try_join_all(installs).await.map(drop)
     }
