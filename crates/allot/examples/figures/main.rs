@@ -123,9 +123,18 @@ impl Server {
 
     /// Returns the resident memory in KiB.
     fn resident(&self) -> Result<u64> {
+        self.memory("VmRSS:")
+    }
+
+    /// Returns the resident memory in KiB without the mapped binary, whose size depends on the page cache.
+    fn anonymous(&self) -> Result<u64> {
+        self.memory("RssAnon:")
+    }
+
+    fn memory(&self, field: &str) -> Result<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let line = status.lines().find(|line| line.starts_with("VmRSS:")).context("no VmRSS")?;
-        line.split_whitespace().nth(1).context("VmRSS has no value")?.parse().context("VmRSS is not a number")
+        let value = status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
+        value.with_context(|| format!("the process status has no number for {field}"))
     }
 }
 
@@ -354,7 +363,7 @@ async fn tenants(binary: &Path) -> Result<()> {
 async fn memory(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
-    println!("at the start: {} KiB", server.resident()?);
+    println!("at the start: {} KiB anonymous, {} KiB resident", server.anonymous()?, server.resident()?);
     for path in ["/api", "/apis"] {
         let request = http::Request::get(path).header(http::header::ACCEPT, AGGREGATED);
         client.request_text(request.body(Vec::new())?).await?;
@@ -372,7 +381,7 @@ async fn memory(binary: &Path) -> Result<()> {
         things.create(&PostParams::default(), &serde_json::from_value(thing)?).await?;
     }
     tokio::time::sleep(Duration::from_secs(60)).await;
-    println!("60 s after the exercise: {} KiB", server.resident()?);
+    println!("60 s after the exercise: {} KiB anonymous, {} KiB resident", server.anonymous()?, server.resident()?);
     Ok(())
 }
 
