@@ -5,6 +5,7 @@ mod tests;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{ApiServer, TenantConfig};
@@ -17,6 +18,7 @@ use allotment_core::placement::Strategy;
 use allotment_pki::{CertificateAuthority, KeySource, PrivateKey, ServiceAccountKeys};
 use allotment_store::{Store, Tenant};
 use kube::Client;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::{CONTROLLERS, Context};
@@ -33,6 +35,9 @@ use crate::tenants::access;
 const PLATFORM_VERSION: &str = "1.36.3";
 /// Field manager of the installed objects.
 const FIELD_MANAGER: &str = "allot-up";
+/// Maximum time that startup waits for new providers, because a provider's first check can run a slow program.
+const PROVIDERS_TIMEOUT: Duration = Duration::from_secs(5);
+const PROVIDERS_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Configuration of a [`Landscape`].
 #[derive(Debug)]
@@ -176,7 +181,7 @@ impl Landscape {
         controllers
     }
 
-    /// Starts all controllers and returns when their caches have synced or they have failed.
+    /// Starts all controllers and returns when they can grant requests or have failed.
     ///
     /// If a controller task panics, all controllers restart with fresh caches after a backoff. The API stays available.
     pub async fn supervise_controllers(self, tasks: &Tasks, settings: Settings) {
@@ -199,6 +204,11 @@ impl Landscape {
                 on_start(&set);
                 async move {
                     controllers.synced().await;
+                    // A request would be denied until the providers have published their profiles.
+                    let deadline = Instant::now() + PROVIDERS_TIMEOUT;
+                    while !controllers.providers_have_status() && Instant::now() < deadline {
+                        sleep(PROVIDERS_POLL_INTERVAL).await;
+                    }
                     ready.cancel();
                     std::future::pending().await
                 }

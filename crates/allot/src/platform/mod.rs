@@ -89,7 +89,7 @@ pub(crate) struct Platform {
 }
 
 impl Platform {
-    /// Starts the platform, and returns once the controller caches have synced and the kubeconfig is written.
+    /// Starts the platform, and returns once it can grant requests and the kubeconfig is written.
     ///
     /// `failure_signal` is triggered if an essential task fails, including during startup.
     pub(crate) async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {

@@ -2,7 +2,7 @@
 
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
@@ -33,6 +33,8 @@ async fn sample_request_is_granted_and_released() {
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
+    let local = Api::<ClusterProvider>::all(admin.clone()).get("local").await.expect("the default provider");
+    assert!(local.status.is_some_and(|status| status.ready), "a started platform must not deny the first request");
     create_namespace(&admin, "bar").await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "bar");
     create(&requests, sample()).await;

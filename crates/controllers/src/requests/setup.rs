@@ -92,6 +92,12 @@ impl Controllers {
             .is_none_or(|cache| cache.queues.providers.is_empty() && cache.queues.provisioning.is_empty())
     }
 
+    /// Returns whether every ClusterProvider has a status. A new one has none until its first reconcile.
+    pub fn providers_have_status(&self) -> bool {
+        self.cache::<State>()
+            .is_none_or(|cache| cache.read().providers.iter().all(|(_, provider)| provider.status.is_some()))
+    }
+
     /// Returns whether the snapshot is complete: its kinds have been listed, and no cache update has panicked.
     pub fn has_snapshot(&self) -> bool {
         self.cache::<State>().is_some_and(|cache| cache.barrier.is_open() && cache.read_consistent().is_some())
