@@ -20,8 +20,8 @@ use serde_json::json;
 
 use crate::access::setup_access;
 use crate::harness::{
-    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create, external_only,
-    signal, wait_for,
+    LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
+    external_only, signal, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -257,7 +257,7 @@ async fn recreates_deleted_crd() {
 async fn serves_clusters_during_api_server_outage() {
     external_only!("tests `allot controllers`");
     let env = TestEnv::new();
-    let server = Server::replica(&env, "first", &[]).await;
+    let server = Server::replica(&env, "first", &SHORT_LEASE).await;
     server.wait_for_log(LEADER_MESSAGE).await;
     let admin = client(&env.kubeconfig()).await;
     let (_, kubeconfig) = setup_access(&admin, "before").await;
@@ -275,8 +275,9 @@ async fn serves_clusters_during_api_server_outage() {
     }
     let lines = server.log().lines().count();
     assert!(lines < 60, "{lines} lines: {}", server.log());
+    let terms = server.log().matches(LEADER_MESSAGE).count();
     signal(api_server, "CONT");
-    let is_leader_again = || async { server.log().matches(LEADER_MESSAGE).count() == 2 };
+    let is_leader_again = || async { server.log().matches(LEADER_MESSAGE).count() > terms };
     eventually(TIMEOUT, "the replica is leader again", is_leader_again).await;
     let requests = Api::<ClusterRequest>::namespaced(admin, "default");
     let request = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
@@ -294,10 +295,12 @@ async fn lock_error_identifies_hung_replica() {
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
     first.wait_for_log(LEADER_MESSAGE).await;
-    let second = Server::replica(&env, "second", &[]).await;
+    // The wait for the data directory is proportional to the Lease duration.
+    let second = Server::replica(&env, "second", &SHORT_LEASE).await;
     assert!(second.log().contains(STANDBY_MESSAGE), "{}", second.log());
     let pid = first.id();
     first.signal("STOP");
+    env.shorten_lease().await;
     let (code, stderr) = second.wait_for_exit().await;
     assert_eq!(code, Some(10), "{stderr}");
     assert!(stderr.contains(&format!("process {pid} (`")), "{stderr}");

@@ -30,8 +30,8 @@ use tokio::sync::OnceCell;
 
 /// The timeout for every wait.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-/// A short Lease duration, because tests that kill a leader wait for its Lease to expire.
-pub(crate) const LEASE_DURATION: &str = "3s";
+/// The flags for a replica whose Lease must expire by itself. A busy machine can make it lose the Lease at any time.
+pub(crate) const SHORT_LEASE: [&str; 2] = ["--lease-duration", "3s"];
 /// The messages that a replica prints when it becomes leader or standby.
 pub(crate) const LEADER_MESSAGE: &str = "acting; this replica is the leader";
 pub(crate) const STANDBY_MESSAGE: &str = "standing by";
@@ -122,8 +122,8 @@ impl TestEnv {
         self.kubernetes.get_or_init(start).await
     }
 
-    /// Makes the Lease of a killed leader expire soon.
-    async fn shorten_lease(&self) {
+    /// Makes the Lease of a killed or paused leader expire soon.
+    pub(crate) async fn shorten_lease(&self) {
         if self.kubernetes.initialized() {
             let admin = client_from(&std::fs::read_to_string(self.kubeconfig()).expect("the kubeconfig exists")).await;
             let leases = Api::<Lease>::namespaced(admin, "allot-system");
@@ -222,8 +222,7 @@ impl Server {
     pub(crate) async fn start_with(env: &TestEnv, flags: &[&str]) -> Server {
         if is_external() {
             env.shorten_lease().await;
-            // A leader can lose a short Lease on a busy machine.
-            let server = Server::replica(env, "log", &[flags, &["--lease-duration", "15s"]].concat()).await;
+            let server = Server::replica(env, "log", flags).await;
             server.wait_for_log(LEADER_MESSAGE).await;
             return server;
         }
@@ -237,9 +236,6 @@ impl Server {
         env.kubernetes().await;
         let mut command = allot(env);
         command.arg("controllers").arg("--kubeconfig").arg(env.controller_kubeconfig()).args(flags);
-        if !flags.contains(&"--lease-duration") {
-            command.args(["--lease-duration", LEASE_DURATION]);
-        }
         Server::launch(env, command, log).await
     }
 

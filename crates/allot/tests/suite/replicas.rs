@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::access::setup_access;
 use crate::harness::{
-    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
+    LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
     create_namespace, external_only, wait_for,
 };
 use crate::requests::is_ready;
@@ -51,6 +51,7 @@ async fn failover_grants_each_request_once() {
     }
     let before = holder(&admin).await;
     first.kill();
+    env.shorten_lease().await;
     second.wait_for_log(LEADER_MESSAGE).await;
     assert_ne!(holder(&admin).await, before);
     for name in &names {
@@ -97,7 +98,7 @@ async fn graceful_shutdown_releases_the_lease() {
 async fn paused_leader_steps_down_after_resuming() {
     external_only!("tests `allot controllers`");
     let env = TestEnv::new();
-    let first = Server::replica(&env, "first", &[]).await;
+    let first = Server::replica(&env, "first", &SHORT_LEASE).await;
     let second = Server::replica(&env, "second", &[]).await;
     let admin = client(&env.kubeconfig()).await;
     let before = holder(&admin).await;
@@ -125,6 +126,7 @@ async fn webhook_outage_blocks_only_allotment_kinds() {
     let server = Server::replica(&env, "first", &[]).await;
     let admin = client(&env.kubeconfig()).await;
     server.kill();
+    env.shorten_lease().await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "default");
     let object: ClusterRequest = serde_json::from_value(request("r")).expect("a request");
     let rejected = requests.create(&PostParams::default(), &object).await.expect_err("the webhook is down");
@@ -208,6 +210,7 @@ async fn data_dir_is_bound_to_one_api_server() {
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.kill();
+    env.shorten_lease().await;
     let check = |arguments: &[&str], message: &str| {
         let output = allot(&env).args(arguments).arg("--data-dir").arg(env.data()).output().expect("allot runs");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
