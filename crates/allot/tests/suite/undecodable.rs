@@ -3,14 +3,15 @@
 use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfile, Shoot, Stored};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TestEnv, allot, client, create, create_namespace, impersonate, is_external, retry_forbidden, wait_for,
-    wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, impersonate, is_external, retry_forbidden,
+    wait_for, wait_for_deletion,
 };
 
 /// Returns a client for the controllers' identity, which is exempt from catalog admission.
@@ -44,23 +45,27 @@ fn object<K: Resource<DynamicType = ()>>(name: &str, spec: Value) -> DynamicObje
     serde_json::from_value(object).expect("an object")
 }
 
-/// Removes the schema of the Shoot spec.
-async fn relax_shoot_schema(admin: &Client) {
-    let kind = ApiResource {
-        group: "apiextensions.k8s.io".to_owned(),
-        version: "v1".to_owned(),
-        api_version: "apiextensions.k8s.io/v1".to_owned(),
-        kind: "CustomResourceDefinition".to_owned(),
-        plural: "customresourcedefinitions".to_owned(),
+/// Stores a Shoot that the schema rejects. The CRD is marked as newer meanwhile, so that the platform does not repair it.
+async fn create_invalid_shoot(admin: &Client, shoots: &Api<DynamicObject>, shoot: &DynamicObject) {
+    let crds = dynamic_api::<CustomResourceDefinition>(admin, "");
+    let patch_crd = async |operations: Value| {
+        let patch = Patch::<()>::Json(serde_json::from_value(operations).expect("a patch"));
+        crds.patch("shoots.core.gardener.cloud", &PatchParams::default(), &patch).await.expect("the write succeeds");
     };
+    let installed_by = "/metadata/annotations/cluster.openmcp.cloud~1installed-by";
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
     let anything = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    let operations = json!([{"op": "replace", "path": path, "value": anything},
-        {"op": "add", "path": "/spec/versions/0/selectableFields", "value": []}]);
-    let patch = serde_json::from_value(operations).expect("a patch");
-    let crds: Api<DynamicObject> = Api::all_with(admin.clone(), &kind);
-    let patched = Patch::<()>::Json(patch);
-    crds.patch("shoots.core.gardener.cloud", &PatchParams::default(), &patched).await.expect("the write succeeds");
+    patch_crd(json!([{"op": "replace", "path": path, "value": anything},
+        {"op": "add", "path": "/spec/versions/0/selectableFields", "value": []},
+        {"op": "replace", "path": installed_by, "value": "999.0.0"}]))
+    .await;
+    // kube-apiserver applies a new schema asynchronously.
+    let started = tokio::time::Instant::now();
+    while let Err(error) = shoots.create(&PostParams::default(), shoot).await {
+        let is_old_schema = error.to_string().contains("spec.region in body must be of type string");
+        assert!(is_old_schema && started.elapsed() < TIMEOUT, "admission must be skipped: {error}");
+    }
+    patch_crd(json!([{"op": "replace", "path": installed_by, "value": env!("CARGO_PKG_VERSION")}])).await;
 }
 
 fn has_condition(conditions: &[Condition], kind: &str, reason: &str, message: &str) -> bool {
@@ -122,11 +127,8 @@ async fn undecodable_objects_do_not_affect_others() {
     let invalid = object::<PrivateCloudProfile>("odd", json!({"parent": 5}));
     let params = PostParams::default();
     retry_forbidden(|| exempt_api.create(&params, &invalid)).await;
-    relax_shoot_schema(&admin).await;
     let spec = json!({"cloudProfile": {"kind": "CloudProfile", "name": "central"}, "region": 5});
-    let stored =
-        dynamic_api::<Shoot>(&exempt, "two").create(&PostParams::default(), &object::<Shoot>("odd", spec)).await;
-    stored.expect("admission is skipped");
+    create_invalid_shoot(&admin, &dynamic_api::<Shoot>(&exempt, "two"), &object::<Shoot>("odd", spec)).await;
     server.interrupt().await;
 
     let server = Server::start(&env).await;
