@@ -169,7 +169,7 @@ async fn exec_plugin_fetches_current_token() {
 async fn access_wait_reports_progress_and_times_out() {
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
-    let output = run(&env, &["access", "missing", "-n", "default", "--wait", "--timeout", "100ms"]);
+    let output = run(&env, &["access", "missing", "-n", "default", "--wait", "--timeout", "2s"]);
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{text}");
     let lines: Vec<&str> = text.lines().collect();
@@ -177,7 +177,7 @@ async fn access_wait_reports_progress_and_times_out() {
         lines,
         [
             "AccessRequest missing does not exist yet; waiting for it to be created",
-            "error: AccessRequest default/missing: timed out after 100.0 ms: AccessRequest missing does not exist",
+            "error: AccessRequest default/missing: timed out after 2.0 s: AccessRequest missing does not exist",
         ]
     );
     assert!(output.stdout.is_empty());

@@ -17,8 +17,8 @@ use crate::access::is_granted;
 use crate::existing;
 use crate::external_providers::ExampleProvider;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, wait_for,
-    wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, retry_forbidden,
+    wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -353,7 +353,10 @@ async fn assert_prefix_enforced(kubeconfig: &str, own: &str, other: &str) {
     create(&bindings, binding).await;
     let token = accounts.create_token_request("robot", &PostParams::default(), &TokenRequest::default()).await;
     let token = token.expect("a token").status.and_then(|status| status.token).expect("a token");
-    assert_namespace_access(&client_with_token(kubeconfig, &token).await, own, other, "c").await;
+    let robot = client_with_token(kubeconfig, &token).await;
+    let namespaces = Api::<Namespace>::all(robot.clone());
+    retry_forbidden(|| namespaces.get(&app)).await;
+    assert_namespace_access(&robot, own, other, "c").await;
     for status in [
         code(bindings.delete(&format!("{own}makes"), &DeleteParams::default()).await),
         code(roles.delete(&format!("{own}makes"), &DeleteParams::default()).await),

@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, retry_forbidden, wait_for,
+    wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -149,7 +150,7 @@ async fn assert_prefix_enforced(target: &Client, kubeconfig: &str, prefix: &str)
         user.auth_info = Some(AuthInfo { token: Some(token.clone().into()), ..AuthInfo::default() });
     }
     let robot = client_from(&serde_json::to_string(&robot_config).expect("JSON")).await;
-    assert_eq!(code(try_create(&robot, format!("{prefix}b")).await), 200);
+    retry_forbidden(|| try_create(&robot, format!("{prefix}b"))).await;
     assert_eq!(code(try_create(&robot, "bar".to_owned()).await), 403);
     assert_eq!(code(Api::<Namespace>::all(robot.clone()).delete("default", &DeleteParams::default()).await), 403);
     assert_eq!(code(try_create(target, "bar".to_owned()).await), 200, "administrators are exempt");

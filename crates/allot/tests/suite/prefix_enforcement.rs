@@ -125,6 +125,7 @@ async fn modified_or_deleted_policy_is_restored() {
         create(&role_bindings, binding).await;
     }
     let robot = impersonate(&admin_kubeconfig, "system:serviceaccount:one-stays:robot").await;
+    wait_for_code(&robot, "one-x", 200, "with the new binding").await;
     assert_eq!(
         (try_create(&robot, "one-x").await, try_create(&robot, "bar").await),
         (200, 403),
