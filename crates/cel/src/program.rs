@@ -1,5 +1,7 @@
 //! The interface for compiling and evaluating single expressions.
 
+use std::borrow::Cow;
+
 use allotment_machinery::json;
 use allotment_machinery::schema::Schema;
 
@@ -27,11 +29,12 @@ use crate::value::Value;
 #[derive(Clone, Debug, Default)]
 pub struct Environment<'s> {
     pub(crate) variables: Vec<Variable<'s>>,
+    has_constructors: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Variable<'s> {
-    pub(crate) name: &'s str,
+    pub(crate) name: Cow<'s, str>,
     pub(crate) declared: Type<'s>,
     pub(crate) declaration: Option<Declaration<'s>>,
 }
@@ -40,7 +43,7 @@ impl<'s> Environment<'s> {
     /// Declares a variable of type `dyn`, which accepts any JSON value.
     #[must_use]
     pub fn with_dynamic(mut self, name: &'s str) -> Self {
-        self.variables.push(Variable { name, declared: Type::Dyn, declaration: None });
+        self.variables.push(Variable { name: name.into(), declared: Type::Dyn, declaration: None });
         self
     }
 
@@ -49,8 +52,36 @@ impl<'s> Environment<'s> {
     pub fn with_schema(mut self, name: &'s str, schema: &'s Schema) -> Self {
         let declaration = Declaration::new(schema);
         let declared = Type::of(declaration).unwrap_or(Type::Dyn);
-        self.variables.push(Variable { name, declared, declaration: Some(declaration) });
+        self.variables.push(Variable { name: name.into(), declared, declaration: Some(declaration) });
         self
+    }
+
+    /// Declares `authorizer` and `authorizer.requestResource`, which only an [`Activation`](crate::Activation) can bind.
+    #[must_use]
+    pub fn with_authorizer(mut self) -> Self {
+        for (name, declared) in [("authorizer", Type::AUTHORIZER), ("authorizer.requestResource", Type::RESOURCE_CHECK)]
+        {
+            self.variables.push(Variable { name: name.into(), declared, declaration: None });
+        }
+        self
+    }
+
+    /// Allows the constructors of mutations, such as `Object.spec{…}` and `JSONPatch{…}`. They result in JSON objects.
+    #[must_use]
+    pub fn with_constructors(self) -> Self {
+        Environment { has_constructors: true, ..self }
+    }
+
+    /// Compiles an expression and declares its result as the variable `name`, which may contain one dot. If the
+    /// expression is invalid, the variable is declared as `dyn`.
+    ///
+    /// # Errors
+    /// See [`Environment::compile`].
+    pub fn define(&mut self, name: String, source: &str, budget: &mut Budget) -> Result<Program, CompileError> {
+        let compiled = check::compile_typed(source, &self.variables, self.has_constructors, budget);
+        let declared = compiled.as_ref().map_or(Type::Dyn, |(_, of)| of.widened());
+        self.variables.push(Variable { name: name.into(), declared, declaration: None });
+        compiled.map(|(program, _)| program)
     }
 
     /// Parses and type-checks an expression.
@@ -58,7 +89,7 @@ impl<'s> Environment<'s> {
     /// # Errors
     /// The expression is malformed, mistyped or too large, or the budget is exhausted.
     pub fn compile(&self, source: &str, budget: &mut Budget) -> Result<Program, CompileError> {
-        check::compile(source, &self.variables, budget)
+        check::compile_typed(source, &self.variables, self.has_constructors, budget).map(|(program, _)| program)
     }
 
     /// Evaluates a program that this environment compiled. `values` has one value for each variable, in the order of
@@ -84,6 +115,7 @@ impl<'s> Environment<'s> {
 pub struct Program {
     pub(crate) root: Node,
     pub(crate) result: ResultType,
+    pub(crate) type_name: Box<str>,
     /// Whether the expression refers to each of the environment's variables.
     pub(crate) uses: Box<[bool]>,
 }
@@ -92,6 +124,11 @@ impl Program {
     /// Returns the static type of the result.
     pub fn result_type(&self) -> ResultType {
         self.result
+    }
+
+    /// Returns the static type of the result as CEL spells it, such as `list(int)`.
+    pub fn type_name(&self) -> &str {
+        &self.type_name
     }
 }
 

@@ -1,5 +1,6 @@
 //! The type checker. It converts the parser's syntax tree into [`Node`]s and stops at the first error.
 
+mod admission;
 mod calls;
 mod macros;
 mod types;
@@ -36,12 +37,25 @@ const TYPE_NAMES: [&str; 15] = [
 ];
 
 pub(crate) fn compile(source: &str, globals: &[Variable<'_>], budget: &mut Budget) -> Result<Program, CompileError> {
+    compile_typed(source, globals, false, budget).map(|(program, _)| program)
+}
+
+/// Compiles an expression and also returns its type. `has_constructors` allows `Object{…}` and `JSONPatch{…}`.
+pub(crate) fn compile_typed<'s>(
+    source: &str,
+    globals: &[Variable<'s>],
+    has_constructors: bool,
+    budget: &mut Budget,
+) -> Result<(Program, Type<'s>), CompileError> {
+    // Each program records its use of every variable.
+    budget.charge_items(globals.len()).map_err(|_| CompileError::too_expensive())?;
     let (tree, cursor) = parse(source, budget)?;
     let mut checker = Checker {
         source,
         cursor,
         budget,
         globals,
+        has_constructors,
         uses: vec![false; globals.len()],
         locals: Vec::new(),
         inference: Inference::default(),
@@ -51,13 +65,15 @@ pub(crate) fn compile(source: &str, globals: &[Variable<'_>], budget: &mut Budge
     };
     let checked = checker.check(&tree)?;
     checker.check_homogeneous_literals()?;
-    let result = match checker.inference.resolve(&checked.of) {
+    let of = checker.inference.resolve(&checked.of);
+    let result = match of {
         Type::Bool => ResultType::Bool,
         Type::String => ResultType::String,
         Type::Dyn | Type::Variable(_) => ResultType::Dynamic,
         _ => ResultType::Other,
     };
-    Ok(Program { root: checked.node, result, uses: checker.uses.into() })
+    let type_name = of.to_string().into();
+    Ok((Program { root: checked.node, result, type_name, uses: checker.uses.into() }, of))
 }
 
 /// A checked subexpression.
@@ -80,6 +96,7 @@ struct Checker<'c, 's> {
     cursor: Cursor<'c>,
     budget: &'c mut Budget,
     globals: &'c [Variable<'s>],
+    has_constructors: bool,
     uses: Vec<bool>,
     locals: Vec<(&'c str, Type<'s>)>,
     inference: Inference<'s>,
@@ -104,7 +121,7 @@ impl<'c, 's> Checker<'c, 's> {
             Expr::List(list) => self.list(list),
             Expr::Map(map) => self.map(map),
             Expr::Comprehension(comprehension) => self.comprehension(comprehension),
-            Expr::Struct(message) => Err(self.undeclared_name(&message.type_name)),
+            Expr::Struct(message) => self.constructor(message),
             Expr::Unspecified => Err(CompileError::new("Syntax error")),
         };
         self.settle(checked)
@@ -185,6 +202,9 @@ impl<'c, 's> Checker<'c, 's> {
     }
 
     fn select(&mut self, operand: &'c IdedExpr, field: &str, mode: Selection) -> Checked<'s> {
+        if let Some(variable) = self.dotted_variable(operand, field, mode) {
+            return variable;
+        }
         let operand = self.check(operand)?;
         self.select_field(*operand, field, mode)
     }

@@ -35,6 +35,9 @@ pub(crate) enum Type<'s> {
 }
 
 impl<'s> Type<'s> {
+    pub(crate) const AUTHORIZER: Self = Type::Opaque("kubernetes.authorization.Authorizer");
+    pub(crate) const RESOURCE_CHECK: Self = Type::Opaque("kubernetes.authorization.ResourceCheck");
+
     /// Returns the type of a schema node, or `None` if the node has no type and is therefore not accessible.
     pub(crate) fn of(declaration: Declaration<'s>) -> Option<Self> {
         Some(match (declaration.schema.shape, declaration.schema.format()) {
@@ -88,6 +91,16 @@ impl<'s> Type<'s> {
         match self {
             Type::Variable(_) => Type::Dyn,
             other => other.map_parameters(Type::erase_variables),
+        }
+    }
+
+    /// Returns the type that Kubernetes gives a computed variable: all but scalars, lists and maps become `dyn`.
+    pub(crate) fn widened(&self) -> Self {
+        match self {
+            Type::Null | Type::Meta | Type::Optional(_) | Type::Object(_) | Type::Opaque(_) | Type::Variable(_) => {
+                Type::Dyn
+            }
+            other => other.map_parameters(Type::widened),
         }
     }
 

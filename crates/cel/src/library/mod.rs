@@ -4,8 +4,10 @@
 //! charges a fixed cost for a call. The implementation charges for work that grows with its arguments, before it
 //! allocates a result that can be much larger than they are.
 
+mod authorizer;
 mod conversions;
 mod formats;
+mod jsonpatch;
 mod lists;
 mod network;
 mod operators;
@@ -22,6 +24,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
+pub(crate) use authorizer::Authorization;
+pub use authorizer::{AccessCheck, AccessDecision, Authorizer};
 pub(crate) use conversions::describe;
 pub(crate) use lists::sort_by_keys;
 pub(crate) use network::Cidr;
@@ -40,7 +44,7 @@ use crate::value::{Outcome, Value};
 /// Calls the function with the given name. Returns [`EvalError::NoOverload`] for arguments that it does not accept.
 type Implementation = for<'a> fn(&str, &[Value<'a>], &mut Budget) -> Outcome<'a>;
 
-const LIBRARIES: [(&str, Implementation); 12] = [
+const LIBRARIES: [(&str, Implementation); 14] = [
     (operators::SIGNATURES, operators::call),
     (conversions::SIGNATURES, conversions::call),
     (time::SIGNATURES, time::call),
@@ -53,6 +57,8 @@ const LIBRARIES: [(&str, Implementation); 12] = [
     (quantity::SIGNATURES, quantity::call),
     (semver::SIGNATURES, semver::call),
     (formats::SIGNATURES, formats::call),
+    (authorizer::SIGNATURES, authorizer::call),
+    (jsonpatch::SIGNATURES, jsonpatch::call),
 ];
 
 static FUNCTIONS: LazyLock<BTreeMap<&'static str, Function>> = LazyLock::new(|| {

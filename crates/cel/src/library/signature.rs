@@ -64,6 +64,11 @@ fn next_type<'t>(words: &mut impl Iterator<Item = &'t str>) -> Option<Type<'stat
         "quantity" => Type::Opaque("kubernetes.Quantity"),
         "semver" => Type::Opaque("kubernetes.Semver"),
         "format" => Type::Opaque("kubernetes.NamedFormat"),
+        "authorizer" => Type::AUTHORIZER,
+        "pathcheck" => Type::Opaque("kubernetes.authorization.PathCheck"),
+        "groupcheck" => Type::Opaque("kubernetes.authorization.GroupCheck"),
+        "resourcecheck" => Type::RESOURCE_CHECK,
+        "decision" => Type::Opaque("kubernetes.authorization.Decision"),
         other => panic!("unknown type {other} in a signature"),
     })
 }

@@ -59,11 +59,11 @@ impl Rule {
 
     /// Declares `self` and `oldSelf`. Returns `None` if the schema node has no type.
     pub(super) fn variables<'s>(&self, declaration: Declaration<'s>) -> Option<[Variable<'s>; 2]> {
-        let own = Variable { name: "self", declared: Type::of(declaration)?, declaration: Some(declaration) };
+        let own = Variable { name: "self".into(), declared: Type::of(declaration)?, declaration: Some(declaration) };
         let old = if self.has_optional_old_self() {
-            Variable { name: "oldSelf", declared: own.declared.clone().optional(), declaration: None }
+            Variable { name: "oldSelf".into(), declared: own.declared.clone().optional(), declaration: None }
         } else {
-            Variable { name: "oldSelf", ..own.clone() }
+            Variable { name: "oldSelf".into(), ..own.clone() }
         };
         Some([own, old])
     }

@@ -13,7 +13,7 @@ pub(crate) use collections::{List, Map, MapBuilder};
 pub(crate) use compare::{compare, equal, identity};
 
 use crate::error::EvalError;
-use crate::library::{Cidr, Quantity, Regex, Semver, Timestamp, Url};
+use crate::library::{Authorization, Cidr, Quantity, Regex, Semver, Timestamp, Url};
 use crate::node::Literal;
 
 /// Maximum nesting of the lists, maps and optionals that an expression builds. Chained macros could otherwise build a
@@ -49,6 +49,8 @@ pub(crate) enum Value<'a> {
     Format(&'static str),
     /// The compiled argument of `matches`, `find` or `findAll`.
     Regex(Arc<Regex>),
+    /// The authorizer, a check or a decision.
+    Authorization(Rc<Authorization<'a>>),
 }
 
 impl<'a> Value<'a> {
@@ -116,6 +118,7 @@ impl<'a> Value<'a> {
             Value::Quantity(_) => "kubernetes.Quantity",
             Value::Semver(_) => "kubernetes.Semver",
             Value::Format(_) => "kubernetes.NamedFormat",
+            Value::Authorization(_) => "kubernetes.authorization.Authorizer",
         }
     }
 }
