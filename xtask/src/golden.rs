@@ -17,6 +17,7 @@ use crate::{assets, assets::Assets};
 
 /// The implemented areas. Other recorded areas need features that the server lacks.
 const AREAS: &[&str] = &[
+    "admissionpolicy",
     "apply",
     "cel",
     "config",

@@ -27,7 +27,9 @@ pub mod server;
 pub mod service;
 pub mod status;
 pub mod tls;
+mod webhook;
 
 pub use body::ResponseBody;
 pub use controllers::is_simulated_resource;
 pub use health::ReadinessCheck;
+pub use webhook::{AddressRange, AddressRangeError};

@@ -327,7 +327,7 @@ where
     let content_type = text(&parts.headers, &header::CONTENT_TYPE);
     let call = Call { cx, parts, resource: &resource, query, accept, content_type, body };
     endpoints::wait_for_default_account(cx, &resource).await?;
-    let _seat = acquire_seat(cx).await?;
+    cx.slot.hold(acquire_seat(cx).await?);
     let Rendered { code, content_type, body } = endpoints::handle(&call).await?;
     Ok(response(code, content_type, body))
 }

@@ -1,6 +1,7 @@
 //! In-process API tests on an in-memory store, for behavior that the golden recordings do not cover. Individual rules
 //! have unit tests next to their code.
 
+mod admission;
 mod authorization;
 mod background;
 mod disk;

@@ -10,6 +10,7 @@
 //!
 //! Recursion never goes deeper than the input values and field sets, whose depth the JSON parser limits.
 
+mod atomic;
 mod compare;
 mod disown;
 mod element;
@@ -30,6 +31,7 @@ mod types;
 mod update;
 mod validate;
 
+pub use atomic::atomic_paths;
 pub use compare::Comparison;
 pub use disown::disown_absent;
 pub use element::{ElementError, PathElement, format_path};

@@ -2,7 +2,7 @@
 //!
 //! This module is pure. It does not contain the controllers for these kinds.
 
-mod admissionregistration;
+pub(crate) mod admissionregistration;
 mod apps;
 mod autoscaling;
 mod batch;
@@ -26,9 +26,11 @@ pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;
 pub use resources::kinds;
 pub(crate) use rules::Errors;
+pub(crate) use rules::accessors;
 pub(crate) use rules::checks::validate_domain_prefixed_path;
 pub(crate) use types::canonical::decode_with_metadata;
 pub(crate) use types::describe::{describe, descriptions};
+pub(crate) use types::expand::schema as message_schema;
 pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_for_kind, table};
 
 /// Returns the schema of `autoscaling/v1` Scale, which the `/scale` subresources of all groups use.

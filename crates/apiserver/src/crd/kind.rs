@@ -12,6 +12,7 @@ use allotment_pki::token_digest;
 use allotment_store::Entry;
 use base64::Engine;
 
+use super::conversion::{self, ConversionWebhook, STORED_VERSION};
 use super::schema::{CustomSchema, Source};
 use super::spec::{self, VersionSpec};
 use super::status::is_terminating;
@@ -27,6 +28,9 @@ pub struct CustomStrategy {
     scales: Vec<(String, Scale)>,
     /// Whether the CRD is terminating. An object created now would outlive it.
     terminating: bool,
+    webhook: Option<ConversionWebhook>,
+    /// The storage version, if stored objects must record their version.
+    recorded_version: Option<String>,
 }
 
 impl CustomStrategy {
@@ -47,6 +51,26 @@ impl Strategy for CustomStrategy {
 
     fn takes_new(&self) -> bool {
         !self.terminating
+    }
+
+    fn conversion_webhook(&self) -> Option<&ConversionWebhook> {
+        self.webhook.as_ref()
+    }
+
+    fn stores_other_form(&self) -> bool {
+        self.recorded_version.is_some()
+    }
+
+    /// Records the version. With a conversion webhook, the object stays in the version that it has.
+    fn to_stored(&self, object: &mut Map) {
+        let own = self.webhook.as_ref().and_then(|_| spec::text(object, "apiVersion").rsplit('/').next());
+        if let Some(version) = own.or(self.recorded_version.as_deref()).map(str::to_owned) {
+            object.insert(STORED_VERSION, version);
+        }
+    }
+
+    fn to_shown(&self, object: &mut Map) {
+        object.remove(STORED_VERSION);
     }
 
     /// Warns about new finalizers that are not domain-qualified.
@@ -119,6 +143,10 @@ pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner
     // Stored objects may come from an older schema, or from another version with different defaults.
     let generation = spec::map(crd, "metadata").get("generation").and_then(Value::as_i64).unwrap_or(1);
     let changed = generation > 1 || versions.iter().any(|(_, own)| !Arc::ptr_eq(own, &storage));
+    let (webhook, storage_version) = (ConversionWebhook::of(crd), conversion::storage_version(crd));
+    // A CRD without a webhook may get one later, which then needs the version of each object.
+    let has_moved = generation > 1 && storage_version != conversion::original_version(crd);
+    let recorded_version = (webhook.is_some() || has_moved).then(|| storage_version.to_owned());
     versions.sort_by(|(left, _), (right, _)| compare_versions(left.name(), right.name()));
     let names = accepted_names(crd);
     let list = |name: &str| spec::strings(names, name).map(str::to_owned).collect();
@@ -142,11 +170,18 @@ pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner
             .map(|(version, own)| {
                 let source = source(stored, version);
                 let rules = version.schema().and_then(|written| rules::shared(written, &own, &source.name));
-                let schema = CustomSchema { own, storage: Arc::clone(&storage), rules, changed, source };
+                let storage = Arc::clone(if webhook.is_some() { &own } else { &storage });
+                let schema = CustomSchema { own, storage, rules, changed, source };
                 build_version(crd, version, schema)
             })
             .collect(),
-        strategy: Arc::new(CustomStrategy { with_status, scales, terminating: is_terminating(crd) }),
+        strategy: Arc::new(CustomStrategy {
+            with_status,
+            scales,
+            terminating: is_terminating(crd),
+            webhook,
+            recorded_version,
+        }),
         stored_as: None,
         connect: None,
     })

@@ -2,6 +2,7 @@
 //!
 //! This module does no I/O. The server stores CRDs, deletes their instances and updates the registry.
 
+mod conversion;
 mod kind;
 mod rules;
 mod scale;
@@ -13,6 +14,7 @@ mod strategy;
 mod tests;
 mod validation;
 
+pub use conversion::ConversionWebhook;
 pub use kind::{CustomStrategy, kind_from_crd};
 pub use status::{
     CLEANUP_FINALIZER, NamesInUse, begin_deletion, establish, finish_deletion, is_established, is_terminating,

@@ -19,7 +19,7 @@ use crate::registry::{DecodeError, Decoded, Published, Schema};
 pub(super) struct CustomSchema {
     /// This version's schema.
     pub(super) own: Arc<schema::Schema>,
-    /// The storage version's schema.
+    /// The schema of the objects that are read: the storage version's, or this one's if a webhook converts them.
     pub(super) storage: Arc<schema::Schema>,
     /// This version's CEL rules, if it has any.
     pub(super) rules: Option<Arc<Rules>>,

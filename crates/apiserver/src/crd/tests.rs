@@ -98,16 +98,16 @@ fn rejects_preserve_unknown_fields_and_its_defaults() {
 }
 
 #[test]
-fn rejects_webhook_conversion() {
+fn validates_the_conversion_webhook() {
     let mut crd = simple();
     let conversion = object(
-        r#"{"strategy":"Webhook","webhook":{"conversionReviewVersions":["v1"],"clientConfig":{"url":"https://x"}}}"#,
+        r#"{"strategy":"Webhook","webhook":{"conversionReviewVersions":["v1"],"clientConfig":{"url":"http://x"}}}"#,
     );
     crd.object_mut("spec").expect("a spec").insert("conversion", conversion);
     assert_errors(
         &crd,
-        &["spec.conversion.strategy: Forbidden: this server does not support conversion webhooks; use the strategy \
-         None"],
+        &["spec.conversion.webhookClientConfig.url: Invalid value: \"http\": 'https' is the only allowed URL scheme; \
+           desired format: https://host[/path]"],
     );
 }
 

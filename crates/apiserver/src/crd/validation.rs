@@ -14,6 +14,8 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
 
 use super::{spec, status};
+use crate::builtin::Errors;
+use crate::builtin::admissionregistration::client_config;
 
 /// Validates a new CRD.
 pub(super) fn validate_create(crd: &Map) -> Vec<FieldError> {
@@ -115,18 +117,17 @@ fn conversion(crd_spec: &Map, path: &Path, errors: &mut Vec<FieldError>) {
         }
         return;
     }
-    let before = errors.len();
-    if webhook.is_none_or(|webhook| webhook.get("clientConfig").is_none_or(Value::is_null)) {
-        let path = path.child("webhookClientConfig");
-        errors.push(FieldError::required(&path, "required when strategy is set to Webhook"));
+    let (webhook, mut found) = (spec::map(conversion, "webhook"), Errors::default());
+    let (config_path, versions_path) = (path.child("webhookClientConfig"), path.child("conversionReviewVersions"));
+    match webhook.get("clientConfig").and_then(Value::as_object) {
+        Some(config) => client_config::validate(config, &config_path, &mut found),
+        None => found.push(FieldError::required(&config_path, "required when strategy is set to Webhook")),
     }
-    if webhook.is_none_or(|webhook| spec::list(webhook, "conversionReviewVersions").is_empty()) {
-        errors.push(FieldError::required(&path.child("conversionReviewVersions"), ""));
+    match spec::list(webhook, "conversionReviewVersions") {
+        [] => found.push(FieldError::required(&versions_path, "")),
+        versions => client_config::validate_review_versions(versions, &versions_path, &mut found),
     }
-    if errors.len() == before {
-        let detail = "this server does not support conversion webhooks; use the strategy None";
-        errors.push(FieldError::forbidden(&path.child("strategy"), detail));
-    }
+    errors.extend(found.into_vec());
 }
 
 fn check_stored_versions(crd: &Map, errors: &mut Vec<FieldError>) {

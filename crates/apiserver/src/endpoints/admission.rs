@@ -1,10 +1,10 @@
-//! Runs admission for a write: the namespace lifecycle check and the configured plugins.
+//! Runs admission for a write: the namespace lifecycle check and the in-process plugins.
 
 use allotment_machinery::json::{Map, Value};
 use allotment_store::{Entry, Key, Resource};
 use std::sync::Arc;
 
-use super::store;
+use super::{dynamic_admission, store};
 use crate::auth;
 use crate::registry::RegisteredResource;
 use crate::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, Context};
@@ -54,8 +54,9 @@ impl Admission<'_> {
         Ok(object)
     }
 
-    /// Runs the plugins' `validate` hooks, then their `complete` hooks.
+    /// Runs the validating policies and webhooks, then the plugins' `validate` hooks, then their `complete` hooks.
     pub(super) async fn validate(&self, object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
+        let object = dynamic_admission::validate(self, object, old).await?;
         let (object, _) = self.run(object, old, Phase::Validate).await?;
         Ok(self.run(object, old, Phase::Complete).await?.0)
     }

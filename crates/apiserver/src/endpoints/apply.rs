@@ -13,7 +13,7 @@ use super::managed_fields::{self, KindVersions};
 use super::options::{FieldValidation, WriteOptions};
 use super::store::{self, subject};
 use super::update::{MAX_ATTEMPTS, MODIFIED, RevisionSource, replace_tracked};
-use super::{Call, Output, create, decode, metadata};
+use super::{Call, Output, conversion, create, decode, metadata};
 use crate::registry::RegisteredResource;
 use crate::status::{ApiError, Cause};
 
@@ -130,8 +130,9 @@ pub(super) async fn apply(call: &Call<'_>) -> Result<Output, ApiError> {
                 }
             }
         };
-        let old = store::decode(resource, &current.body())?;
-        let object = merge(call, &config, Some(&old), force)?;
+        let mut old = conversion::decode(cx, resource, &current.body()).await?;
+        let merged = |old: &mut Map| merge(call, &config, Some(&*old), force);
+        let object = conversion::with_field_manager(cx, resource, &mut old, merged).await??;
         match replace_tracked(cx, resource, current, old, object, options, RevisionSource::Patched).await {
             Ok(body) => return Ok(Output::Object { code: 200, body }),
             Err(failure) => failure.retry(&mut attempts)?,

@@ -8,10 +8,10 @@ use allotment_store::{Expect, Usage};
 use bytes::Bytes;
 
 use super::admission::{Admission, check_namespace};
-use super::metadata::{dedup_owner_references, drop_self_link, format_time};
+use super::metadata::{check_name, dedup_owner_references, drop_self_link, format_time};
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
-use super::{Call, Output, crds, decode, managed_fields, pods, services};
+use super::{Call, Output, conversion, crds, decode, dynamic_admission, managed_fields, pods, services};
 use crate::auth::{self, Attributes, Decision, check_escalation};
 use crate::registry::{Operation, RegisteredResource};
 use crate::request::RequestInfo;
@@ -96,6 +96,7 @@ pub(super) async fn store_named(
     }
     let admission = begin_admission(cx, resource, namespace, name, dry_run).await?;
     pods::before_create(cx, resource, &mut object).await?;
+    let object = mutate_new(&admission, object).await?;
     let (object, _locks) = admission.lock(object, None).await?;
     let object = admission.mutate(object, None).await?;
     match try_create(&admission, object, dry_run).await {
@@ -124,6 +125,23 @@ async fn begin_admission<'a>(
     Ok(Admission { cx, resource, operation: AdmissionOperation::Create, namespace, name, dry_run })
 }
 
+/// Runs the mutating policies and webhooks. If they change the object, repeats the steps that preceded them.
+async fn mutate_new(admission: &Admission<'_>, object: Map) -> Result<Map, ApiError> {
+    let Admission { cx, resource, namespace, .. } = *admission;
+    let (mut object, changed) = dynamic_admission::mutate(admission, object, None).await?;
+    if changed {
+        check_path_namespace(resource, &mut object, namespace)?;
+        if cx.info.names_object {
+            check_name(&object, &cx.info.name)?;
+        }
+        if let Some(metadata) = metadata_mut(&mut object) {
+            dedup_owner_references(cx, metadata);
+        }
+        pods::before_create(cx, resource, &mut object).await?;
+    }
+    Ok(object)
+}
+
 /// Creates an object, generating its name if necessary. Returns the stored bytes.
 pub(super) async fn store_new(
     cx: &Context,
@@ -132,12 +150,17 @@ pub(super) async fn store_new(
     dry_run: bool,
 ) -> Result<Bytes, ApiError> {
     let text = |field: &str| metadata_str(&object, field).unwrap_or_default().to_owned();
-    let (name, generate_name, namespace) = (text("name"), text("generateName"), text("namespace"));
+    let (name, namespace) = (text("name"), text("namespace"));
     if let Some(metadata) = metadata_mut(&mut object) {
         dedup_owner_references(cx, metadata);
     }
     let admission = begin_admission(cx, resource, &namespace, &name, dry_run).await?;
     pods::before_create(cx, resource, &mut object).await?;
+    let object = mutate_new(&admission, object).await?;
+    // A mutation may have named the object.
+    let [name, generate_name] =
+        ["name", "generateName"].map(|field| metadata_str(&object, field).unwrap_or_default().to_owned());
+    let admission = Admission { name: &name, ..admission };
     let (object, _locks) = admission.lock(object, None).await?;
     let object = admission.mutate(object, None).await?;
     if generate_name.is_empty() {
@@ -210,6 +233,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     pods::check_overhead(cx, resource, &object).await?;
     let mut object = admission.validate(object, None).await?;
     let _naming_guard = crds::before_write(cx, resource, &mut object).await?;
+    let mut object = conversion::to_storage(cx, resource, object).await?;
     let encoded =
         if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let name = metadata_str(&object, "name").unwrap_or_default();
@@ -221,11 +245,11 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     if dry_run {
         return match store::find(cx, &key).await? {
             Some(current) => Err(CreateError::AlreadyExists(already_exists(resource, &object, Some(&current.body())))),
-            None => Ok(crds::create_response(resource, dry_run_body(&object, encoded)?)?),
+            None => Ok(response(resource, dry_run_body(&object, encoded)?)?),
         };
     }
     match store::put(cx, key, Expect::Absent, encoded).await {
-        Ok(entry) => Ok(crds::create_response(resource, entry.body().into_owned())?),
+        Ok(entry) => Ok(response(resource, entry.body().into_owned())?),
         Err(WriteError::Conflict(current)) => {
             let current = current.as_ref().map(|entry| entry.body());
             Err(CreateError::AlreadyExists(already_exists(resource, &object, current.as_ref().map(|body| &***body))))
@@ -235,6 +259,11 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
             Err(CreateError::Other(error))
         }
     }
+}
+
+/// Removes the status that kube-apiserver's controllers would set only after the response.
+fn response(resource: &RegisteredResource, body: Bytes) -> Result<Bytes, ApiError> {
+    crds::create_response(resource, dynamic_admission::create_response(resource, body))
 }
 
 /// Returns the dry-run response: the object as it would be stored, with the client's resourceVersion.

@@ -15,7 +15,7 @@ use super::metadata::format_time;
 use super::options::{DeleteOptions, ListOptions, Propagation};
 use super::store::{self, WriteError, subject};
 use super::update::MAX_ATTEMPTS;
-use super::{Call, Output, crds, decode};
+use super::{Call, Output, crds, decode, dynamic_admission};
 use crate::negotiation::BodyMedia;
 use crate::registry::RegisteredResource;
 use crate::server::{AdmissionOperation, Context};
@@ -120,6 +120,7 @@ async fn delete_object(
         let operation = AdmissionOperation::Delete;
         let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
         let old = Value::Object(old);
+        dynamic_admission::admit_deletion(&admission, &old, options).await?;
         let locks = admission.lock_for_delete(&old).await?;
         if admission.is_stale(&locks, &current).await? {
             current = store::get(cx, resource, &key).await?;

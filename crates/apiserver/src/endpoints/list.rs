@@ -12,7 +12,7 @@ use memchr::memmem::Finder;
 
 use super::options::{ListOptions, RevisionMatch};
 use super::store::{self, LazyObject};
-use super::{Call, Output};
+use super::{Call, Output, conversion};
 use crate::registry::RegisteredResource;
 use crate::status::ApiError;
 
@@ -172,6 +172,7 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, predicate: &Pre
         at = Some(page.revision);
         let count = page.entries.len();
         let mut read = 0;
+        let converted = converted_for_selection(call, predicate, &page.entries).await?;
         for (index, entry) in page.entries.into_iter().enumerate() {
             after = Some((Arc::clone(&entry.namespace), Arc::clone(&entry.name)));
             if !everything {
@@ -180,7 +181,7 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, predicate: &Pre
                     read = 0;
                     tokio::task::yield_now().await;
                 }
-                if !predicate.matches(call.resource, &LazyObject::new(&entry)) {
+                if !predicate.matches(call.resource, &LazyObject::new(converted.get(index).unwrap_or(&entry))) {
                     continue;
                 }
             }
@@ -199,6 +200,19 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, predicate: &Pre
     }
 }
 
+/// Returns the entries in the requested version if the field selector needs the conversion webhook, otherwise none.
+async fn converted_for_selection(
+    call: &Call<'_>,
+    predicate: &Predicate,
+    entries: &[Arc<Entry>],
+) -> Result<Vec<Arc<Entry>>, ApiError> {
+    let reads_content = || predicate.fields.terms().iter().any(|term| !term.field.starts_with("metadata."));
+    if !conversion::has_webhook(call.resource) || !reads_content() {
+        return Ok(Vec::new());
+    }
+    Box::pin(conversion::entries(call.cx, call.resource, entries)).await
+}
+
 /// Returns whether kube-apiserver serves `resourceVersion=0` lists of this kind from its watch cache, which ignores
 /// `limit`. It does so for everything except Events.
 fn uses_watch_cache(resource: &RegisteredResource) -> bool {
@@ -215,8 +229,10 @@ async fn list_single(call: &Call<'_>, name: &str, predicate: &Predicate) -> Resu
     // Read the revision first, so the object is never older than the list's revision.
     let revision = call.cx.server.store().revision().await.map_err(|error| store::api_error(&error))?;
     let found = store::find(call.cx, &store::key(call.cx, call.resource, &call.object_namespace(), name)).await?;
-    let entries: Vec<_> =
-        found.into_iter().filter(|entry| predicate.matches(call.resource, &LazyObject::new(entry))).collect();
+    let converted = converted_for_selection(call, predicate, found.as_slice()).await?;
+    let matches =
+        |entry: &Arc<Entry>| predicate.matches(call.resource, &LazyObject::new(converted.first().unwrap_or(entry)));
+    let entries: Vec<_> = found.into_iter().filter(matches).collect();
     let revision = entries.iter().map(|entry| entry.revision).fold(revision, Revision::max);
     Ok(ListPage { revision, entries, continue_token: String::new(), remaining: None })
 }

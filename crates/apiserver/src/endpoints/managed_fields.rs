@@ -7,6 +7,7 @@ use allotment_machinery::apply::{FieldManager, FieldSet, Managers, TypeRef, Vers
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 
+use super::conversion::{self, Conversions};
 use super::metadata::format_time;
 use crate::registry::{RegisteredResource, Version};
 use crate::server::Context;
@@ -40,13 +41,14 @@ fn is_printable(character: char) -> bool {
 /// A kind's versions, as the field manager of one endpoint sees them.
 pub(super) struct KindVersions<'a> {
     resource: &'a RegisteredResource,
+    conversions: &'a Conversions,
     /// The fields that the endpoint resets, by API version.
     reset: Vec<(String, FieldSet)>,
 }
 
 impl<'a> KindVersions<'a> {
     pub(super) fn new(cx: &'a Context, resource: &'a RegisteredResource) -> Self {
-        KindVersions { resource, reset: reset_fields(resource, &cx.info.subresource) }
+        KindVersions { resource, conversions: &cx.conversions, reset: reset_fields(resource, &cx.info.subresource) }
     }
 
     /// Finds a version of the kind. Events are served in two groups. Versions of the other group are not found, so
@@ -67,6 +69,9 @@ impl Versions for KindVersions<'_> {
         let (Some(_), Some(new)) = (self.find(from), self.find(to)) else {
             return Err(format!("cannot convert objects from {from} to {to}"));
         };
+        if conversion::has_webhook(self.resource) {
+            return self.conversions.require(object, to);
+        }
         let kind = &self.resource.kind;
         let mut object = object.clone();
         object.insert("apiVersion", to);

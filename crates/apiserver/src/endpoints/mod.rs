@@ -2,10 +2,12 @@
 
 mod admission;
 mod apply;
+mod conversion;
 mod crds;
 mod create;
 mod decode;
 mod delete;
+mod dynamic_admission;
 mod field_order;
 mod get;
 mod list;
@@ -32,10 +34,12 @@ use futures::Stream;
 use crate::negotiation::{self, Accept, BodyMedia};
 use crate::query::Query;
 use crate::registry::RegisteredResource;
-use crate::server::Context;
+use crate::server::{AdmissionOperation, Context};
 use crate::status::ApiError;
 
+pub(crate) use conversion::Conversions;
 pub(crate) use delete::delete_entry;
+pub(crate) use dynamic_admission::{ConfigurationCache, is_configuration};
 pub(crate) use list::ListPage;
 pub(crate) use managed_fields::manager_name;
 pub(crate) use options::Propagation;
@@ -75,6 +79,13 @@ impl Call<'_> {
         if self.resource.kind.namespaced { self.cx.info.namespace.clone() } else { String::new() }
     }
 
+    /// Returns the admission attributes of a write to a subresource of the requested object.
+    fn admission(&self, operation: AdmissionOperation, dry_run: bool) -> admission::Admission<'_> {
+        let Call { cx, resource, .. } = *self;
+        let namespace = if resource.kind.namespaced { cx.info.namespace.as_str() } else { "" };
+        admission::Admission { cx, resource, operation, namespace, name: &cx.info.name, dry_run }
+    }
+
     fn body_media(&self) -> Result<BodyMedia, ApiError> {
         negotiation::body_media(self.content_type)
     }
@@ -85,6 +96,10 @@ pub(crate) async fn handle(call: &Call<'_>) -> Result<render::Rendered, ApiError
     let output = match call.cx.info.subresource.as_str() {
         "" => main_resource(call).await?,
         name => Box::pin(subresource(call, name)).await?,
+    };
+    let output = match conversion::has_webhook(call.resource) {
+        true => Box::pin(conversion::output(call.cx, call.resource, output)).await?,
+        false => output,
     };
     render::render(call, output).await
 }
@@ -120,7 +135,9 @@ async fn subresource(call: &Call<'_>, name: &str) -> Result<Output, ApiError> {
         }
         (Some((subresource, connect)), "create") => {
             let options = options::WriteOptions::parse(call.query, "CreateOptions")?;
-            let object = decode::subresource_object(call, subresource, options.field_validation)?;
+            let mut object = decode::subresource_object(call, subresource, options.field_validation)?;
+            let admission = call.admission(AdmissionOperation::Create, options.dry_run);
+            dynamic_admission::admit_subresource(&admission, &mut object, None).await?;
             let value = connect.create(call.cx, object, options.dry_run).await?;
             Ok(Output::Value { code: 201, value })
         }

@@ -9,7 +9,7 @@ use allotment_machinery::patch::merge;
 use super::options::{FieldValidation, WriteOptions};
 use super::store::{self, subject};
 use super::update::{MAX_ATTEMPTS, MODIFIED, RevisionSource, redacted, replace};
-use super::{Call, Output, apply, create, decode, metadata};
+use super::{Call, Output, apply, conversion, create, decode, metadata};
 use crate::negotiation::unsupported_media;
 use crate::registry::RegisteredResource;
 use crate::status::ApiError;
@@ -44,7 +44,7 @@ pub(super) async fn patch(call: &Call<'_>) -> Result<Output, ApiError> {
     let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
         let current = store::get(cx, resource, &key).await?;
-        let old = store::decode(resource, &current.body())?;
+        let old = conversion::decode(cx, resource, &current.body()).await?;
         let object = patched(call, patch_type, old, options.field_validation)?;
         match replace(cx, resource, current, object, options, RevisionSource::Patched).await {
             Ok(body) => return Ok(Output::Object { code: 200, body }),

@@ -15,10 +15,11 @@ use super::get::check_revision;
 use super::options::WriteOptions;
 use super::store::{self, subject};
 use super::update::{MAX_ATTEMPTS, RevisionSource, check_uid, replace_tracked};
-use super::{Call, Output, decode, managed_fields, metadata, patch};
+use super::{Call, Output, conversion, decode, dynamic_admission, managed_fields, metadata, patch};
 use crate::builtin;
 use crate::negotiation::BodyMedia;
 use crate::registry::{RegisteredResource, Scale};
+use crate::server::AdmissionOperation;
 use crate::status::ApiError;
 
 /// Handles a request on `/scale`.
@@ -37,7 +38,7 @@ async fn get(call: &Call<'_>, scale: &Scale) -> Result<Output, ApiError> {
     check_revision(call).await?;
     let key = store::request_key(call)?;
     let entry = store::get(call.cx, call.resource, &key).await?;
-    let object = store::decode(call.resource, &entry.body())?;
+    let object = conversion::decode(call.cx, call.resource, &entry.body()).await?;
     check_present(scale, &object)?;
     Ok(Output::Value { code: 200, value: scale_of(scale, &object) })
 }
@@ -65,18 +66,33 @@ async fn set(call: &Call<'_>, scale: &Scale) -> Result<Output, ApiError> {
             None if applies => change.insert(Change::Apply(configuration(call, options)?, force)),
             None => change.insert(Change::Patch),
         };
-        let old = store::decode(resource, &current.body())?;
-        let object = apply_change(call, scale, &old, change)?;
+        let old = conversion::decode(cx, resource, &current.body()).await?;
+        let mut object = apply_change(call, scale, &old, change)?;
+        admit(call, scale, &old, &mut object, options.dry_run).await?;
         check_uid(resource, &object, &current, options.dry_run)?;
         match replace_tracked(cx, resource, current, old, object, options, RevisionSource::Patched).await {
             Ok(body) => {
-                let value = scale_of(scale, &store::decode(resource, &body)?);
+                let value = scale_of(scale, &conversion::decode(cx, resource, &body).await?);
                 return Ok(Output::Value { code: 200, value });
             }
             Err(failure) => failure.retry(&mut attempts)?,
         }
     }
     Err(ApiError::conflict(subject(resource, &key.name), "the object keeps changing; please try again"))
+}
+
+/// Runs the webhooks and policies, which see the old and the new Scale.
+async fn admit(call: &Call<'_>, scale: &Scale, old: &Map, object: &mut Map, dry_run: bool) -> Result<(), ApiError> {
+    let admission = call.admission(AdmissionOperation::Update, dry_run);
+    if !dynamic_admission::is_configured(&admission).await? {
+        return Ok(());
+    }
+    let mut new = scale_of(scale, object);
+    if dynamic_admission::admit_subresource(&admission, &mut new, Some(&scale_of(scale, old))).await? {
+        let replicas = number_at(".spec.replicas", &new);
+        set_replicas(scale, object, &DesiredScale { replicas, resource_version: None, uid: None })?;
+    }
+    Ok(())
 }
 
 /// Decodes the body of an apply to `/scale`.

@@ -10,7 +10,7 @@ use allotment_machinery::object::{Encoded, metadata_mut};
 use allotment_store::{Entry, Expect, Key, Resource, Revision, StoreError, Write};
 use bytes::Bytes;
 
-use super::Call;
+use super::{Call, conversion};
 use crate::registry::RegisteredResource;
 use crate::server::Context;
 use crate::status::{ApiError, Cause, Details, ErrorSubject};
@@ -172,33 +172,44 @@ pub(super) fn needs_conversion(resource: &RegisteredResource) -> bool {
     resource.kind.strategy.stores_other_form() || resource.version().schema.reads_need_work()
 }
 
-/// Decodes a stored object into the requested version, with `apiVersion` and `kind`.
+/// Decodes a stored object into the requested version, with `apiVersion` and `kind`. If the kind has a conversion
+/// webhook, the object stays in the version in which it is stored.
 pub(super) fn decode(resource: &RegisteredResource, body: &[u8]) -> Result<Map, ApiError> {
     let parsed = json::parse(body).ok();
     let Some(Value::Object(mut object)) = parsed else {
         return Err(ApiError::internal("failed to decode a stored object"));
     };
+    let mut version = resource.version();
+    if let Some(webhook) = resource.kind.strategy.conversion_webhook() {
+        let name = webhook.take_version(&mut object);
+        let stored = resource.kind.versions.iter().find(|version| version.name == name);
+        version = stored.ok_or_else(|| {
+            ApiError::internal(format!("the object is stored in version {name}; add that version to its CRD again"))
+        })?;
+    }
     if needs_conversion(resource) {
         resource.kind.strategy.to_shown(&mut object);
-        resource.version().schema.read_stored(&mut object);
+        version.schema.read_stored(&mut object);
     }
-    object.insert("apiVersion", resource.api_version());
+    object.insert("apiVersion", version.api_version(&resource.kind.group));
     object.insert("kind", resource.kind.kind.as_str());
     Ok(object)
 }
 
-/// Converts an object to the storage version and encodes it.
+/// Converts an object to the storage version and encodes it. If the kind has a conversion webhook, the object keeps its
+/// version.
 pub(super) fn encode(resource: &RegisteredResource, object: &Map) -> Result<Encoded, ApiError> {
     let storage = resource.kind.versions.iter().find(|version| version.storage);
-    let other_version = storage.filter(|version| version.name != resource.version().name);
+    let other_version =
+        storage.filter(|version| version.name != resource.version().name && !conversion::has_webhook(resource));
     let encoded = if resource.kind.strategy.stores_other_form() || other_version.is_some() {
         let mut stored = object.clone();
-        resource.kind.strategy.to_stored(&mut stored);
         if let Some(version) = other_version {
             // As in Kubernetes, fields that the storage version lacks are pruned.
             let decoded = version.schema.decode(&mut stored);
             decoded.map_err(|error| ApiError::bad_request(error.message))?;
         }
+        resource.kind.strategy.to_stored(&mut stored);
         Encoded::of(&stored)
     } else {
         Encoded::of(object)

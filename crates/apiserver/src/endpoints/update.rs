@@ -14,7 +14,9 @@ use super::admission::{Admission, Locks};
 use super::crds::NamingGuard;
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
-use super::{Call, Output, crds, create, decode, managed_fields, metadata, pods, services};
+use super::{
+    Call, Output, conversion, crds, create, decode, dynamic_admission, managed_fields, metadata, pods, services,
+};
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
 use crate::server::{AdmissionOperation, Context, QuotaPermit, Reservation};
@@ -188,9 +190,13 @@ pub(super) async fn replace(
     options: WriteOptions,
     revision: RevisionSource,
 ) -> Result<Bytes, AttemptError> {
-    let mut old = store::decode(resource, &current.body())?;
+    let mut old = conversion::decode(cx, resource, &current.body()).await?;
     let entries = managed_fields::take_entries(&mut old);
-    managed_fields::track_update(cx, resource, &old, entries.as_ref(), &mut object);
+    let track = |object: &mut Map| managed_fields::track_update(cx, resource, &old, entries.as_ref(), object);
+    if conversion::with_field_manager(cx, resource, &mut object, track).await.is_err() {
+        // As in Kubernetes, the update proceeds without the managers if the conversion webhook fails.
+        track(&mut object);
+    }
     let options =
         WriteOptions { number_type_changed: resource.version().schema.settle_numbers(&mut object), ..options };
     if let (Some(metadata), Some(entries)) = (metadata_mut(&mut old), entries) {
@@ -251,7 +257,7 @@ async fn prepare_update(
     cx: &Context,
     resource: &RegisteredResource,
     before: &Value,
-    mut object: Map,
+    object: Map,
     current: &Entry,
     options: WriteOptions,
 ) -> Result<(Map, Option<Reservation>, (Locks, NamingGuard)), AttemptError> {
@@ -259,6 +265,13 @@ async fn prepare_update(
     let empty = Map::new();
     let old = before.as_object().unwrap_or(&empty);
     let old_metadata = old.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
+    let operation = AdmissionOperation::Update;
+    let (namespace, name) = (&*current.namespace, &*current.name);
+    let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
+    let (mut object, mutated) = dynamic_admission::mutate(&admission, object, Some(before)).await?;
+    if mutated {
+        check_names(cx, resource, &mut object)?;
+    }
     if let Some(metadata) = metadata_mut(&mut object) {
         metadata::preserve_system_fields(metadata, old_metadata, options.dry_run);
         metadata::dedup_owner_references(cx, metadata);
@@ -266,9 +279,6 @@ async fn prepare_update(
     if subresource == "status" {
         object = merge_status(resource, old, object);
     }
-    let operation = AdmissionOperation::Update;
-    let (namespace, name) = (&*current.namespace, &*current.name);
-    let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
     let (object, locks) = admission.lock(object, Some(before)).await?;
     if admission.is_stale(&locks, current).await? {
         return Err(AttemptError::Stale);
@@ -398,9 +408,10 @@ async fn write(
     cx: &Context,
     resource: &RegisteredResource,
     current: &Entry,
-    mut object: Map,
+    object: Map,
     dry_run: bool,
 ) -> Result<Bytes, AttemptError> {
+    let mut object = conversion::to_storage(cx, resource, object).await?;
     let encoded =
         if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let unchanged = Bytes::from(encoded.at_revision(current.revision.0));

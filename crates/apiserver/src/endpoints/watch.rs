@@ -19,7 +19,7 @@ use super::list::{self, Predicate};
 use super::options::ListOptions;
 use super::render::Renderer;
 use super::store::{self, LazyObject};
-use super::{Call, Output};
+use super::{Call, Output, conversion};
 use crate::auth::WatchGuard;
 use crate::body::CHUNK_SIZE;
 use crate::registry::RegisteredResource;
@@ -63,6 +63,8 @@ struct WatchStream {
     stopped: Pin<Box<WaitForCancellationFutureOwned>>,
     ended: bool,
     guard: Option<WatchGuard>,
+    /// The context for calls to the kind's conversion webhook, if it has one.
+    converter: Option<Box<Context>>,
     /// The revision of the last event read from `source`.
     last_event: Revision,
     /// Counts against the tenant's watch limit.
@@ -108,6 +110,13 @@ async fn open(
             }
         }
     }
+    let converter = conversion::has_webhook(call.resource).then(|| {
+        let cx = call.cx;
+        Box::new(Context::new(cx.server.clone(), Arc::clone(&cx.tenant), Arc::clone(&cx.user), cx.info.clone()))
+    });
+    if converter.is_some() {
+        initial = Box::pin(conversion::entries(call.cx, call.resource, &initial)).await?;
+    }
     let now = Instant::now();
     let ends_initial = options.send_initial_events == Some(true) && options.bookmarks && start.is_ok();
     let opened = match start {
@@ -138,6 +147,7 @@ async fn open(
         stopped: Box::pin(call.cx.tenant.stop_watches.child_token().cancelled_owned()),
         ended: false,
         guard: WatchGuard::new(call.cx, call.parts),
+        converter,
         last_event: Revision::default(),
         _permit: permit,
     };
@@ -215,14 +225,34 @@ impl WatchStream {
                     self.bookmark = Some(Box::pin(sleep_until(Instant::now() + BOOKMARK_INTERVAL)));
                     self.write_bookmark(self.source.progress(), false, &mut out);
                 }
-                event = self.source.next() => {
-                    self.write_next(event.map(Some), &mut out);
-                    self.write_ready(&mut out);
-                }
+                event = self.source.next() => match event {
+                    Ok(event) if self.converter.is_some() => Box::pin(self.write_converted(&event, &mut out)).await,
+                    event => {
+                        self.write_next(event.map(Some), &mut out);
+                        self.write_ready(&mut out);
+                    }
+                },
                 () = check_due(&mut self.guard) => break,
             }
         }
         Some(out)
+    }
+
+    /// Appends an event after its conversion by the webhook. A failure ends the watch.
+    async fn write_converted(&mut self, event: &Event, out: &mut Vec<u8>) {
+        let Some(cx) = &self.converter else { return };
+        let converted = tokio::select! {
+            biased;
+            () = self.stopped.as_mut() => Err(ApiError::unavailable("the cluster is stopping")),
+            event = conversion::event(cx, &self.resource, event, !self.predicate.is_everything()) => event,
+        };
+        match converted {
+            Ok(event) => self.write_event(&event, out),
+            Err(error) => {
+                self.ended = true;
+                out.extend_from_slice(&error_frame(&error));
+            }
+        }
     }
 
     /// Appends up to one chunk of initial events, and their closing bookmark after the last.

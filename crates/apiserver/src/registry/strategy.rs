@@ -9,6 +9,7 @@ use allotment_machinery::names::NameRule;
 use jiff::Timestamp;
 
 use super::Warnings;
+use crate::crd::ConversionWebhook;
 
 /// The write that a hook is called for.
 #[derive(Clone, Copy, Debug)]
@@ -168,6 +169,11 @@ pub trait Strategy: Debug + Send + Sync + 'static {
 
     /// Converts a stored object to the served representation.
     fn to_shown(&self, _object: &mut Map) {}
+
+    /// Returns the webhook that converts between the kind's versions, if its CRD has one.
+    fn conversion_webhook(&self) -> Option<&ConversionWebhook> {
+        None
+    }
 
     /// Returns the message for a 403 error if the object must never be deleted.
     fn refuses_deletion(&self, _object: &Map) -> Option<String> {

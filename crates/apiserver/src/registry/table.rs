@@ -75,6 +75,19 @@ impl Registry {
         })
     }
 
+    /// Returns all versions of all kinds that represent the same objects as `resource`.
+    pub(crate) fn equivalents(&self, resource: &RegisteredResource) -> Vec<RegisteredResource> {
+        let own = &resource.kind;
+        let kinds: Vec<&Arc<Kind>> = match own.custom {
+            true => vec![own],
+            false => {
+                self.kinds().filter(|kind| kind.plural == own.plural && kind.resource() == own.resource()).collect()
+            }
+        };
+        let versions = kinds.into_iter().flat_map(|kind| (0..kind.versions.len()).map(move |index| (kind, index)));
+        versions.map(|(kind, index)| RegisteredResource { kind: Arc::clone(kind), index }).collect()
+    }
+
     /// Returns the built-in kinds, then the custom kinds, each ordered by group and plural name.
     pub fn kinds(&self) -> impl Iterator<Item = &Arc<Kind>> {
         self.builtin.values().chain(self.custom.values()).flat_map(BTreeMap::values).flatten()

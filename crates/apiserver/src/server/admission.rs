@@ -70,6 +70,12 @@ pub trait InProcessAdmission: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns whether a write bypasses the tenant's webhooks and admission policies, as those of in-process users do.
+    /// This does not depend on [`InProcessAdmission::covers`].
+    fn exempts(&self, _user: &UserInfo, _group: &str, _resource: &str, _namespace: &str, _name: &str) -> bool {
+        false
+    }
+
     /// Acquires the locks that serialize this write with conflicting ones. The server holds the guard until the write
     /// succeeds or fails.
     async fn turn(&self, _request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {

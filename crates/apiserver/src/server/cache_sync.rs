@@ -1,6 +1,6 @@
-//! Keeps each tenant's CRD registry and RBAC index in sync with the store.
+//! Keeps each tenant's CRD registry, RBAC index and admission configuration in sync with the store.
 //!
-//! One task watches the store for all tenants. A write to a CRD or an RBAC object returns only after that task has
+//! One task watches the store for all tenants. A write to one of these objects returns only after that task has
 //! applied it, so the change is in effect for the client's next request. The task also notifies the open watches whose
 //! access a write may have revoked.
 
@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use super::{ApiServer, TenantState};
 use crate::auth::Dependency;
 use crate::crd;
+use crate::endpoints::is_configuration;
 use crate::status::ApiError;
 
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
@@ -64,7 +65,7 @@ impl SyncedRevision {
 }
 
 fn is_cached(resource: &Resource) -> bool {
-    resource.as_str() == CRDS || RBAC_RESOURCES.contains(&resource.as_str())
+    resource.as_str() == CRDS || RBAC_RESOURCES.contains(&resource.as_str()) || is_configuration(resource)
 }
 
 impl ApiServer {
@@ -137,6 +138,7 @@ impl ApiServer {
         let mut resume_from = newest;
         for tenant in self.tenants() {
             tenant.access.reset();
+            tenant.admission.invalidate();
             if let Err(error) = self.load(&tenant).await {
                 tracing::error!(tenant = tenant.tenant.as_str(), %error, "failed to reload CRDs");
                 // The next watch from this compacted revision fails too, which retries the reload.
@@ -176,7 +178,9 @@ impl ApiServer {
 
 impl TenantState {
     async fn apply(&self, event: &Event, server: &ApiServer) {
-        if event.entry.resource.as_str() != CRDS {
+        if is_configuration(&event.entry.resource) {
+            self.admission.invalidate();
+        } else if event.entry.resource.as_str() != CRDS {
             self.access.apply(event);
         } else if event.revision > *self.loaded.lock().await {
             // The initial list includes older events. Replaying them could restore a deleted CRD.

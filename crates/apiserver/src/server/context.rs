@@ -4,8 +4,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{ApiServer, TenantState};
 use crate::auth::UserInfo;
+use crate::endpoints::Conversions;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
+use crate::webhook::RequestSlot;
 
 /// The context of one request.
 #[derive(Debug)]
@@ -21,12 +23,15 @@ pub struct Context {
     /// The field manager. May be empty.
     pub manager: String,
     warnings: Mutex<Warnings>,
+    pub(crate) slot: RequestSlot,
+    pub(crate) conversions: Conversions,
 }
 
 impl Context {
     /// Creates the context for a request by `user`.
     pub fn new(server: ApiServer, tenant: Arc<TenantState>, user: Arc<UserInfo>, info: RequestInfo) -> Self {
-        Context { server, tenant, user, info, manager: String::new(), warnings: Mutex::default() }
+        let (slot, conversions) = Default::default();
+        Context { server, tenant, user, info, manager: String::new(), warnings: Mutex::default(), slot, conversions }
     }
 
     /// Adds a warning to the response, unless the warning limit is reached.

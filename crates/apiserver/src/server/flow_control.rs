@@ -2,7 +2,7 @@
 //!
 //! # Flow
 //! After authentication and after its body is read, a request acquires a [`Seat`] and holds it until its handler
-//! returns. If none is free, the request is queued. Queues are served round-robin by tenant and then by user, so one
+//! returns or calls a webhook. If none is free, the request is queued. Queues are served round-robin by tenant and then by user, so one
 //! client's backlog does not delay the others. Streaming a list or a watch needs no seat; watches have their own limit.
 //!
 //! # Guarantees

@@ -42,6 +42,7 @@ use crate::metrics::Metrics;
 use crate::openapi::DocumentCache;
 use crate::registry::Registry;
 use crate::status::ApiError;
+use crate::webhook::AddressRange;
 
 #[expect(deprecated, reason = "keeps the former public path")]
 pub use crate::deprecated::AdmissionTurn;
@@ -98,6 +99,7 @@ struct Shared {
     quota_policy: OnceLock<Arc<dyn QuotaPolicy>>,
     /// The size of all client writes in flight.
     pending_writes: quota::PendingGrowth,
+    webhook_allowed_addresses: OnceLock<Vec<AddressRange>>,
     tasks: TaskTracker,
     stop: CancellationToken,
     /// Cancelled when a critical task panics.
@@ -134,6 +136,7 @@ impl ApiServer {
                 large_list_seats: FlowControl::for_large_lists(),
                 quota_policy: OnceLock::new(),
                 pending_writes: quota::PendingGrowth::default(),
+                webhook_allowed_addresses: OnceLock::new(),
                 tasks: TaskTracker::new(),
                 stop: CancellationToken::new(),
                 fatal_error: CancellationToken::new(),
@@ -155,6 +158,16 @@ impl ApiServer {
     /// Starts deleting the platform's Events after an hour, and all but the newest 10,000. Call it at most once.
     pub fn start_event_expiry(&self) {
         self.spawn_critical("the Event expiry", controllers::expire_events(self.clone()));
+    }
+
+    /// Lets webhook calls reach addresses that are otherwise blocked: loopback and link-local addresses, and those of
+    /// this host. Only the first call has an effect.
+    pub fn set_webhook_allowed_addresses(&self, ranges: Vec<AddressRange>) {
+        self.shared.webhook_allowed_addresses.get_or_init(|| ranges);
+    }
+
+    pub(crate) fn webhook_allowed_addresses(&self) -> &[AddressRange] {
+        self.shared.webhook_allowed_addresses.get().map_or(&[], Vec::as_slice)
     }
 
     /// Spawns a task that the server cannot work correctly without.

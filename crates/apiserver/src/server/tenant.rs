@@ -3,7 +3,7 @@
 use std::fmt;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use allotment_machinery::schema::Interner;
 use allotment_store::{Revision, Template, Tenant};
@@ -15,7 +15,9 @@ use super::flow_control::MAX_WATCHES;
 use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
+use crate::endpoints::ConfigurationCache;
 use crate::registry::Registry;
+use crate::webhook::TenantCalls;
 
 /// The configuration of a tenant.
 pub struct TenantConfig {
@@ -64,6 +66,9 @@ pub struct TenantState {
     pub(crate) watches: Arc<Semaphore>,
     /// Cancelled when the server stops or the tenant is suspended.
     pub(crate) stop_watches: CancellationToken,
+    /// The tenant's webhooks and admission policies.
+    pub(crate) admission: ConfigurationCache,
+    webhook_calls: OnceLock<Box<TenantCalls>>,
     published: RwLock<Published>,
     registry: RwLock<Arc<Registry>>,
     /// Deduplicates CRD schemas across tenants.
@@ -103,6 +108,8 @@ impl TenantState {
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             naming: Arc::default(),
             stop_watches: stop.child_token(),
+            admission: ConfigurationCache::default(),
+            webhook_calls: OnceLock::new(),
             published: RwLock::new(published),
             registry: RwLock::new(registry),
             interner,
@@ -153,6 +160,11 @@ impl TenantState {
 
     pub(super) fn publish(&self, version: Arc<str>, root_ca_pem: Arc<str>) {
         *self.published.write().unwrap_or_else(PoisonError::into_inner) = Published { version, root_ca_pem };
+    }
+
+    /// Returns the limits and connections of the tenant's webhook calls, which the first call creates.
+    pub(crate) fn webhook_calls(&self) -> &TenantCalls {
+        self.webhook_calls.get_or_init(Box::default)
     }
 
     /// Returns a snapshot of the registry. A request uses one snapshot throughout.

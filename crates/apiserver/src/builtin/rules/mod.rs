@@ -2,7 +2,7 @@
 //!
 //! It also implements the rule that only the `/status` subresource can change an object's status.
 
-pub(super) mod accessors;
+pub(crate) mod accessors;
 pub(super) mod addresses;
 pub(super) mod checks;
 mod errors;

@@ -1,0 +1,174 @@
+//! Compiles the CEL expressions of admission policies and match conditions.
+
+use std::sync::LazyLock;
+
+use allotment_cel::{AccessCheck, Activation, Authorizer, Budget, CompileError, Environment, Program, ResultType};
+use allotment_machinery::json::Value;
+use allotment_machinery::schema::{Additional, Schema, SchemaRef, Shape};
+
+/// The prefix of the message of a [`CompileError`].
+pub(crate) const COMPILATION_FAILED: &str = "compilation failed: ";
+
+/// The type of `request`.
+static REQUEST: LazyLock<Schema> = LazyLock::new(|| {
+    let extra = map_of(list_of(string()));
+    let user = record(&["username", "uid"], [("groups", list_of(string())), ("extra", extra)]);
+    let kind = SchemaRef::from(record(&["group", "version", "kind"], []));
+    let resource = SchemaRef::from(record(&["group", "version", "resource"], []));
+    record(
+        &["subResource", "requestSubResource", "name", "namespace", "operation"],
+        [
+            ("kind", kind.clone()),
+            ("requestKind", kind),
+            ("resource", resource.clone()),
+            ("requestResource", resource),
+            ("userInfo", user.into()),
+            ("dryRun", Schema::of(Shape::Boolean).into()),
+            // CEL treats this shape as `dyn`.
+            ("options", Schema::of(Shape::IntOrString).into()),
+        ],
+    )
+});
+
+/// An expression and the result of its compilation.
+#[derive(Debug)]
+pub(crate) struct Expression {
+    pub(crate) source: String,
+    pub(crate) program: Result<Program, String>,
+}
+
+/// The type that an expression must have. `dyn` is always accepted, and the value is checked after evaluation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Returns {
+    Bool,
+    String,
+    StringOrNull,
+    ApplyConfiguration,
+    JsonPatch,
+}
+
+/// The values of the variables that a [`Compiler`] declares. An absent object is null.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Inputs<'a> {
+    pub(crate) object: &'a Value,
+    pub(crate) old: &'a Value,
+    pub(crate) request: &'a Value,
+    pub(crate) namespace: &'a Value,
+    /// `None` if the expressions were compiled without `params`.
+    pub(crate) params: Option<&'a Value>,
+    /// The results of [`Compiler::define`], with their names.
+    pub(crate) variables: &'a [(String, Expression)],
+}
+
+/// A compiler for the expressions of one object, which share a budget.
+pub(crate) struct Compiler<'s> {
+    environment: Environment<'s>,
+    budget: Budget,
+}
+
+impl<'s> Compiler<'s> {
+    /// Creates a compiler in which `object`, `oldObject` and `params` are `dyn`.
+    pub(crate) fn new(has_params: bool) -> Self {
+        static ANY: LazyLock<Schema> = LazyLock::new(|| Schema::of(Shape::Any));
+        Compiler::typed(&ANY, has_params.then_some(&*ANY))
+    }
+
+    /// Creates a compiler that checks expressions against the schemas of the object and the params.
+    pub(crate) fn typed(object: &'s Schema, params: Option<&'s Schema>) -> Self {
+        static NAMESPACE: LazyLock<allotment_machinery::schema::NamedSchema> =
+            LazyLock::new(|| crate::builtin::message_schema("core/v1.Namespace"));
+        let environment = Environment::default()
+            .with_schema("object", object)
+            .with_schema("oldObject", object)
+            .with_schema("request", &REQUEST)
+            .with_schema("namespaceObject", NAMESPACE.get())
+            .with_authorizer();
+        let environment = match params {
+            Some(params) => environment.with_schema("params", params),
+            None => environment,
+        };
+        Compiler { environment, budget: Budget::default() }
+    }
+
+    /// Allows `Object{…}` and `JSONPatch{…}` in the following expressions.
+    pub(crate) fn allow_constructors(&mut self) {
+        self.environment = std::mem::take(&mut self.environment).with_constructors();
+    }
+
+    /// Compiles a variable, which the following expressions can read as `variables.NAME`.
+    pub(crate) fn define(&mut self, name: &str, source: &str) -> Expression {
+        let program = self.environment.define(format!("variables.{name}"), source, &mut self.budget);
+        Expression { source: source.to_owned(), program: program.map_err(compilation_failed) }
+    }
+
+    pub(crate) fn compile(&mut self, source: &str, returns: Returns) -> Expression {
+        let program = self.environment.compile(source, &mut self.budget).map_err(compilation_failed);
+        Expression { source: source.to_owned(), program: program.and_then(|program| returns.check(program)) }
+    }
+}
+
+impl<'a> Inputs<'a> {
+    /// Binds the variables in the order in which [`Compiler`] declares them.
+    pub(crate) fn bind(self, authorizer: Authorizer<'a>, request: AccessCheck) -> Result<Activation<'a>, String> {
+        let mut activation = Activation::default();
+        for value in [self.object, self.old, self.request, self.namespace] {
+            activation.bind(value);
+        }
+        activation.bind_authorizer(authorizer, request);
+        if let Some(params) = self.params {
+            activation.bind(params);
+        }
+        for (name, definition) in self.variables {
+            activation.bind_computed(name, definition.program()?);
+        }
+        Ok(activation)
+    }
+}
+
+impl Expression {
+    /// Returns the program. It is missing only if another version of the server accepted the expression.
+    pub(crate) fn program(&self) -> Result<&Program, String> {
+        self.program.as_ref().map_err(|error| format!("compilation error: {error}"))
+    }
+}
+
+impl Returns {
+    fn check(self, program: Program) -> Result<Program, String> {
+        let actual = program.type_name();
+        let (expected, fits) = match self {
+            Returns::Bool => ("bool", actual == "bool"),
+            Returns::String => ("string", actual == "string"),
+            Returns::StringOrNull => ("one of [string null_type]", matches!(actual, "string" | "null")),
+            Returns::ApplyConfiguration => ("Object", false),
+            Returns::JsonPatch => ("list(JSONPatch)", actual == "list(dyn)"),
+        };
+        if fits || program.result_type() == ResultType::Dynamic {
+            return Ok(program);
+        }
+        Err(format!("must evaluate to {expected} but got {actual}"))
+    }
+}
+
+fn compilation_failed(error: CompileError) -> String {
+    format!("{COMPILATION_FAILED}{error}")
+}
+
+fn string() -> SchemaRef {
+    Schema::of(Shape::String).into()
+}
+
+fn list_of(items: SchemaRef) -> SchemaRef {
+    let mut list = Schema::of(Shape::Array);
+    list.items = Some(items);
+    list.into()
+}
+
+fn map_of(values: SchemaRef) -> SchemaRef {
+    let mut map = Schema::of(Shape::Object);
+    map.additional = Additional::Values(values);
+    map.into()
+}
+
+fn record<const N: usize>(strings: &[&'static str], others: [(&'static str, SchemaRef); N]) -> Schema {
+    Schema::object(strings.iter().map(|name| (*name, string())).chain(others))
+}

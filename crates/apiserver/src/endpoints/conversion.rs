@@ -1,0 +1,238 @@
+//! Converts objects between the versions of a kind, with a call to the CRD's conversion webhook if it has one.
+//!
+//! For such a kind, [`store::decode`] returns an object in the version in which it is stored, and [`store::encode`]
+//! records the version that it is given. Handlers convert at their boundaries with the functions here, which do
+//! nothing for other kinds. Deletion needs no conversion, so a broken webhook cannot block it.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use allotment_machinery::json::Map;
+use allotment_machinery::object::metadata_str;
+use allotment_store::{Entry, Event};
+use bytes::Bytes;
+
+use super::{Output, store};
+use crate::builtin::accessors::string;
+use crate::registry::RegisteredResource;
+use crate::server::Context;
+use crate::status::ApiError;
+use crate::webhook::{self, CallError};
+
+/// The timeout of one call, as in Kubernetes.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Size at which a list is split into another review, so that the responses stay within their limit.
+const MAX_BATCH_BYTES: usize = 1 << 20;
+/// Maximum conversions that a request remembers. An apply needs about six for each version that has a field manager.
+const MAX_REMEMBERED: usize = 64;
+
+/// The webhook conversions of one request.
+#[derive(Debug, Default)]
+pub(crate) struct Conversions(Mutex<Memory>);
+
+#[derive(Debug, Default)]
+struct Memory {
+    /// Each object with the result of its conversion.
+    done: Vec<(Map, Map)>,
+    /// The first object that the field manager needed in another `apiVersion`.
+    missing: Option<(Map, String)>,
+}
+
+impl Conversions {
+    /// Returns an earlier conversion. Otherwise records it as missing, for [`with_field_manager`] to provide.
+    pub(super) fn require(&self, object: &Map, api_version: &str) -> Result<Map, String> {
+        self.find(object, api_version).ok_or_else(|| {
+            self.lock().missing.get_or_insert_with(|| (object.clone(), api_version.to_owned()));
+            format!("the object has not been converted to {api_version}")
+        })
+    }
+
+    fn find(&self, object: &Map, api_version: &str) -> Option<Map> {
+        let memory = self.lock();
+        let found = memory.done.iter().find(|(from, to)| string(to, "apiVersion") == api_version && from == object);
+        found.map(|(_, converted)| converted.clone())
+    }
+
+    fn remember(&self, object: Map, converted: Map) {
+        let mut memory = self.lock();
+        if memory.done.len() == MAX_REMEMBERED {
+            memory.done.remove(0);
+        }
+        memory.done.push((object, converted));
+    }
+
+    fn take_missing(&self) -> Option<(Map, String)> {
+        self.lock().missing.take()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Memory> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns whether the kind's CRD has a conversion webhook.
+pub(super) fn has_webhook(resource: &RegisteredResource) -> bool {
+    resource.kind.strategy.conversion_webhook().is_some()
+}
+
+/// Decodes a stored object into the version of `resource`.
+pub(super) async fn decode(cx: &Context, resource: &RegisteredResource, body: &[u8]) -> Result<Map, ApiError> {
+    let object = store::decode(resource, body)?;
+    if !has_webhook(resource) {
+        return Ok(object);
+    }
+    Box::pin(convert_one(cx, resource, object, &resource.api_version())).await
+}
+
+/// Converts an object that is about to be encoded to the storage version.
+pub(super) async fn to_storage(cx: &Context, resource: &RegisteredResource, object: Map) -> Result<Map, ApiError> {
+    match resource.kind.versions.iter().find(|version| version.storage) {
+        Some(storage) if has_webhook(resource) => {
+            Box::pin(convert_one(cx, resource, object, &storage.api_version(&resource.kind.group))).await
+        }
+        _ => Ok(object),
+    }
+}
+
+/// Converts an object of any kind between two equivalent resources.
+pub(super) async fn convert(
+    cx: &Context,
+    from: &RegisteredResource,
+    to: &RegisteredResource,
+    mut object: Map,
+) -> Result<Map, ApiError> {
+    if has_webhook(to) {
+        return convert_one(cx, to, object, &to.api_version()).await;
+    }
+    if !Arc::ptr_eq(&from.kind, &to.kind) && !to.kind.custom {
+        from.kind.strategy.to_stored(&mut object);
+        to.kind.strategy.to_shown(&mut object);
+        to.version().schema.read_stored(&mut object);
+    }
+    object.insert("apiVersion", to.api_version());
+    Ok(object)
+}
+
+/// Runs `work`, which uses the field manager. The field manager is synchronous, so `work` is repeated from the original
+/// `object` until all conversions that it needs are available.
+pub(super) async fn with_field_manager<T>(
+    cx: &Context,
+    resource: &RegisteredResource,
+    object: &mut Map,
+    work: impl Fn(&mut Map) -> T,
+) -> Result<T, ApiError> {
+    if !has_webhook(resource) {
+        return Ok(work(object));
+    }
+    for _ in 0..MAX_REMEMBERED {
+        cx.conversions.take_missing();
+        let mut attempt = object.clone();
+        let result = work(&mut attempt);
+        let Some((missing, api_version)) = cx.conversions.take_missing() else {
+            *object = attempt;
+            return Ok(result);
+        };
+        Box::pin(convert_one(cx, resource, missing, &api_version)).await?;
+    }
+    Err(ApiError::internal("metadata.managedFields refers to too many versions; reset it to [{}]"))
+}
+
+/// Converts the stored objects in a handler's result to the requested version.
+pub(super) async fn output(cx: &Context, resource: &RegisteredResource, output: Output) -> Result<Output, ApiError> {
+    Ok(match output {
+        Output::Object { code, body } => {
+            let object = decode(cx, resource, &body).await?;
+            let encoded = store::encode(resource, &object)?;
+            let body = match metadata_str(&object, "resourceVersion").and_then(|text| text.parse().ok()) {
+                Some(revision) => encoded.at_revision(revision),
+                None => encoded.bytes,
+            };
+            Output::Object { code, body: Bytes::from(body) }
+        }
+        Output::List(mut page) => {
+            page.entries = entries(cx, resource, &page.entries).await?;
+            Output::List(page)
+        }
+        other => other,
+    })
+}
+
+/// Returns copies of stored entries that hold their objects in the version of `resource`.
+pub(super) async fn entries(
+    cx: &Context,
+    resource: &RegisteredResource,
+    stored: &[Arc<Entry>],
+) -> Result<Vec<Arc<Entry>>, ApiError> {
+    let (mut entries, api_version) = (stored.to_vec(), resource.api_version());
+    let (mut positions, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for (position, entry) in stored.iter().enumerate() {
+        tokio::task::coop::consume_budget().await;
+        let object = store::decode(resource, &entry.body())?;
+        if string(&object, "apiVersion") != api_version {
+            bytes += entry.body_len();
+            positions.push(position);
+            batch.push(object);
+        }
+        if !batch.is_empty() && (bytes >= MAX_BATCH_BYTES || position + 1 == stored.len()) {
+            let converted = call(cx, resource, &std::mem::take(&mut batch), &api_version).await?;
+            for (position, object) in positions.drain(..).zip(converted) {
+                let (key, revision) = (stored[position].key(&cx.tenant.tenant), stored[position].revision);
+                entries[position] = Arc::new(Entry::of(key, revision, store::encode(resource, &object)?));
+            }
+            bytes = 0;
+        }
+    }
+    Ok(entries)
+}
+
+/// Converts a watch event. The previous state is converted only if `with_previous` is set.
+pub(super) async fn event(
+    cx: &Context,
+    resource: &RegisteredResource,
+    event: &Event,
+    with_previous: bool,
+) -> Result<Event, ApiError> {
+    let mut stored = vec![Arc::clone(&event.entry)];
+    stored.extend(event.previous.clone().filter(|_| with_previous));
+    let mut converted = entries(cx, resource, &stored).await?;
+    let (entry, previous) = (converted.remove(0), converted.pop());
+    Ok(Event { tenant: event.tenant.clone(), revision: event.revision, kind: event.kind, entry, previous })
+}
+
+async fn convert_one(cx: &Context, resource: &RegisteredResource, object: Map, to: &str) -> Result<Map, ApiError> {
+    if string(&object, "apiVersion") == to {
+        return Ok(object);
+    }
+    if let Some(converted) = cx.conversions.find(&object, to) {
+        return Ok(converted);
+    }
+    let converted = call(cx, resource, std::slice::from_ref(&object), to).await?.remove(0);
+    cx.conversions.remember(object, converted.clone());
+    Ok(converted)
+}
+
+/// Calls the webhook. Returns one pruned object for each of `objects`, which must not be empty.
+async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: &str) -> Result<Vec<Map>, ApiError> {
+    let kind = &resource.kind;
+    let version = kind.versions.iter().find(|version| version.api_version(&kind.group) == to);
+    let (Some(webhook), Some(version)) = (kind.strategy.conversion_webhook(), version) else {
+        return Err(ApiError::internal(format!("cannot convert a {} to {to}", kind.kind)));
+    };
+    let failed = |problem: String| {
+        let from = string(&objects[0], "apiVersion");
+        ApiError::new(500, "", format!("conversion webhook for {from}, Kind={} {problem}", kind.kind))
+    };
+    let uid = cx.server.entropy().uid();
+    let review = webhook.review(&uid, objects, to);
+    let review = webhook::call(cx, &webhook.target, &review, CALL_TIMEOUT).await;
+    let review = review.map_err(|error| match error {
+        CallError::Overloaded(error) => error,
+        error => failed(format!("failed: {error}")),
+    })?;
+    let mut converted = webhook.converted_objects(review, &uid, objects, to).map_err(failed)?;
+    for object in &mut converted {
+        version.schema.decode(object).map_err(|error| failed(format!("returned invalid object: {error}")))?;
+        version.schema.settle_numbers(object);
+    }
+    Ok(converted)
+}

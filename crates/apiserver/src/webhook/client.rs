@@ -1,0 +1,160 @@
+//! Sends one review to a webhook over HTTP/1.1 and TLS.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use allotment_machinery::json::{self, Value};
+use bytes::Bytes;
+use http::{Request, Response, Uri, header};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use rustls_pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
+
+use super::address::{self, BlockedAddress};
+use super::limits::{CONNECTION_LIFETIME, Connection};
+use super::target::{Target, host};
+use crate::server::Context;
+use crate::status::ApiError;
+
+/// Maximum size of a response. It fits a patch that replaces the largest object, in base64.
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
+/// Maximum addresses that one call tries, so that a call cannot scan a network.
+const MAX_ADDRESSES: usize = 8;
+/// Time to connect to one address while others remain to be tried.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The reason why a call returned no review.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CallError {
+    /// The webhook has no address that calls may reach.
+    #[error("Post {url:?}: {cause}")]
+    Blocked { url: String, cause: BlockedAddress },
+    /// The webhook is unreachable or too slow, or its response is not JSON.
+    #[error("Post {url:?}: {cause}")]
+    Failed { url: String, cause: String },
+    /// The tenant has too many calls. The request must fail whatever the webhook's `failurePolicy` is.
+    #[error("{0}")]
+    Overloaded(ApiError),
+}
+
+/// Posts `review` to a webhook and returns the parsed response. `timeout` is at most 30 seconds.
+pub(crate) async fn call(cx: &Context, target: &Target, review: &Value, timeout: Duration) -> Result<Value, CallError> {
+    let tenant = cx.tenant.webhook_calls();
+    let overloaded = || {
+        let message = "too many requests in this cluster are waiting for webhooks; retry later";
+        CallError::Overloaded(ApiError::too_many_requests(message))
+    };
+    if !cx.slot.release_seat(tenant) {
+        return Err(overloaded());
+    }
+    // The wait has its own timeout, so that a flood of requests cannot make a webhook fail open.
+    let _permit = tokio::time::timeout(timeout, tenant.calls.acquire()).await.map_err(|_| overloaded())?;
+    let call = Call { cx, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
+    let response = tokio::time::timeout(timeout, call.exchange(review.to_vec().into())).await;
+    response.unwrap_or_else(|_| Err(call.failed("context deadline exceeded")))
+}
+
+struct Call<'a> {
+    cx: &'a Context,
+    target: &'a Target,
+    url: String,
+}
+
+impl Call<'_> {
+    fn failed(&self, cause: impl ToString) -> CallError {
+        CallError::Failed { url: self.url.clone(), cause: cause.to_string() }
+    }
+
+    async fn exchange(&self, body: Bytes) -> Result<Value, CallError> {
+        let uri: Uri = self.url.parse().map_err(|error: http::uri::InvalidUri| self.failed(error))?;
+        let addresses = self.permitted_addresses(&uri).await?;
+        // The webhook may have closed an idle connection, so a failure there is retried on a new one.
+        if let Some(mut idle) = self.cx.tenant.webhook_calls().take_idle(&self.target.identity, &addresses)
+            && let Ok(response) = self.send(&mut idle, &uri, body.clone()).await
+        {
+            return self.read(idle, response).await;
+        }
+        let mut connection = self.connect(&uri, &addresses).await?;
+        let response = self.send(&mut connection, &uri, body).await?;
+        self.read(connection, response).await
+    }
+
+    /// Resolves the target. Only the returned addresses are dialed, so a name cannot change after the check.
+    async fn permitted_addresses(&self, uri: &Uri) -> Result<Vec<SocketAddr>, CallError> {
+        let mut addresses = self.target.resolve(self.cx, uri).await.map_err(|cause| self.failed(cause))?;
+        addresses.truncate(MAX_ADDRESSES);
+        let mut blocked = None;
+        addresses.retain(|candidate| {
+            let verdict = address::check(candidate.ip(), self.cx.server.webhook_allowed_addresses(), address::is_local);
+            blocked = blocked.or(verdict.err());
+            verdict.is_ok()
+        });
+        match blocked {
+            Some(cause) if addresses.is_empty() => Err(CallError::Blocked { url: self.url.clone(), cause }),
+            _ => Ok(addresses),
+        }
+    }
+
+    async fn dial(&self, addresses: &[SocketAddr]) -> Result<(SocketAddr, TcpStream), CallError> {
+        let Some((last, others)) = addresses.split_last() else { return Err(self.failed("the host has no address")) };
+        for address in others {
+            if let Ok(Ok(stream)) = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(*address)).await {
+                return Ok((*address, stream));
+            }
+        }
+        let stream = TcpStream::connect(*last).await;
+        Ok((*last, stream.map_err(|error| self.failed(format!("dial tcp {last}: connect: {error}").to_lowercase()))?))
+    }
+
+    async fn connect(&self, uri: &Uri, addresses: &[SocketAddr]) -> Result<Connection, CallError> {
+        let connector = TlsConnector::from(self.target.tls().map_err(|cause| self.failed(cause))?);
+        let name = ServerName::try_from(host(uri).to_owned()).map_err(|error| self.failed(error))?;
+        let (address, stream) = self.dial(addresses).await?;
+        stream.set_nodelay(true).map_err(|error| self.failed(error))?;
+        let stream = connector.connect(name, stream).await.map_err(|error| self.failed(format!("tls: {error}")))?;
+        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
+        let (sender, driver) = handshake.map_err(|error| self.failed(error))?;
+        let stopped = self.cx.server.stopping().clone().cancelled_owned();
+        self.cx.server.tasks().spawn(async move {
+            tokio::select! {
+                biased;
+                () = stopped => {}
+                // The call that uses the connection reports its errors.
+                _ = tokio::time::timeout(CONNECTION_LIFETIME, driver) => {}
+            }
+        });
+        Ok(Connection { identity: self.target.identity, address, opened: Instant::now(), sender })
+    }
+
+    async fn send(&self, connection: &mut Connection, uri: &Uri, body: Bytes) -> Result<Response<Incoming>, CallError> {
+        let request = Request::post(format!("{}?{}", uri.path(), uri.query().unwrap_or_default()))
+            .header(header::HOST, uri.authority().map_or("", |authority| authority.as_str()))
+            .header(header::USER_AGENT, "kube-apiserver-admission")
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::ACCEPT, "application/json, */*")
+            .body(Full::new(body));
+        let request = request.map_err(|error| self.failed(error))?;
+        connection.sender.ready().await.map_err(|error| self.failed(error))?;
+        connection.sender.send_request(request).await.map_err(|error| self.failed(error))
+    }
+
+    /// Reads a response. Errors never quote its body, because the peer may be a service other than a webhook.
+    async fn read(&self, connection: Connection, response: Response<Incoming>) -> Result<Value, CallError> {
+        if !response.status().is_success() {
+            return Err(self.failed(format!("the webhook responded with {}", response.status())));
+        }
+        let body = match Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await {
+            Ok(body) => body.to_bytes(),
+            Err(error) if error.is::<LengthLimitError>() => {
+                return Err(self.failed(format!("the response is larger than {MAX_RESPONSE_BYTES} bytes")));
+            }
+            Err(error) => return Err(self.failed(error)),
+        };
+        self.cx.tenant.webhook_calls().keep_idle(connection);
+        json::parse(&body).map_err(|_| self.failed("the response is not JSON"))
+    }
+}

@@ -1,0 +1,17 @@
+//! The client that calls admission and conversion webhooks.
+//!
+//! # Guarantees
+//! - The server connects only to addresses that [`address`] permits. It checks each address after name resolution.
+//! - A call sends no credentials, follows no redirect and uses no proxy. Its duration and response size are limited.
+//! - A request that waits for a webhook holds no flow control seat, so slow webhooks delay only their own tenant.
+
+mod address;
+mod client;
+mod limits;
+mod target;
+mod tls;
+
+pub use address::{AddressRange, AddressRangeError};
+pub(crate) use client::{CallError, call};
+pub(crate) use limits::{RequestSlot, TenantCalls};
+pub(crate) use target::Target;

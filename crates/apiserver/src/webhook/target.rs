@@ -1,0 +1,133 @@
+//! A webhook's `clientConfig`, and its resolution to socket addresses.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
+
+use allotment_machinery::json::{self, Map, Value};
+use allotment_pki::sha256;
+use allotment_store::{Key, ListQuery, Resource, Scope};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::Uri;
+use rustls::ClientConfig;
+
+use super::tls;
+use crate::builtin::accessors::{int, items, object, object_at, string, strings};
+use crate::server::Context;
+
+const HTTPS_PORT: u16 = 443;
+const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+
+/// The location of a webhook and the CAs that verify it.
+#[derive(Debug)]
+pub(crate) struct Target {
+    /// The URL without a query. A Service has the host `NAME.NAMESPACE.svc`.
+    pub(super) url: String,
+    /// The namespace and name of the Service, if the configuration refers to one.
+    service: Option<(String, String)>,
+    ca_bundle: Vec<u8>,
+    /// A digest of the URL's host and the CA bundle. Targets with equal digests can share connections.
+    pub(super) identity: [u8; 32],
+    tls: OnceLock<Result<Arc<ClientConfig>, &'static str>>,
+}
+
+impl Target {
+    /// Reads a validated `clientConfig`.
+    pub(crate) fn new(config: &Map) -> Self {
+        let service = object(config, "service");
+        let url = service.map_or_else(
+            || string(config, "url").trim_end_matches(['?', '#']).to_owned(),
+            |service| {
+                let [name, namespace, path] = ["name", "namespace", "path"].map(|field| string(service, field));
+                format!("https://{name}.{namespace}.svc:{}{path}", int(service, "port").unwrap_or(HTTPS_PORT.into()))
+            },
+        );
+        let service = service.map(|service| (string(service, "namespace").into(), string(service, "name").into()));
+        let ca_bundle = STANDARD.decode(string(config, "caBundle")).unwrap_or_default();
+        let host = url.split('/').nth(2).unwrap_or_default();
+        let identity = sha256(&[host.as_bytes(), b"/".as_slice(), ca_bundle.as_slice()].concat());
+        Target { url, service, ca_bundle, identity, tls: OnceLock::new() }
+    }
+
+    pub(super) fn tls(&self) -> Result<Arc<ClientConfig>, &'static str> {
+        self.tls.get_or_init(|| tls::client_config(&self.ca_bundle)).clone()
+    }
+
+    /// Returns the addresses of the webhook at `uri`. A Service resolves to its ready endpoints in the tenant.
+    pub(super) async fn resolve(&self, cx: &Context, uri: &Uri) -> Result<Vec<SocketAddr>, String> {
+        let port = uri.port_u16().unwrap_or(HTTPS_PORT);
+        let Some((namespace, name)) = &self.service else { return lookup(host(uri), port).await };
+        let (store, tenant, namespace) = (cx.server.store(), &cx.tenant.tenant, Arc::<str>::from(namespace.as_str()));
+        let resource = Resource::new("services", "");
+        let key = Key { tenant: tenant.clone(), resource, namespace: namespace.clone(), name: name.as_str().into() };
+        let service = store.get(&key).await.map_err(|error| error.to_string())?;
+        let service = service.and_then(|entry| json::parse(&entry.body()).ok());
+        let spec = service.as_ref().and_then(|service| service.get("spec")?.as_object());
+        let spec = spec.ok_or_else(|| format!("service {name:?} not found"))?;
+        if string(spec, "type") == "ExternalName" {
+            return lookup(string(spec, "externalName"), port).await;
+        }
+        let service_port = items(spec, "ports").find(|(_, candidate)| int(candidate, "port") == Some(port.into()));
+        let (_, service_port) =
+            service_port.ok_or_else(|| format!("no service port {port} found for service {name:?}"))?;
+        let resource = Resource::new("endpointslices", "discovery.k8s.io");
+        let scope = Scope { tenant: tenant.clone(), resource, namespace: Some(namespace) };
+        let page = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await;
+        let mut addresses = Vec::new();
+        for entry in page.map_err(|error| error.to_string())?.entries {
+            if let Ok(Value::Object(slice)) = json::parse(&entry.body()) {
+                addresses.extend(ready_endpoints(&slice, name, string(service_port, "name")));
+            }
+        }
+        if addresses.is_empty() { Err(format!("no endpoints available for service {name:?}")) } else { Ok(addresses) }
+    }
+}
+
+/// Returns the host of a URI, without the brackets of an IPv6 address.
+pub(super) fn host(uri: &Uri) -> &str {
+    uri.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+async fn lookup(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
+    let addresses = tokio::net::lookup_host((host, port)).await;
+    addresses.map(Iterator::collect).map_err(|error| format!("lookup {host}: {error}"))
+}
+
+/// Returns the ready endpoints of an EndpointSlice, if it belongs to `service` and has the port `port_name`.
+fn ready_endpoints(slice: &Map, service: &str, port_name: &str) -> Vec<SocketAddr> {
+    let owner = object_at(slice, &["metadata", "labels"]).map(|labels| string(labels, SERVICE_NAME_LABEL));
+    let port = items(slice, "ports").find(|(_, port)| string(port, "name") == port_name);
+    let port = port.and_then(|(_, port)| u16::try_from(int(port, "port")?).ok());
+    let Some(port) = port.filter(|_| owner == Some(service)) else { return Vec::new() };
+    let mut addresses = Vec::new();
+    for (_, endpoint) in items(slice, "endpoints") {
+        let ready = object(endpoint, "conditions").and_then(|conditions| conditions.get("ready")?.as_bool());
+        let address = strings(endpoint, "addresses").next().and_then(|address| address.parse::<IpAddr>().ok());
+        addresses.extend(address.filter(|_| ready != Some(false)).map(|address| SocketAddr::new(address, port)));
+    }
+    addresses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selects_ready_endpoints_by_service_and_port_name() {
+        let slice = allotment_machinery::json!({
+            "metadata": {"labels": {SERVICE_NAME_LABEL: "hooks"}},
+            "ports": [{"name": "metrics", "port": 8080}, {"name": "https", "port": 9443}],
+            "endpoints": [
+                {"addresses": ["192.0.2.1"], "conditions": {"ready": false}},
+                {"addresses": ["192.0.2.2"], "conditions": {"ready": true}},
+                {"addresses": ["192.0.2.3", "192.0.2.4"]}
+            ]
+        });
+        let found = |service, port| -> Vec<String> {
+            let addresses = ready_endpoints(slice.as_object().expect("an object"), service, port);
+            addresses.iter().map(ToString::to_string).collect()
+        };
+        assert_eq!(found("hooks", "https"), ["192.0.2.2:9443", "192.0.2.3:9443"]);
+        assert!(found("other", "https").is_empty() && found("hooks", "").is_empty());
+    }
+}
