@@ -99,8 +99,16 @@ impl Cursor<'_> {
 fn syntax_error(source: &str, error: &cel::ParseError) -> CompileError {
     let (line, column) = (error.pos.0.unsigned_abs(), error.pos.1.unsigned_abs());
     let start: usize = source.split_inclusive('\n').take(line - 1).map(str::len).sum();
-    let problem = error.msg.trim_start_matches("Syntax error: ").replace("expecting expression", EXPRESSION_START);
-    CompileError::at(source, start + column.saturating_sub(1), &format!("Syntax error: {problem}"))
+    let offset = start + column.saturating_sub(1);
+    let problem = match error.msg.trim_start_matches("Syntax error: ") {
+        // cel-go has no token `=`. Its lexer fails at the next character, and quotes both.
+        problem if problem.starts_with("mismatched input '='") => {
+            let text: String = source.get(offset..).unwrap_or_default().chars().take(2).collect();
+            format!("token recognition error at: '{text}'")
+        }
+        problem => problem.replace("expecting expression", EXPRESSION_START),
+    };
+    CompileError::at(source, offset, &format!("Syntax error: {problem}"))
 }
 
 /// Returns the significant tokens up to the first invalid one, at which the parser also stops.
