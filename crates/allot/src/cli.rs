@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_apiserver::AddressRange;
 use allotment_machinery::names;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
@@ -199,6 +200,9 @@ pub(crate) struct Up {
     /// Make workloads in all logical clusters report ready, although nothing runs
     #[arg(long)]
     pub(crate) simulate_rollouts: bool,
+    /// Let webhooks in logical clusters use loopback, link-local or this host's addresses in this range. Repeatable
+    #[arg(long = "allow-webhook-address", value_name = "CIDR")]
+    pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
 }
 
 /// Lifetimes and deadlines shared by `allot up` and `allot controllers`.
@@ -265,6 +269,9 @@ pub(crate) struct Controllers {
     /// Make workloads in all logical clusters report ready, although nothing runs
     #[arg(long)]
     pub(crate) simulate_rollouts: bool,
+    /// Let webhooks in logical clusters use loopback, link-local or this host's addresses in this range. Repeatable
+    #[arg(long = "allow-webhook-address", value_name = "CIDR")]
+    pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
 }
 
 /// A reference to a port of a Kubernetes Service.

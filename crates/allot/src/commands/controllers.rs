@@ -101,6 +101,7 @@ fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
         environment: arguments.environment,
         tenant_limits: arguments.limits.into(),
         simulate_rollouts: arguments.simulate_rollouts,
+        webhook_allowed_addresses: arguments.webhook_allowed_addresses,
         leaf_lifetime: arguments.lifetimes.leaf_lifetime,
         settings: Settings {
             access_token_lifetime: arguments.lifetimes.access_token_lifetime,

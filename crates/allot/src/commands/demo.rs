@@ -97,6 +97,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
         provisioning_deadline: Duration::from_secs(30 * 60),
         tenant_limits: Default::default(),
         simulate_rollouts: arguments.garden,
+        webhook_allowed_addresses: Vec::new(),
         leaf_lifetime: Duration::from_secs(24 * 3600),
         kubeconfig: None,
         provider_dir: None,

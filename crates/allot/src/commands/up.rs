@@ -49,6 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         provisioning_deadline: arguments.lifetimes.provisioning_deadline,
         tenant_limits: arguments.limits.into(),
         simulate_rollouts: arguments.simulate_rollouts,
+        webhook_allowed_addresses: arguments.webhook_allowed_addresses,
         leaf_lifetime: arguments.lifetimes.leaf_lifetime,
         kubeconfig: target.kubeconfig.clone(),
         provider_dir: arguments.provider_dir,

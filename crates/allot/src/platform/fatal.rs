@@ -100,6 +100,7 @@ mod tests {
             provisioning_deadline: Duration::from_secs(60),
             tenant_limits: Default::default(),
             simulate_rollouts: false,
+            webhook_allowed_addresses: Vec::new(),
             leaf_lifetime: Duration::from_secs(3600),
             kubeconfig: None,
             provider_dir: None,

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
+use allotment_apiserver::AddressRange;
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
@@ -69,6 +70,7 @@ pub(crate) struct Options {
     /// The default storage quota of logical clusters.
     pub(crate) tenant_limits: TenantLimits,
     pub(crate) simulate_rollouts: bool,
+    pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
     /// An additional path to write the admin kubeconfig to.
     pub(crate) kubeconfig: Option<PathBuf>,
     /// The directory of allowed provider executables. If unset, none may run.
@@ -154,6 +156,7 @@ impl Platform {
         let certificates = Arc::new(ServingCertificates::new(&serving)?);
         landscape.clusters().set_tenant_limits(options.tenant_limits);
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);
+        server.set_webhook_allowed_addresses(options.webhook_allowed_addresses.clone());
         landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
+use allotment_apiserver::AddressRange;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
@@ -77,6 +78,7 @@ pub(crate) struct ReplicaOptions {
     /// The default storage quota of logical clusters.
     pub(crate) tenant_limits: TenantLimits,
     pub(crate) simulate_rollouts: bool,
+    pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
     pub(crate) settings: Settings,
 }
 
@@ -102,6 +104,7 @@ pub(crate) struct Replica {
     leaf_lifetime: Duration,
     tenant_limits: TenantLimits,
     simulate_rollouts: bool,
+    webhook_allowed_addresses: Vec<AddressRange>,
     webhooks: Webhooks,
     metrics: Metrics,
     tasks: Tasks,
@@ -189,6 +192,7 @@ impl Replica {
             leaf_lifetime: options.leaf_lifetime,
             tenant_limits: options.tenant_limits,
             simulate_rollouts: options.simulate_rollouts,
+            webhook_allowed_addresses: options.webhook_allowed_addresses,
             webhooks,
             metrics,
             tasks,
@@ -464,6 +468,7 @@ impl Replica {
         let clusters = LogicalClusters::serve(config, None, Vec::new());
         clusters.set_tenant_limits(self.tenant_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
+        clusters.server().set_webhook_allowed_addresses(self.webhook_allowed_addresses.clone());
         clusters.set_fleet_options(super::fleets::options());
         clusters.set_serving_certificates(certificates.clone());
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());

@@ -60,6 +60,7 @@ impl TestReplica {
             environment: "test".to_owned(),
             tenant_limits: Default::default(),
             simulate_rollouts: false,
+            webhook_allowed_addresses: Vec::new(),
             leaf_lifetime: Duration::from_secs(3600),
             settings: Settings {
                 access_token_lifetime: Duration::from_secs(3600),
