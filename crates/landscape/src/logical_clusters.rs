@@ -92,7 +92,7 @@ impl LogicalClusters {
     ) -> Self {
         let LogicalClustersConfig { store, seams: env, keys, root_ca_pem, created, url, home, programs } = config;
         let index = Arc::new(ClusterIndex::default());
-        let prefixes = Arc::new(PrefixPolicy::new(index.clone()));
+        let prefixes = Arc::new(PrefixPolicy::new(index.clone(), store.clone()));
         let mut chain: Vec<Arc<dyn InProcessAdmission>> = admission.into_iter().collect();
         chain.push(prefixes.clone());
         let workloads = Arc::new(Workloads::new(index.clone()));

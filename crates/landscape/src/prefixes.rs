@@ -1,14 +1,19 @@
 //! Enforces the name prefix policy in logical clusters. `allotment-core` decides which identities it applies to.
+//!
+//! It also keeps tenants from configuring webhooks and admission policies, and keeps those from blocking revocation.
 
 use std::fmt;
 use std::sync::Arc;
 
+use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::Controllers;
-use allotment_core::access::{ClusterScopedWrite, NamesAllowed, names_allowed};
+use allotment_core::access::prefix_policy::POLICY_NAME;
+use allotment_core::access::{ClusterScopedWrite, NamesAllowed, is_access_object, names_allowed};
 use allotment_core::requests::owns;
 use allotment_machinery::json::Value;
+use allotment_store::{Key, Resource, Store};
 use async_trait::async_trait;
 
 use crate::cluster_index::ClusterIndex;
@@ -17,9 +22,12 @@ use crate::controllers::CurrentControllers;
 /// API groups of the review resources, which are never stored.
 const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
 
+const ADMISSION_GROUP: &str = "admissionregistration.k8s.io";
+
 /// An admission plugin that restricts tenants to cluster-scoped names with their prefix.
 pub(crate) struct PrefixPolicy {
     index: Arc<ClusterIndex>,
+    store: Arc<dyn Store>,
     controllers: CurrentControllers,
 }
 
@@ -30,8 +38,8 @@ impl fmt::Debug for PrefixPolicy {
 }
 
 impl PrefixPolicy {
-    pub(crate) fn new(index: Arc<ClusterIndex>) -> Self {
-        PrefixPolicy { index, controllers: CurrentControllers::default() }
+    pub(crate) fn new(index: Arc<ClusterIndex>, store: Arc<dyn Store>) -> Self {
+        PrefixPolicy { index, store, controllers: CurrentControllers::default() }
     }
 
     /// Sets the controllers whose cache provides the prefixes.
@@ -52,6 +60,30 @@ impl PrefixPolicy {
             None => NamesAllowed::Any,
         }
     }
+
+    /// Returns the denial message for a write to a nested cluster that is shared. The platform's
+    /// ValidatingAdmissionPolicy enforces the prefixes there, but no policy applies to policies and webhooks. The
+    /// tenants of such a cluster are not known here, so every ServiceAccount counts as one.
+    async fn nested_refusal(
+        &self,
+        request: &AdmissionRequest<'_>,
+        write: ClusterScopedWrite<'_>,
+    ) -> Result<Option<String>, ApiError> {
+        let refusal = write.interception_refusal().or_else(|| {
+            let message = "this cluster is shared: only its operators can change webhooks and admission policies";
+            (request.group == ADMISSION_GROUP).then(|| message.to_owned())
+        });
+        if refusal.is_none()
+            || !request.user.name.starts_with("system:serviceaccount:")
+            || self.index.nested(request.tenant.as_str()).is_none()
+        {
+            return Ok(None);
+        }
+        let resource = Resource::new("validatingadmissionpolicies", ADMISSION_GROUP);
+        let key = Key { tenant: request.tenant.clone(), resource, namespace: "".into(), name: POLICY_NAME.into() };
+        let policy = self.store.get(&key).await.map_err(|error| ApiError::unavailable(error.to_string()))?;
+        Ok(policy.and(refusal))
+    }
 }
 
 #[async_trait]
@@ -60,17 +92,25 @@ impl InProcessAdmission for PrefixPolicy {
         namespace.is_empty() && !REVIEW_GROUPS.contains(&group)
     }
 
+    /// Exempts the platform's writes to a cluster that it reaches over the network, with an administrator's certificate.
+    fn exempts(&self, user: &UserInfo, group: &str, resource: &str, namespace: &str, name: &str) -> bool {
+        user.is_in(GROUP_MASTERS) && is_access_object(group, resource, namespace, name)
+    }
+
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         if request.tenant.is_platform() || request.operation == AdmissionOperation::Connect {
             return Ok(Vec::new());
         }
         let about = ErrorSubject { group: request.group, resource: request.resource, name: request.name };
+        let AdmissionRequest { group, resource, subresource, .. } = *request;
+        let write = ClusterScopedWrite { group, resource, subresource, object: &*request.object };
+        let verdict = |refusal: Option<String>| {
+            refusal.map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
+        };
         match self.allowed(request.tenant.as_str(), &request.user.name) {
-            NamesAllowed::Any => Ok(Vec::new()),
+            NamesAllowed::Any => verdict(self.nested_refusal(request, write).await?),
             NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
-                let AdmissionRequest { group, resource, subresource, .. } = *request;
-                let write = ClusterScopedWrite { group, resource, subresource, object: &*request.object };
-                write.refusal(&prefix).map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
+                verdict(write.refusal(&prefix).or_else(|| write.interception_refusal()))
             }
             NamesAllowed::Prefix { prefix, request } => {
                 // The ValidatingAdmissionPolicy on other target clusters uses the same wording.

@@ -1,6 +1,8 @@
 //! The conformance suite for providers. Each provider declares its capabilities, and the suite also verifies its
 //! limitations.
 
+mod interception;
+
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
@@ -30,7 +32,8 @@ struct Capabilities {
     /// A trait that selects only this provider.
     vendor_trait: &'static str,
     second: SecondCluster,
-    prefixes: Prefixes,
+    /// Whether the clusters are logical clusters of this process, which limit their webhooks and policies.
+    is_logical: bool,
 }
 
 /// The result of requesting a second dedicated cluster.
@@ -42,25 +45,13 @@ enum SecondCluster {
     MaxClustersReached,
 }
 
-/// The provider's support for name prefixes on shared clusters.
-#[derive(PartialEq)]
-enum Prefixes {
-    /// The API server rejects names outside the tenant's prefix.
-    Enforced,
-    /// The API server has no admission policies, so access to shared clusters stays pending.
-    NotEnforced,
-}
-
 #[tokio::test]
 async fn local_provider_conforms() {
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
-    let capabilities = Capabilities {
-        vendor_trait: "infrastructure/vendor/local",
-        second: SecondCluster::Another,
-        prefixes: Prefixes::Enforced,
-    };
+    let capabilities =
+        Capabilities { vendor_trait: "infrastructure/vendor/local", second: SecondCluster::Another, is_logical: true };
     check_conformance(&admin, &capabilities).await;
     let remaining = records(&admin, "c-").await;
     assert!(remaining.is_empty(), "provider records were not deleted: {remaining:?}");
@@ -74,7 +65,7 @@ async fn example_external_provider_conforms() {
     let capabilities = Capabilities {
         vendor_trait: "infrastructure/vendor/planes",
         second: SecondCluster::Another,
-        prefixes: Prefixes::NotEnforced,
+        is_logical: false,
     };
     check_conformance(&example.admin, &capabilities).await;
 }
@@ -93,7 +84,7 @@ async fn existing_provider_conforms() {
     let capabilities = Capabilities {
         vendor_trait: "infrastructure/vendor/example",
         second: SecondCluster::MaxClustersReached,
-        prefixes: Prefixes::Enforced,
+        is_logical: false,
     };
     check_conformance(&admin, &capabilities).await;
     // The imported cluster's own objects are preserved.
@@ -116,11 +107,8 @@ async fn kind_provider_conforms() {
     let config = json!({"metadata": {"name": "small"},
         "spec": {"providerRef": "kind", "versions": [{"version": "1.36.3"}]}});
     create(&Api::<KindConfig>::all(admin.clone()), config).await;
-    let capabilities = Capabilities {
-        vendor_trait: "infrastructure/vendor/kind",
-        second: SecondCluster::Another,
-        prefixes: Prefixes::Enforced,
-    };
+    let capabilities =
+        Capabilities { vendor_trait: "infrastructure/vendor/kind", second: SecondCluster::Another, is_logical: false };
     check_conformance(&admin, &capabilities).await;
     assert_eq!(kind.clusters(), Vec::<String>::new(), "kind clusters were not deleted");
     let remaining = records(&admin, "kind-").await;
@@ -138,7 +126,7 @@ async fn nested_provider_conforms() {
     let capabilities = Capabilities {
         vendor_trait: "infrastructure/vendor/nested",
         second: SecondCluster::Another,
-        prefixes: Prefixes::Enforced,
+        is_logical: false,
     };
     check_conformance(&admin, &capabilities).await;
     let remaining = records(&admin, "c-").await;
@@ -156,7 +144,7 @@ async fn gardener_provider_conforms() {
     let capabilities = Capabilities {
         vendor_trait: "infrastructure/vendor/sandbox",
         second: SecondCluster::Another,
-        prefixes: Prefixes::NotEnforced,
+        is_logical: true,
     };
     check_conformance(&garden.admin, &capabilities).await;
     for prefix in ["gardener-", "shoot."] {
@@ -257,6 +245,9 @@ async fn check_dedicated_cluster(admin: &Client, capabilities: &Capabilities) {
     assert_eq!(target.get("c").await.expect("the object exists").data.expect("data")["a"], "b");
 
     // A terminating Cluster keeps working while it has tenants.
+    if capabilities.is_logical {
+        interception::block_all_writes(admin, "r").await;
+    }
     clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
     wait_for(&clusters, &name, |cluster| is_condition_true(cluster, "DeletionBlocked")).await;
     assert_eq!(code(target.get("c").await), 200, "the Cluster is still in use");
@@ -286,29 +277,17 @@ async fn check_shared_cluster(admin: &Client, capabilities: &Capabilities) {
     }
     let ((clusters, name), (_, same)) = (cluster_of(admin, "one").await, cluster_of(admin, "two").await);
     assert_eq!(name, same, "the requests must share a Cluster");
-    match capabilities.prefixes {
-        Prefixes::Enforced => {
-            let first = grant_access(admin, "a", "one", tenant_permissions("foo-")).await;
-            let second = grant_access(admin, "b", "two", tenant_permissions("bar-")).await;
-            assert_prefix_enforced(&first, "foo-", "bar-").await;
-            assert_prefix_enforced(&second, "bar-", "foo-").await;
-            for (access, kubeconfig, namespace) in [("a", first, "foo-app"), ("b", second, "bar-app")] {
-                let target = Api::<ConfigMap>::namespaced(client_from(&kubeconfig).await, namespace);
-                revoke(admin, access).await;
-                wait_for_unauthorized(&target).await;
-            }
-        }
-        Prefixes::NotEnforced => {
-            request_access(admin, "a", "one", tenant_permissions("foo-")).await;
-            let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
-            let is_unenforced = |found: &AccessRequest| {
-                let status = found.status.clone().unwrap_or_default();
-                status.status == Some(Verdict::Pending) && status.reason == "PrefixNotEnforced"
-            };
-            let found = wait_for(&access, "a", is_unenforced).await;
-            assert_eq!(found.status.and_then(|status| status.access), None, "no access may be issued");
-            revoke(admin, "a").await;
-        }
+    let first = grant_access(admin, "a", "one", tenant_permissions("foo-")).await;
+    let second = grant_access(admin, "b", "two", tenant_permissions("bar-")).await;
+    assert_prefix_enforced(&first, "foo-", "bar-").await;
+    assert_prefix_enforced(&second, "bar-", "foo-").await;
+    if capabilities.is_logical {
+        interception::assert_tenant_cannot_intercept(admin, "one").await;
+    }
+    for (access, kubeconfig, namespace) in [("a", first, "foo-app"), ("b", second, "bar-app")] {
+        let target = Api::<ConfigMap>::namespaced(client_from(&kubeconfig).await, namespace);
+        revoke(admin, access).await;
+        wait_for_unauthorized(&target).await;
     }
     for request in ["one", "two"] {
         requests.delete(request, &DeleteParams::default()).await.expect("delete succeeds");

@@ -496,9 +496,7 @@ mod tests {
             ),
             (
                 PolicyError::Api(api_error(422, "Invalid")).redacted(),
-                "failed to install the name prefix policy: the API server returned 422 Invalid; logical clusters, such \
-                 as Shoots on the logical runtime, reject ValidatingAdmissionPolicies; request a dedicated Cluster, \
-                 or a shared one with another profile",
+                "failed to install the name prefix policy: the API server returned 422 Invalid",
             ),
         ] {
             assert_eq!(text, expected);

@@ -80,11 +80,6 @@ impl PolicyError {
     /// Returns a status message. It omits text from the server, which can mention other tenants.
     pub(crate) fn redacted(&self) -> String {
         match self {
-            PolicyError::Api(error @ kube::Error::Api(status)) if status.code == 422 => format!(
-                "{self}: {}; logical clusters, such as Shoots on the logical runtime, reject \
-                 ValidatingAdmissionPolicies; request a dedicated Cluster, or a shared one with another profile",
-                redacted_error(error)
-            ),
             PolicyError::Api(error) => format!("{self}: {}", redacted_error(error)),
             other => other.to_string(),
         }
