@@ -23,7 +23,7 @@ use super::{Call, Output, conversion};
 use crate::auth::WatchGuard;
 use crate::body::CHUNK_SIZE;
 use crate::registry::RegisteredResource;
-use crate::server::Context;
+use crate::server::{Context, TenantState};
 use crate::status::ApiError;
 
 /// Watches without `timeoutSeconds` last between this and twice as long, so clients do not all reconnect at once.
@@ -47,6 +47,7 @@ pub(super) async fn watch(call: &Call<'_>) -> Result<Output, ApiError> {
 
 /// The state of an open watch.
 struct WatchStream {
+    tenant: Arc<TenantState>,
     resource: RegisteredResource,
     renderer: Renderer,
     /// The `apiVersion` and `kind` prefix for objects that are sent as stored. `None` if they need conversion.
@@ -134,6 +135,7 @@ async fn open(
         .is_as_stored(call.resource)
         .then(|| type_prefix(&call.resource.api_version(), &call.resource.kind.kind));
     let stream = WatchStream {
+        tenant: Arc::clone(&call.cx.tenant),
         resource: call.resource.clone(),
         renderer,
         as_stored,
@@ -192,6 +194,9 @@ impl WatchStream {
     async fn next(&mut self) -> Option<Bytes> {
         while !self.ended {
             let batch = self.next_batch().await?;
+            if self.is_outdated() {
+                return None;
+            }
             if let Some(guard) = &mut self.guard {
                 let access = tokio::select! {
                     biased;
@@ -209,6 +214,18 @@ impl WatchStream {
             }
         }
         None
+    }
+
+    /// Returns whether the CRD has since got a conversion webhook or another storage version. This watch would misread
+    /// the objects, so it ends, and the client resumes it.
+    fn is_outdated(&self) -> bool {
+        let own = &self.resource.kind;
+        if !own.custom || self.converter.is_some() {
+            return false;
+        }
+        let registry = self.tenant.registry();
+        let current = registry.kinds_of(&own.group, &own.plural).first();
+        current.is_some_and(|current| current.strategy.stores_other_form() && !Arc::ptr_eq(current, own))
     }
 
     /// Returns the events that are ready, up to about one chunk, without waiting for more. A burst then costs one

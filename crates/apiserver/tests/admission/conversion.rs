@@ -40,6 +40,13 @@ fn widget(version: &str, name: &str, spec: Value) -> Value {
 
 /// Creates the Widget `old` while the CRD has only `v1`. Then adds the webhook, and `v2` as the storage version.
 async fn upgraded() -> (Fixture, WebhookServer) {
+    let (fixture, server) = single_version().await;
+    set_webhook(&fixture, &server, "/convert").await;
+    fixture.wait_for(V2, |response| response.code == 200).await;
+    (fixture, server)
+}
+
+async fn single_version() -> (Fixture, WebhookServer) {
     let (fixture, server) = (Fixture::new().await, WebhookServer::start(convert).await);
     fixture.server.set_webhook_allowed_addresses(vec!["127.0.0.1".parse().expect("a range")]);
     let spec = json!({
@@ -49,8 +56,6 @@ async fn upgraded() -> (Fixture, WebhookServer) {
     fixture.create(CRDS, json!({"metadata": {"name": "widgets.example.com"}, "spec": spec})).await;
     fixture.wait_for(V1, |response| response.code == 200).await;
     fixture.create(V1, widget("v1", "old", json!({"size": 1}))).await;
-    set_webhook(&fixture, &server, "/convert").await;
-    fixture.wait_for(V2, |response| response.code == 200).await;
     (fixture, server)
 }
 
@@ -95,6 +100,17 @@ async fn reads_and_writes_convert_from_the_version_of_each_object() {
         let event = next(&mut watch).await.expect("an event");
         assert_eq!(event.at(&["object", "spec"]), Some(&json!({"size": size})), "{event}");
     }
+}
+
+#[tokio::test]
+async fn a_watch_from_before_the_webhook_ends_instead_of_misreading_objects() {
+    let (fixture, server) = single_version().await;
+    let mut watch = fixture.watch(&format!("{V1}?watch=1")).await;
+    assert!(next(&mut watch).await.is_some(), "the existing object");
+    set_webhook(&fixture, &server, "/convert").await;
+    fixture.wait_for(V2, |response| response.code == 200).await;
+    fixture.create(V2, widget("v2", "new", json!({"length": 2}))).await;
+    assert_eq!(next(&mut watch).await, None);
 }
 
 #[tokio::test]
