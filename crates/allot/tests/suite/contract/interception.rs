@@ -79,6 +79,7 @@ async fn the_flag_lets_webhooks_use_loopback() {
     let (maps, params) = (Api::<ConfigMap>::namespaced(admin, "default"), PostParams::default());
     let map = serde_json::from_value(json!({"metadata": {"name": "a"}})).expect("a ConfigMap");
     tokio::select! {
+        biased;
         accepted = listener.accept() => drop(accepted.expect("a connection")),
         result = maps.create(&params, &map) => panic!("the webhook was not called: {result:?}"),
     }
