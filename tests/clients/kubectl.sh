@@ -78,6 +78,7 @@ is '{"a":"5"}' k get cm applied -n team -o 'jsonpath={.data}'
 says 'binaryData' k explain configmap
 says '<map[string]string>' k explain cm.data
 says 'FIELD: name <string>' k explain configmap.metadata.name
+says 'Number of desired pods' k explain deployment.spec.replicas
 says 'blockOwnerDeletion' k explain configmap --recursive
 says 'resourceNames' k explain roles.rules --api-version rbac.authorization.k8s.io/v1
 says 'openAPIV3Schema' k explain crd.spec.versions --recursive

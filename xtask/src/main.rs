@@ -91,9 +91,9 @@ enum Task {
 
 #[derive(Subcommand)]
 enum Generate {
-    /// Generate the built-in type table from the Kubernetes Go modules
+    /// Generate the built-in type table and its descriptions from the Kubernetes Go modules
     Types {
-        /// Only check that the committed table is up to date
+        /// Only check that the committed tables are up to date
         #[arg(long)]
         check: bool,
     },

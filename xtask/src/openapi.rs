@@ -92,7 +92,7 @@ fn inline_parameters(mut document: Value) -> Value {
 
 /// Returns true for keywords that may differ.
 fn is_ignored(name: &str) -> bool {
-    // We write our own descriptions, and the published documents omit enums.
+    // We write our own descriptions of operations and lists, and the published documents omit enums.
     matches!(name, "description" | "enum")
 }
 

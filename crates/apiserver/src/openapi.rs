@@ -11,6 +11,7 @@
 mod builder;
 mod cache;
 mod custom;
+mod descriptions;
 mod document;
 mod gnostic;
 mod names;

@@ -1,7 +1,9 @@
 //! Generates committed files from the Kubernetes Go modules.
 //!
-//! This module selects the sources and versions. [`go`] parses them and [`table`] renders the output.
+//! This module selects the sources and versions. [`go`] parses them, and [`table`] and [`descriptions`] render the
+//! output.
 
+mod descriptions;
 mod go;
 mod table;
 
@@ -15,6 +17,8 @@ const KUBERNETES: &str = "v0.36.3";
 
 /// Path of the built-in type table, relative to the workspace root.
 const TYPES: &str = "crates/apiserver/src/builtin/types/types.txt";
+/// Path of the table of descriptions.
+const DESCRIPTIONS: &str = "crates/apiserver/src/openapi/descriptions.txt";
 
 /// Go packages to include: module, directory within it, and short name in the table.
 const PACKAGES: &[(&str, &str, &str)] = &[
@@ -31,17 +35,19 @@ const PACKAGES: &[(&str, &str, &str)] = &[
     ("k8s.io/api", "core/v1", "core/v1"),
     ("k8s.io/api", "discovery/v1", "discovery/v1"),
     ("k8s.io/api", "events/v1", "events/v1"),
+    ("k8s.io/api", "flowcontrol/v1", "flowcontrol/v1"),
     ("k8s.io/api", "networking/v1", "networking/v1"),
     ("k8s.io/api", "node/v1", "node/v1"),
     ("k8s.io/api", "policy/v1", "policy/v1"),
     ("k8s.io/api", "rbac/v1", "rbac/v1"),
+    ("k8s.io/api", "resource/v1", "resource/v1"),
     ("k8s.io/api", "scheduling/v1", "scheduling/v1"),
     ("k8s.io/api", "storage/v1", "storage/v1"),
     ("k8s.io/apiextensions-apiserver", "pkg/apis/apiextensions/v1", "apiextensions/v1"),
     ("k8s.io/kube-aggregator", "pkg/apis/apiregistration/v1", "apiregistration/v1"),
 ];
 
-/// Regenerates the built-in type table. With `check`, only verifies that it is up to date.
+/// Regenerates the built-in type table and its descriptions. With `check`, only verifies that they are up to date.
 pub(crate) fn types(check: bool) -> anyhow::Result<()> {
     let mut source = go::Source::default();
     let mut dirs = std::collections::BTreeMap::new();
@@ -53,16 +59,24 @@ pub(crate) fn types(check: bool) -> anyhow::Result<()> {
     }
     let machinery = &dirs["k8s.io/apimachinery"];
     source.read_package(&machinery.join("pkg/types"), "k8s.io/apimachinery/pkg/types", "types")?;
-    let text = table::render(&source, KUBERNETES)?;
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(TYPES);
+    update(TYPES, &table::render(&source, KUBERNETES)?, check)?;
+    let swagger = kubernetes_sources()?.join("api/openapi-spec/swagger.json");
+    let swagger = std::fs::read_to_string(&swagger).with_context(|| format!("read {}", swagger.display()))?;
+    let packages: Vec<&str> = PACKAGES.iter().map(|(_, _, short)| *short).collect();
+    update(DESCRIPTIONS, &descriptions::render(&swagger, &packages, KUBERNETES)?, check)
+}
+
+/// Writes a generated file. With `check`, only compares it.
+fn update(file: &str, text: &str, check: bool) -> anyhow::Result<()> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
     if check {
         let committed = std::fs::read_to_string(&path).unwrap_or_default();
         if committed != text {
-            bail!("{TYPES} is out of date; run `cargo xtask generate types`");
+            bail!("{file} is out of date; run `cargo xtask generate types`");
         }
         return Ok(());
     }
-    std::fs::write(&path, text).with_context(|| format!("write {TYPES}"))
+    std::fs::write(&path, text).with_context(|| format!("write {file}"))
 }
 
 /// Returns the source directory of the matching Kubernetes release.

@@ -29,7 +29,6 @@ pub(crate) use rules::Errors;
 pub(crate) use rules::accessors;
 pub(crate) use rules::checks::validate_domain_prefixed_path;
 pub(crate) use types::canonical::decode_with_metadata;
-pub(crate) use types::describe::{describe, descriptions};
 pub(crate) use types::expand::schema as message_schema;
 pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_for_kind, table};
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
+use super::descriptions::{ANY_LIST, add_description};
 use super::document::{Document, Served, Subject, base};
 use super::gnostic::{self, v2, v3};
 use super::names::{self, META, SpecVersion};
@@ -240,16 +241,14 @@ impl<'a> Builder<'a> {
         element.insert("$ref", self.spec.reference(object));
         let mut metadata = Map::new();
         metadata.insert("$ref", self.spec.reference(&format!("{META}.ListMeta")));
-        if let Some(description) = builtin::describe("meta/v1.ListMeta", "") {
-            metadata.insert("description", description);
-        }
+        add_description(&mut metadata, ANY_LIST, "metadata");
         if !kind.custom && self.spec == SpecVersion::V3 {
             element.insert("default", Map::new());
             metadata.insert("default", Map::new());
         }
         let items = json!({
             "type": "array", "items": (types::wrap_ref(self.spec, element)),
-            "description": (builtin::describe("", "items").unwrap_or_default())
+            "description": "The objects in the list."
         });
         let mut properties = Map::new();
         types::add_type_meta(&mut properties);

@@ -12,7 +12,7 @@ use flate2::write::GzEncoder;
 use super::document::{Document, Encoding};
 use crate::lru::LruCache;
 
-/// Cache capacity in bytes: about ten times the documents of a tenant without CRDs. It limits memory use even if
+/// Cache capacity in bytes: about three times the documents of a tenant without CRDs. It limits memory use even if
 /// thousands of tenants have distinct documents.
 const CAPACITY: usize = 4 * 1024 * 1024;
 

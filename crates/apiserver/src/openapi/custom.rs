@@ -6,9 +6,9 @@
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
+use super::descriptions::{ANY_OBJECT, add_description};
 use super::names::{META, SpecVersion};
 use super::types::{add_type_meta, wrap_ref};
-use crate::builtin::describe;
 
 const PRESERVE: &str = "x-kubernetes-preserve-unknown-fields";
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";
@@ -37,9 +37,7 @@ fn untyped() -> Map {
 pub(super) fn metadata(spec: SpecVersion, name: &str) -> Value {
     let mut schema = Map::new();
     schema.insert("$ref", spec.reference(&format!("{META}.{name}")));
-    if let Some(text) = describe("", "metadata") {
-        schema.insert("description", text);
-    }
+    add_description(&mut schema, ANY_OBJECT, "metadata");
     wrap_ref(spec, schema)
 }
 

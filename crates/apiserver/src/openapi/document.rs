@@ -9,13 +9,14 @@ use allotment_machinery::json::Value;
 use allotment_pki::token_digest;
 
 use super::builder::Builder;
+use super::descriptions;
 use super::names::SpecVersion;
 use crate::builtin;
 use crate::registry::{Kind, Registry, Version};
 
 /// The version of the rendering code, which is part of every digest. Increment it when the output changes, because
 /// clients cache a document until its digest changes.
-const FORMAT_VERSION: &str = "2";
+const FORMAT_VERSION: &str = "3";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Encoding {
@@ -107,7 +108,7 @@ pub(super) fn base(group: &str, version: &str) -> String {
 /// The digest of the type table and the descriptions.
 static TABLES_DIGEST: LazyLock<String> = LazyLock::new(|| {
     let digest = |text: &str| hexadecimal(&token_digest(text.as_bytes()));
-    digest(builtin::table()) + &digest(builtin::descriptions())
+    digest(builtin::table()) + &digest(descriptions::TABLE)
 });
 
 fn hexadecimal(bytes: &[u8]) -> String {
@@ -179,7 +180,7 @@ mod tests {
     use allotment_store::{Entry, Key, Resource, Revision, Tenant};
 
     use super::*;
-    use crate::builtin::{kinds, message_for_kind};
+    use crate::builtin::kinds;
     use crate::crd::kind_from_crd;
 
     const SAMPLE: &str = r#"{"metadata":{"generation":1},"spec":{"group":"example.org","scope":"Namespaced",
@@ -227,24 +228,8 @@ mod tests {
             texts.push(without_descriptions(parse(&text).expect("JSON")).to_string());
         }
         let found = (FORMAT_VERSION, hexadecimal(&token_digest(texts.join("\n").as_bytes())[..8]));
-        let expect = ("2", "416E6D514B46A8A2".to_owned());
+        let expect = ("3", "A21F21C164DF8CAA".to_owned());
         assert_eq!(found, expect, "increment FORMAT_VERSION, then update both expected values");
-    }
-
-    #[test]
-    fn all_kinds_and_fields_have_descriptions() {
-        for kind in kinds() {
-            for version in &kind.versions {
-                let message = message_for_kind(&version.api_version(&kind.group), &kind.kind).expect("has a type");
-                for field in std::iter::once("").chain(message.fields.iter().map(|field| field.name)) {
-                    assert!(
-                        builtin::describe(message.name, field).is_some(),
-                        "{} has no description for '{field}'",
-                        message.name
-                    );
-                }
-            }
-        }
     }
 
     #[test]

@@ -40,6 +40,7 @@ pub(super) fn message_group_version(message: &str) -> (String, &str) {
     let group = match group {
         "core" | "meta" => String::new(),
         "apps" | "autoscaling" | "batch" | "policy" => group.to_owned(),
+        "flowcontrol" => "flowcontrol.apiserver.k8s.io".to_owned(),
         "rbac" => "rbac.authorization.k8s.io".to_owned(),
         _ => format!("{group}.k8s.io"),
     };

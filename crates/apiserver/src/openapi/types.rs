@@ -5,8 +5,9 @@
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
+use super::descriptions::{ANY_KIND, add_description, describe};
 use super::names::{self, META, SpecVersion};
-use crate::builtin::{self, Field, List, Message, Type, describe};
+use crate::builtin::{self, Field, List, Message, Type};
 
 /// A type that has a custom JSON encoding and is not a message in the type table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,36 +74,19 @@ impl Leaf {
     }
 
     pub(super) fn schema(self, spec: SpecVersion) -> Value {
-        let described = |text: &str, mut rest: Value| {
-            if let Some(map) = rest.as_object_mut() {
-                map.insert("description", text);
-            }
-            rest
-        };
-        match self {
-            Leaf::Time => {
-                described("A time in RFC 3339, to the second.", json!({"type": "string", "format": "date-time"}))
-            }
-            Leaf::MicroTime => {
-                described("A time in RFC 3339, to the microsecond.", json!({"type": "string", "format": "date-time"}))
-            }
-            Leaf::Duration => described("A duration in Go format, such as 1h30m.", json!({"type": "string"})),
-            Leaf::IntOrString => {
-                let text = "An integer or a string, such as a port number or name.";
-                described(text, one_of(spec, "int-or-string", ["integer", "string"]))
-            }
-            Leaf::Quantity => {
-                let text = "A quantity with an optional suffix, such as 500m, 1.5Gi or 10e3.";
-                described(text, one_of(spec, "", ["string", "number"]))
-            }
-            Leaf::RawExtension => described("An arbitrary object, stored unchanged.", json!({"type": "object"})),
-            Leaf::FieldsV1 => described("A set of fields, as a tree of their paths.", json!({"type": "object"})),
-            Leaf::Json => described("Any JSON value.", json!({})),
-            Leaf::SchemaOrArray => described("A schema, or a list of schemas.", json!({})),
-            Leaf::SchemaOrBool => described("A schema, or true or false.", json!({})),
-            Leaf::SchemaOrStrings => described("A schema, or a list of names.", json!({})),
+        let mut schema = match self {
+            Leaf::Time | Leaf::MicroTime => json!({"type": "string", "format": "date-time"}),
+            Leaf::Duration => json!({"type": "string"}),
+            Leaf::IntOrString => one_of(spec, "int-or-string", ["integer", "string"]),
+            Leaf::Quantity => one_of(spec, "", ["string", "number"]),
+            Leaf::RawExtension | Leaf::FieldsV1 => json!({"type": "object"}),
+            Leaf::Json | Leaf::SchemaOrArray | Leaf::SchemaOrBool | Leaf::SchemaOrStrings => json!({}),
             Leaf::VersionInfo => version_info(spec),
+        };
+        if let Some(schema) = schema.as_object_mut() {
+            add_description(schema, &self.name(), "");
         }
+        schema
     }
 }
 
@@ -134,7 +118,7 @@ fn version_info(spec: SpecVersion) -> Value {
         .chain(OPTIONAL.iter().map(|name| ((*name).to_owned(), text(false))))
         .collect();
     json!({
-        "type": "object", "description": "The server's version information.", "properties": (Value::Object(properties)),
+        "type": "object", "properties": (Value::Object(properties)),
         "required": (REQUIRED.map(Value::from).to_vec())
     })
 }
@@ -178,15 +162,14 @@ pub(super) fn visit_references(
 pub(super) fn message_schema(spec: SpecVersion, message: &'static Message, kinds: Vec<Value>) -> Value {
     let mut schema = Map::new();
     schema.insert("type", "object");
-    if let Some(text) = describe(message.name, "") {
-        schema.insert("description", text);
-    }
+    let name = names::builtin_schema(message.name);
+    add_description(&mut schema, &name, "");
     let mut properties = Map::new();
     let mut required = Vec::new();
     if message.is_kind {
         add_type_meta(&mut properties);
     }
-    add_fields(spec, message, &mut properties, &mut required);
+    add_fields(spec, &name, message, &mut properties, &mut required);
     if !properties.is_empty() {
         schema.insert("properties", properties);
     }
@@ -213,35 +196,51 @@ fn union_of(message: &str) -> Option<Value> {
             Some(json!({"discriminator": "type", "fields-to-discriminateBy": {"localhostProfile": "LocalhostProfile"}}))
         }
         "core/v1.PodSchedulingGroup" => Some(json!({"fields-to-discriminateBy": {"podGroupName": "PodGroupName"}})),
+        "flowcontrol/v1.LimitResponse" => {
+            Some(json!({"discriminator": "type", "fields-to-discriminateBy": {"queuing": "Queuing"}}))
+        }
+        "flowcontrol/v1.PriorityLevelConfigurationSpec" => Some(
+            json!({"discriminator": "type", "fields-to-discriminateBy": {"exempt": "Exempt", "limited": "Limited"}}),
+        ),
+        "flowcontrol/v1.Subject" => {
+            let fields = json!({"group": "Group", "serviceAccount": "ServiceAccount", "user": "User"});
+            Some(json!({"discriminator": "kind", "fields-to-discriminateBy": fields}))
+        }
         _ => None,
     }
 }
 
 /// Adds the `apiVersion` and `kind` properties.
 pub(super) fn add_type_meta(properties: &mut Map) {
-    properties.insert(
-        "apiVersion",
-        json!({"type": "string", "description": (describe("", "apiVersion").unwrap_or_default())}),
-    );
-    properties.insert("kind", json!({"type": "string", "description": (describe("", "kind").unwrap_or_default())}));
+    for field in ["apiVersion", "kind"] {
+        properties
+            .insert(field, json!({"type": "string", "description": (describe(ANY_KIND, field).unwrap_or_default())}));
+    }
 }
 
-fn add_fields(spec: SpecVersion, message: &'static Message, properties: &mut Map, required: &mut Vec<Value>) {
+/// Adds the fields of `message` to the schema named `owner`, which is the message itself or embeds it.
+fn add_fields(
+    spec: SpecVersion,
+    owner: &str,
+    message: &'static Message,
+    properties: &mut Map,
+    required: &mut Vec<Value>,
+) {
     for field in &message.fields {
         if let (".", Type::Message(name)) = (field.name, &field.ty) {
             if let Some(embedded) = builtin::message(name) {
-                add_fields(spec, embedded, properties, required);
+                add_fields(spec, owner, embedded, properties, required);
             }
             continue;
         }
         if field.required {
             required.push(field.name.into());
         }
-        properties.insert(field.name, property(spec, message, field));
+        properties.insert(field.name, property(spec, owner, field));
     }
 }
 
-fn property(spec: SpecVersion, message: &Message, field: &'static Field) -> Value {
+fn property(spec: SpecVersion, owner: &str, field: &'static Field) -> Value {
     let mut schema = type_schema(spec, &field.ty);
     let values: Vec<Value> = field.values.iter().map(|value| Value::from(value.replace('~', " "))).collect();
     if !values.is_empty() {
@@ -256,9 +255,7 @@ fn property(spec: SpecVersion, message: &Message, field: &'static Field) -> Valu
             schema.insert("default", default);
         }
     }
-    if let Some(text) = describe(message.name, field.name) {
-        schema.insert("description", text);
-    }
+    add_description(&mut schema, owner, field.name);
     match &field.list {
         Some(List::Atomic) => schema.insert("x-kubernetes-list-type", "atomic"),
         Some(List::Set) => schema.insert("x-kubernetes-list-type", "set"),

@@ -189,3 +189,21 @@ async fn documents_track_crd_changes() {
     assert_eq!(get(&fixture, &format!("/openapi/v3/{group}"), &[]).await.code, 404);
     assert!(!in_v2().await);
 }
+
+#[tokio::test]
+async fn built_in_types_and_nested_fields_have_descriptions() {
+    let fixture = Fixture::new().await;
+    let document = get(&fixture, "/openapi/v3/apis/apps/v1", &[]).await.json();
+    for (schema, field, start) in [
+        ("apps.v1.Deployment", "", "Deployment enables declarative updates"),
+        ("apps.v1.Deployment", "apiVersion", "APIVersion defines"),
+        ("apps.v1.DeploymentSpec", "replicas", "Number of desired pods"),
+        // This field belongs to an embedded type.
+        ("core.v1.Probe", "httpGet", "HTTPGet specifies"),
+    ] {
+        let schema = document.at(&["components", "schemas", &format!("io.k8s.api.{schema}")]).expect(schema);
+        let described = if field.is_empty() { Some(schema) } else { schema.at(&["properties", field]) };
+        let text = described.and_then(|it| it.get("description")?.as_str()).unwrap_or_default();
+        assert!(text.starts_with(start), "{field}: {text}");
+    }
+}

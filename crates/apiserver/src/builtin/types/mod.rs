@@ -5,7 +5,6 @@
 pub(super) mod canonical;
 pub(super) mod conditional_defaults;
 pub(super) mod defaults;
-pub(super) mod describe;
 pub(super) mod expand;
 pub(super) mod gojson;
 pub(super) mod schema;
