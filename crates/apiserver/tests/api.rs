@@ -2,8 +2,10 @@
 //! have unit tests next to their code.
 
 mod admission;
+mod api_services;
 mod authorization;
 mod background;
+mod certificates;
 mod disk;
 mod evictions;
 mod fixture;

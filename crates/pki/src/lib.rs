@@ -12,6 +12,7 @@ mod error;
 mod issuer;
 mod key;
 mod kubeconfig;
+mod request;
 mod token;
 
 pub use authority::{BACKDATE_SECS, CertificateAuthority, Leaf, LeafUsage, SubjectName};
@@ -21,6 +22,7 @@ pub use discovery::{ISSUER_DISCOVERY_PATH, JWKS_PATH, issuer_metadata, jwks};
 pub use error::PkiError;
 pub use key::{KeySource, PrivateKey, PublicKey, RandomKeys, sha256};
 pub use kubeconfig::{Kubeconfig, KubeconfigUser};
+pub use request::{CertificateRequest, check_certificate_pem};
 pub use token::{
     BoundObject, Claims, KubernetesClaims, SECRET_TOKEN_ISSUER, SecretTokenClaims, ServiceAccountKeys, TokenError,
     token_digest,

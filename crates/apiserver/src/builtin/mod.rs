@@ -3,16 +3,21 @@
 //! This module is pure. It does not contain the controllers for these kinds.
 
 pub(crate) mod admissionregistration;
+mod apiregistration;
 mod apps;
 mod autoscaling;
 mod batch;
+pub(crate) mod certificates;
 mod core;
+pub(crate) mod devices;
+mod flowcontrol;
 mod networking;
 mod policy;
 mod print;
 mod rbac;
 mod resources;
 mod rules;
+mod service_addresses;
 mod storage;
 mod types;
 
@@ -21,7 +26,10 @@ pub(crate) use self::core::pod::referenced_secrets;
 pub(crate) use self::core::pod::{
     MIRROR as MIRROR_POD_ANNOTATION, check_ephemeral_secrets, check_mountable as check_mountable_secrets,
 };
-pub(crate) use self::core::service::allocation::{Allocation, AllocationError, AllocationPool, allocate, allocations};
+pub(crate) use self::core::service::allocation::{
+    Allocation, AllocationError, AllocationPool, SERVICE_CIDR, allocate, allocations,
+};
+pub(crate) use apiregistration::local_condition as local_api_service_condition;
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;
 pub use resources::kinds;

@@ -7,6 +7,7 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use allotment_store::{Entry, Event, EventKind, Resource, Tenant};
 
+use super::api_services;
 use super::defaults::{DEFAULT_ACCOUNT, ROOT_CA_CONFIG_MAP};
 use super::graph::{self, Graph, ObjectKey};
 use super::kubernetes_service;
@@ -34,6 +35,8 @@ struct TenantIndex {
     terminating_crds: BTreeSet<Arc<str>>,
     /// The ServiceAccount of each token Secret, keyed by the Secret's namespace and name.
     token_secrets: BTreeMap<(Arc<str>, Arc<str>), Arc<str>>,
+    /// Whether the tenant has had an APIService, whose condition depends on a Service.
+    has_api_services: bool,
 }
 
 impl Index {
@@ -188,6 +191,11 @@ impl TenantIndex {
         if !new && entry.resource.as_str() == CRDS {
             // The change may have released names.
             work.push(Work::CrdNames(Arc::from(name.split_once('.').map_or("", |(_, group)| group))));
+        }
+        let is_api_service = entry.resource.as_str() == api_services::RESOURCE;
+        self.has_api_services |= is_api_service;
+        if is_api_service || self.has_api_services && (new || deleted) && entry.resource.as_str() == "services" {
+            work.push(Work::ApiServices);
         }
         if deleted && entry.resource.as_str() == "serviceaccounts" {
             work.extend(self.token_secrets_of(&entry.namespace, name));

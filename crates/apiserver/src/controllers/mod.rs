@@ -1,5 +1,6 @@
 //! The kube-controller-manager controllers that a cluster without nodes needs: namespace deletion, garbage collection,
-//! default objects, token Secrets, CRD cleanup and simulated rollouts. ClusterRole aggregation is in [`crate::auth`].
+//! default objects, token Secrets, CRD cleanup, APIService conditions and simulated rollouts. ClusterRole aggregation
+//! is in [`crate::auth`].
 //!
 //! All tenants share one set of controllers. A single watch on the store feeds an index and a work queue, which a
 //! bounded number of workers drains. Adding a tenant starts no task.
@@ -12,6 +13,7 @@
 //! - A panic in a worker counts as a failed reconcile. Only the watch task modifies the index, and a panic there ends
 //!   the process.
 
+mod api_services;
 mod client;
 mod crds;
 mod defaults;
@@ -226,6 +228,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::Namespace(namespace) => namespaces::finalize(&client, namespace).await,
             Work::Crd(name) => crds::finalize(&client, name).await,
             Work::CrdNames(group) => crds::accept_names(&client, group).await,
+            Work::ApiServices => api_services::update_conditions(&client).await,
             Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
             Work::Rollout(key) => rollouts::simulate(&client, key).await,
             Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key).await,

@@ -33,6 +33,8 @@ pub(super) enum Work {
     Crd(Arc<str>),
     /// An API group whose CRD name conflicts may be resolved.
     CrdNames(Arc<str>),
+    /// The conditions of all APIServices.
+    ApiServices,
     /// A service account token Secret.
     TokenSecret(ObjectKey),
     /// A workload whose status is simulated.

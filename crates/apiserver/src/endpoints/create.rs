@@ -11,7 +11,9 @@ use super::admission::{Admission, check_namespace};
 use super::metadata::{check_name, dedup_owner_references, drop_self_link, format_time};
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
-use super::{Call, Output, conversion, crds, decode, dynamic_admission, managed_fields, pods, services};
+use super::{
+    Call, Output, certificates, conversion, crds, decode, devices, dynamic_admission, managed_fields, pods, services,
+};
 use crate::auth::{self, Attributes, Decision, check_escalation};
 use crate::registry::{Operation, RegisteredResource};
 use crate::request::RequestInfo;
@@ -224,6 +226,8 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     check_escalation(cx, &resource.kind.group, &resource.kind.plural, &object, None).await?;
     set_system_fields(cx, resource, &mut object, dry_run)?;
     let reservation = services::before_write(cx, resource, None, &mut object).await?;
+    certificates::before_write(cx, resource, Operation::Create, &mut object).await?;
+    devices::before_write(cx, resource, Operation::Create, &mut object).await?;
     resource.kind.strategy.prepare(Operation::Create, &mut object);
     validate(resource, &object)?;
     for text in resource.kind.strategy.warnings(Operation::Create, &object) {

@@ -2,11 +2,13 @@
 
 mod admission;
 mod apply;
+mod certificates;
 mod conversion;
 mod crds;
 mod create;
 mod decode;
 mod delete;
+mod devices;
 mod dynamic_admission;
 mod field_order;
 mod get;

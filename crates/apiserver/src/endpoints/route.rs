@@ -31,7 +31,9 @@ pub(crate) fn negotiate(cx: &Context, resource: &RegisteredResource, parts: &Par
         check_built_in(resource, &cx.info, parts)?;
         warn(cx, resource);
     }
-    negotiation::accept(accept, ContentKind::Objects)
+    // A review is not stored, so it has no Table or metadata form.
+    let is_review = resource.kind.connect.is_some();
+    negotiation::accept(accept, if is_review { ContentKind::Document } else { ContentKind::Objects })
 }
 
 fn warn(cx: &Context, resource: &RegisteredResource) {

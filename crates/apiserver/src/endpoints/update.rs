@@ -15,7 +15,8 @@ use super::crds::NamingGuard;
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, conversion, crds, create, decode, dynamic_admission, managed_fields, metadata, pods, services,
+    Call, Output, certificates, conversion, crds, create, decode, devices, dynamic_admission, managed_fields, metadata,
+    pods, services,
 };
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
@@ -287,6 +288,8 @@ async fn prepare_update(
     check_escalation(cx, &resource.kind.group, &resource.kind.plural, &object, Some(old)).await?;
     let operation = Operation::Update { old, subresource };
     let reservation = services::before_write(cx, resource, Some(old), &mut object).await?;
+    certificates::before_write(cx, resource, operation, &mut object).await?;
+    devices::before_write(cx, resource, operation, &mut object).await?;
     resource.kind.strategy.prepare(operation, &mut object);
     update_generation(resource, subresource, options.number_type_changed, old, &mut object);
     if subresource == "scale" && resource.kind.custom {

@@ -119,6 +119,11 @@ const KINDS: &[(&str, &str)] = &[
     ("authorization.k8s.io/v1", "SubjectAccessReview"),
     ("authorization.k8s.io/v1", "SelfSubjectRulesReview"),
     ("apps/v1", "Deployment"),
+    ("apiregistration.k8s.io/v1", "APIService"),
+    ("certificates.k8s.io/v1", "CertificateSigningRequest"),
+    ("flowcontrol.apiserver.k8s.io/v1", "FlowSchema"),
+    ("resource.k8s.io/v1", "ResourceClaim"),
+    ("resource.k8s.io/v1", "ResourceSlice"),
     ("v1", "DeleteOptions"),
 ];
 

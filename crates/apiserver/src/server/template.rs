@@ -1,14 +1,15 @@
-//! A new tenant's initial objects: the shared bootstrap RBAC policy and its own system namespaces.
+//! A new tenant's initial objects: the shared bootstrap RBAC policy and ServiceCIDR, and its own system namespaces.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::Encoded;
-use allotment_store::{Expect, Key, Resource, StoreError, Template, Write};
+use allotment_store::{Expect, Key, Resource, StoreError, Template, TemplateEntry, Write};
 use futures::future::try_join_all;
 use jiff::Timestamp;
 
 use super::{ApiServer, TenantState};
 use crate::auth::bootstrap_policy;
+use crate::builtin::SERVICE_CIDR;
 use crate::endpoints::metadata::format_time;
 
 /// The namespaces that every cluster has.
@@ -20,7 +21,27 @@ const MAX_ATTEMPTS: usize = 5;
 /// Returns the template for new tenants. The result, including UIDs, depends only on `created`, so all tenants can
 /// share it.
 pub fn bootstrap_template(created: Timestamp) -> Template {
-    Template { id: format!("roles-{}", created.as_second()), entries: bootstrap_policy(created) }
+    let mut entries = bootstrap_policy(created);
+    entries.extend(service_cidr(created));
+    // The store keeps templates by ID, so other entries need another prefix.
+    Template { id: format!("defaults-{}", created.as_second()), entries }
+}
+
+/// Returns the ServiceCIDR that reports the range of cluster IPs.
+fn service_cidr(created: Timestamp) -> Option<TemplateEntry> {
+    const NAME: &str = "kubernetes";
+    const UID: &str = "5c1d6f0e-7b0a-8c55-9d3e-0a0000001600";
+    let created = format_time(created);
+    let object = json!({
+        "metadata": {"name": NAME, "uid": UID, "creationTimestamp": (created.as_str())},
+        "spec": {"cidrs": [SERVICE_CIDR]},
+        "status": {"conditions": [{
+            "type": "Ready", "status": "True", "lastTransitionTime": (created.as_str()), "reason": "",
+            "message": "Kubernetes default Service CIDR is ready"
+        }]}
+    });
+    let resource = Resource::new("servicecidrs", "networking.k8s.io");
+    Some(TemplateEntry { resource, namespace: "".into(), name: NAME.into(), body: Encoded::of(object.as_object()?)? })
 }
 
 /// Creates any missing system namespaces. They are not in the template, because tools identify a cluster by the UID of

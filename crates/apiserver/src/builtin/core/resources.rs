@@ -62,7 +62,7 @@ fn is_native(name: &str) -> bool {
     !name.contains('/') || name.contains(NATIVE_DOMAIN)
 }
 
-fn is_extended(name: &str) -> bool {
+pub(crate) fn is_extended(name: &str) -> bool {
     let valid_in_quota = || names::qualified_name(&format!("{REQUESTS}{name}")).is_empty();
     !is_native(name) && !name.starts_with(REQUESTS) && valid_in_quota()
 }

@@ -2,6 +2,7 @@
 
 mod access;
 mod base;
+mod infrastructure;
 mod reviews;
 mod workloads;
 
@@ -22,6 +23,7 @@ pub fn kinds() -> Vec<Arc<Kind>> {
         .into_iter()
         .chain(access::resources())
         .chain(workloads::resources())
+        .chain(infrastructure::resources())
         .chain(reviews::resources());
     resources.map(|resource| Arc::new(resource.into_kind())).collect()
 }

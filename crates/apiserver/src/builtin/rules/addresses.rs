@@ -106,6 +106,17 @@ pub(crate) fn validate_cidr(text: &str, path: &Path, errors: &mut Errors) -> Opt
     Some(parsed)
 }
 
+/// Validates and parses a CIDR that must be in canonical form (`IsValidCIDR`).
+pub(crate) fn validate_canonical_cidr(text: &str, path: &Path, errors: &mut Errors) -> Option<Cidr> {
+    let error_count = errors.len();
+    let parsed = validate_cidr(text, path, errors)?;
+    let canonical = format!("{}/{}", parsed.base, parsed.prefix_len);
+    if errors.len() == error_count && canonical != text {
+        errors.push(FieldError::invalid(path, text, format!("must be in canonical form ({canonical:?})")));
+    }
+    Some(parsed)
+}
+
 fn parse_cidr(text: &str) -> Option<Cidr> {
     let (base, prefix_len) = text.split_once('/')?;
     let all_digits = !prefix_len.is_empty() && prefix_len.bytes().all(|byte| byte.is_ascii_digit());
@@ -133,6 +144,10 @@ fn left_aligned_bits(address: IpAddr) -> u128 {
 }
 
 impl Cidr {
+    pub(crate) fn is_ipv4(&self) -> bool {
+        self.base.is_ipv4()
+    }
+
     /// Returns the network mask, aligned to the most significant bit.
     fn mask(&self) -> u128 {
         if self.prefix_len == 0 { 0 } else { u128::MAX << (128 - u32::from(self.prefix_len)) }

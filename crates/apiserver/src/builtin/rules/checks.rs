@@ -7,7 +7,7 @@ use allotment_machinery::names::{self, ErrorMessages};
 use allotment_machinery::selector;
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{int, is_set, object, string};
+use crate::builtin::rules::accessors::{int, is_set, object, object_at, string};
 
 /// The error detail for a change to an immutable field.
 pub(crate) const IMMUTABLE: &str = "field is immutable";
@@ -179,6 +179,14 @@ pub(crate) fn validate_immutable(old: &Map, new: &Map, names: &[&str], path: &Pa
             errors.push(FieldError::invalid(&path.child(name), new_value.unwrap_or(&zero_value), IMMUTABLE));
         }
     }
+}
+
+/// Rejects a change to the nested field at `path`.
+pub(crate) fn validate_immutable_at(old: &Map, new: &Map, path: &[&str], errors: &mut Errors) {
+    let Some((name, parents)) = path.split_last() else { return };
+    let empty = Map::new();
+    let (old, new) = (object_at(old, parents).unwrap_or(&empty), object_at(new, parents).unwrap_or(&empty));
+    validate_immutable(old, new, &[name], &parents.iter().fold(Path::root(), |path, name| path.child(name)), errors);
 }
 
 /// Validates a `LabelSelector` field, if it is set.

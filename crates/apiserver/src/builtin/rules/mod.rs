@@ -59,6 +59,10 @@ pub(crate) struct Rules {
     pub(crate) validate_update_first: bool,
     /// Whether a create keeps the status that the client sent.
     pub(crate) keep_status_on_create: bool,
+    /// Whether `/status` ignores changes to the metadata.
+    pub(crate) status_keeps_metadata: bool,
+    /// Returns the fields that no manager acquires through a subresource, if they differ from the default.
+    pub(crate) reset_fields: fn(&str) -> Option<&'static [&'static str]>,
     /// Sets defaults that the type table and the defaults table do not cover.
     pub(crate) default: fn(&mut Map),
     /// Sets and preserves server-managed fields. Runs after the status is reset.
@@ -103,6 +107,8 @@ impl Rules {
             return_deleted_object: false,
             validate_update_first: false,
             keep_status_on_create: false,
+            status_keeps_metadata: false,
+            reset_fields: |_| None,
             default: |_| {},
             prepare: |_, _| {},
             validate: |_, _| {},
@@ -185,6 +191,17 @@ impl Strategy for Rules {
 
     fn metadata_checks(&self) -> MetadataChecks {
         self.metadata
+    }
+
+    fn status_keeps_metadata(&self) -> bool {
+        self.status_keeps_metadata
+    }
+
+    fn reset_fields(&self, subresource: &str) -> Option<&'static [&'static str]> {
+        match subresource {
+            "status" if self.status_keeps_metadata => Some(&["metadata", "spec"]),
+            _ => (self.reset_fields)(subresource),
+        }
     }
 
     fn default(&self, object: &mut Map) {

@@ -1,4 +1,4 @@
-//! StorageClasses and CSIDrivers (`k8s.io/kubernetes/pkg/apis/storage/validation`).
+//! StorageClasses, VolumeAttributesClasses and CSIDrivers (`k8s.io/kubernetes/pkg/apis/storage/validation`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,28 @@ pub(crate) const STORAGE_CLASS: Rules = Rules {
     ..Rules::new("storage/v1.StorageClass")
 };
 
+pub(crate) const VOLUME_ATTRIBUTES_CLASS: Rules = Rules {
+    metadata: REVALIDATE_METADATA,
+    return_deleted_object: true,
+    validate: |class, errors| {
+        validate_provisioner(class, "driverName", errors);
+        let path = Path::new("parameters");
+        if object(class, "parameters").is_none_or(Map::is_empty) {
+            errors.push(FieldError::required(&path, "must contain at least one key/value pair"));
+        }
+        validate_parameters(class, &path, errors);
+    },
+    validate_update: |old, new, errors| {
+        for field in ["driverName", "parameters"].into_iter().filter(|field| old.get(field) != new.get(field)) {
+            errors.push(FieldError::forbidden(&Path::new(field), format!("updates to {field} are forbidden.")));
+        }
+    },
+    cells: Some(|class, now| {
+        vec![cells::name(class), Value::from(string(class, "driverName")), cells::age(class, now)]
+    }),
+    ..Rules::new("storage/v1.VolumeAttributesClass")
+};
+
 pub(crate) const CSI_DRIVER: Rules = Rules {
     return_deleted_object: true,
     allow_unconditional_update: false,
@@ -74,21 +96,20 @@ pub(crate) const CSI_DRIVER: Rules = Rules {
 
 fn validate_class(class: &Map, errors: &mut Errors) {
     let path = Path::root();
-    match string(class, "provisioner") {
-        "" => errors.push(FieldError::required(&path.child("provisioner"), "")),
-        name => report_invalid(
-            &path.child("provisioner"),
-            &name.to_lowercase(),
-            names::qualified_name(&name.to_lowercase()),
-            errors,
-        ),
-    }
+    validate_provisioner(class, "provisioner", errors);
     validate_parameters(class, &path.child("parameters"), errors);
     if !string(class, "reclaimPolicy").is_empty() {
         validate_enum(class, "reclaimPolicy", &["Delete", "Retain"], &path, errors);
     }
     validate_enum(class, "volumeBindingMode", &["Immediate", "WaitForFirstConsumer"], &path, errors);
     validate_topologies(class, &path.child("allowedTopologies"), errors);
+}
+
+fn validate_provisioner(class: &Map, field: &str, errors: &mut Errors) {
+    match string(class, field).to_lowercase().as_str() {
+        "" => errors.push(FieldError::required(&Path::new(field), "")),
+        name => report_invalid(&Path::new(field), name, names::qualified_name(name), errors),
+    }
 }
 
 fn validate_parameters(class: &Map, path: &Path, errors: &mut Errors) {

@@ -1,12 +1,14 @@
-//! Strategies for PersistentVolumes, PersistentVolumeClaims, StorageClasses and CSIDrivers
+//! Strategies for PersistentVolumes, PersistentVolumeClaims and the kinds of `storage.k8s.io`
 //! (`k8s.io/kubernetes/pkg/apis/core/validation`, `pkg/apis/storage/validation`). There is no provisioner.
 
 mod claims;
 mod classes;
+mod csi;
 mod volumes;
 
 pub(crate) use claims::validate_claim_spec;
-pub(crate) use classes::{CSI_DRIVER, STORAGE_CLASS};
+pub(crate) use classes::{CSI_DRIVER, STORAGE_CLASS, VOLUME_ATTRIBUTES_CLASS};
+pub(crate) use csi::{CSI_NODE, CSI_STORAGE_CAPACITY, VOLUME_ATTACHMENT};
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;

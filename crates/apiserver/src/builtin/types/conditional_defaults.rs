@@ -25,6 +25,8 @@ const DEFAULTERS: &[(&str, Defaulter)] = &[
     ("core/v1.Service", default_service),
     ("core/v1.Volume", default_volume),
     ("networking/v1.NetworkPolicySpec", default_policy_types),
+    ("resource/v1.DeviceSubRequest", default_device_count),
+    ("resource/v1.ExactDeviceRequest", default_device_count),
 ];
 
 /// Applies the conditional defaults of the message `name` to `object`.
@@ -37,6 +39,12 @@ pub(crate) fn apply(name: &str, object: &mut Map) {
 fn set_if_unset(object: &mut Map, name: &str, value: impl Into<Value>) {
     if !is_set(object, name) {
         object.insert(name, value);
+    }
+}
+
+fn default_device_count(request: &mut Map) {
+    if string(request, "allocationMode") == "ExactCount" {
+        set_if_unset(request, "count", 1_i64);
     }
 }
 

@@ -35,7 +35,9 @@ use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
 use crate::registry::Operation;
 
 pub(crate) use annotations::MIRROR;
+pub(crate) use scheduling::validate_node_selector;
 pub(crate) use secrets::{check_ephemeral_secrets, check_mountable, referenced_secrets};
+pub(crate) use volumes::validate_csi_driver_name;
 pub(crate) use warnings::{claim_warnings, template_warnings, workload_name_warning};
 
 /// The default time for which a pod tolerates a node that is not ready or is unreachable.

@@ -45,13 +45,7 @@ fn validate_weight(weighted: &Map, path: &Path, errors: &mut Errors) {
 
 fn validate_node_affinity(nodes: &Map, path: &Path, errors: &mut Errors) {
     if let Some(selector) = object(nodes, REQUIRED) {
-        let path = path.child(REQUIRED).child("nodeSelectorTerms");
-        if list(selector, "nodeSelectorTerms").is_empty() {
-            errors.push(FieldError::required(&path, "must have at least one node selector term"));
-        }
-        for (index, term) in items(selector, "nodeSelectorTerms") {
-            validate_node_selector_term(term, true, &path.index(index), errors);
-        }
+        validate_node_selector(selector, &path.child(REQUIRED), errors);
     }
     for (index, preferred) in items(nodes, PREFERRED) {
         let path = path.child(PREFERRED).index(index);
@@ -59,6 +53,16 @@ fn validate_node_affinity(nodes: &Map, path: &Path, errors: &mut Errors) {
         if let Some(term) = object(preferred, "preference") {
             validate_node_selector_term(term, false, &path.child("preference"), errors);
         }
+    }
+}
+
+pub(crate) fn validate_node_selector(selector: &Map, path: &Path, errors: &mut Errors) {
+    let path = path.child("nodeSelectorTerms");
+    if list(selector, "nodeSelectorTerms").is_empty() {
+        errors.push(FieldError::required(&path, "must have at least one node selector term"));
+    }
+    for (index, term) in items(selector, "nodeSelectorTerms") {
+        validate_node_selector_term(term, true, &path.index(index), errors);
     }
 }
 

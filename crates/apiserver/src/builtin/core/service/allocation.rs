@@ -13,7 +13,9 @@ use super::{HEADLESS, is_headless, needs_cluster_ip, needs_health_check_port, ne
 use crate::builtin::rules::Errors;
 use crate::builtin::rules::accessors::{flag, int, is_set, items, items_mut, list, object, string, strings};
 
-/// The base address of the Service CIDR, 10.0.0.0/16.
+/// The range of cluster IPs.
+pub(crate) const SERVICE_CIDR: &str = "10.0.0.0/16";
+/// The base address of [`SERVICE_CIDR`].
 const BASE: u32 = u32::from_be_bytes([10, 0, 0, 0]);
 const OTHER_NETWORK: &str = "the provided network does not match the current range";
 /// Offset of the last allocatable IP. The next one is the broadcast address.
