@@ -6,6 +6,7 @@ mod api_services;
 mod authorization;
 mod background;
 mod certificates;
+mod conformance;
 mod disk;
 mod evictions;
 mod fixture;

@@ -188,7 +188,8 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, predicate: &Pre
             entries.push(entry);
             let unvisited = count - index - 1 + page.remaining;
             if max_items > 0 && entries.len() == max_items && unvisited > 0 {
-                let continue_token = encode_token(call.cx.tenant.tenant.as_str(), page.revision, after.as_ref());
+                let snapshot = Some((page.revision, call.cx.server.clock().now().as_second()));
+                let continue_token = encode_token(tenant, snapshot, after.as_ref());
                 let remaining = everything.then_some(unvisited);
                 return Ok(ListPage { revision: page.revision, entries, continue_token, remaining });
             }
@@ -249,7 +250,7 @@ pub(super) fn scope(call: &Call<'_>) -> Scope {
 
 async fn start(call: &Call<'_>, options: &ListOptions, predicate: &Predicate) -> Result<Start, ApiError> {
     if !options.continue_token.is_empty() {
-        return resume(call.cx.tenant.tenant.as_str(), options);
+        return resume(call, options).await;
     }
     let requested = match options.resource_version.as_str() {
         "" | "0" => return Ok(Start { at: None, after: None }),
@@ -273,42 +274,52 @@ async fn start(call: &Call<'_>, options: &ListOptions, predicate: &Predicate) ->
     Ok(Start { at: exact.then_some(requested), after: None })
 }
 
-/// Maximum size of a continue token. It fits three 253-character names and a revision, encoded.
+/// Maximum size of a continue token. It fits three 253-character names, a revision and a time, encoded.
 const MAX_TOKEN_BYTES: usize = 1536;
+/// How long a continue token can read an old revision. It equals kube-apiserver's compaction interval.
+const TOKEN_LIFETIME_SECONDS: i64 = 5 * 60;
 
-/// Encodes a continue token: `v2 REVISION TENANT/NAMESPACE/NAME` in base64, so clients treat it as opaque. Revision 0
-/// means the latest state.
-fn encode_token(tenant: &str, revision: Revision, after: Option<&(Arc<str>, Arc<str>)>) -> String {
+/// Encodes a continue token: `v2 REVISION@ISSUED TENANT/NAMESPACE/NAME` in base64, so clients treat it as opaque.
+/// `snapshot` is the revision and the time in Unix seconds. Without it, the revision is 0, which means the latest state.
+fn encode_token(tenant: &str, snapshot: Option<(Revision, i64)>, after: Option<&(Arc<str>, Arc<str>)>) -> String {
     let (namespace, name) = after.map(|(namespace, name)| (&**namespace, &**name)).unwrap_or_default();
-    URL_SAFE_NO_PAD.encode(format!("v2 {revision} {tenant}/{namespace}/{name}"))
+    let snapshot = snapshot.map_or_else(|| "0".to_owned(), |(revision, issued)| format!("{revision}@{issued}"));
+    URL_SAFE_NO_PAD.encode(format!("v2 {snapshot} {tenant}/{namespace}/{name}"))
 }
 
-fn resume(tenant: &str, options: &ListOptions) -> Result<Start, ApiError> {
+async fn resume(call: &Call<'_>, options: &ListOptions) -> Result<Start, ApiError> {
+    let (server, tenant) = (&call.cx.server, call.cx.tenant.tenant.as_str());
     let invalid =
         || ApiError::bad_request("invalid continue token: continue key is not valid: it was not issued by this server");
-    let start = decode_token(tenant, &options.continue_token).ok_or_else(invalid)?;
+    let (start, issued) = decode_token(tenant, &options.continue_token).ok_or_else(invalid)?;
     if !matches!(options.resource_version.as_str(), "" | "0") {
         return Err(ApiError::bad_request("specifying resource version is not allowed when using continue"));
+    }
+    if issued.is_some_and(|issued| issued < server.clock().now().as_second() - TOKEN_LIFETIME_SECONDS)
+        && start.at != Some(server.store().revision().await.map_err(|error| store::api_error(&error))?)
+    {
+        return Err(expired_token(tenant, start.after.as_ref()));
     }
     Ok(start)
 }
 
-/// Decodes a continue token. Returns `None` if it is malformed or belongs to another tenant.
-fn decode_token(tenant: &str, token: &str) -> Option<Start> {
+/// Decodes a continue token and the time of its issue. Returns `None` if it is malformed or belongs to another tenant.
+fn decode_token(tenant: &str, token: &str) -> Option<(Start, Option<i64>)> {
     let token = Some(token).filter(|token| token.len() <= MAX_TOKEN_BYTES)?;
     let text = String::from_utf8(URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
-    let (revision, after) = text.strip_prefix("v2 ")?.split_once(' ')?;
+    let (snapshot, after) = text.strip_prefix("v2 ")?.split_once(' ')?;
+    let (revision, issued) = match snapshot.split_once('@') {
+        Some((revision, issued)) => (revision, Some(issued.parse().ok()?)),
+        None => (snapshot, None),
+    };
     let revision: u64 = revision.parse().ok()?;
     let (token_tenant, after) = after.split_once('/')?;
     let (namespace, name) = after.split_once('/')?;
-    (token_tenant == tenant).then(|| Start {
-        at: (revision > 0).then_some(Revision(revision)),
-        after: Some((Arc::from(namespace), Arc::from(name))),
-    })
+    let at = (revision > 0).then_some(Revision(revision));
+    (token_tenant == tenant).then(|| (Start { at, after: Some((Arc::from(namespace), Arc::from(name))) }, issued))
 }
 
-/// Converts a list error. If a continue token's revision was compacted, the error carries a token that resumes at the
-/// latest revision.
+/// Converts a list error. A continue token has expired if its revision was compacted.
 fn list_error(
     tenant: &str,
     error: &StoreError,
@@ -318,12 +329,17 @@ fn list_error(
     if options.continue_token.is_empty() || !matches!(error, StoreError::Compacted { .. }) {
         return store::api_error(error);
     }
+    expired_token(tenant, after)
+}
+
+/// Builds the 410 error, which carries a token that resumes at the latest revision.
+fn expired_token(tenant: &str, after: Option<&(Arc<str>, Arc<str>)>) -> ApiError {
     let mut expired = ApiError::expired(
         "The provided continue parameter is too old to display a consistent list result. You can start a new list \
          without the continue parameter, or use the continue token in this response to retrieve the remainder of the \
          results. Continuing with the provided token results in an inconsistent list - objects that were created, \
          modified, or deleted between the time the first chunk was returned and now may show up in the list.",
     );
-    expired.details.get_or_insert_default().continue_token = encode_token(tenant, Revision(0), after);
+    expired.details.get_or_insert_default().continue_token = encode_token(tenant, None, after);
     expired
 }

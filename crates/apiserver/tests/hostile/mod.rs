@@ -174,7 +174,7 @@ fn fuzz_list_queries() {
 fn fuzz_continue_tokens() {
     use base64::Engine as _;
     run(|rng, fixture| {
-        let token = rng.mutated(b"v2 5 /default/a", WORDS);
+        let token = rng.mutated(b"v2 5@1 /default/a", WORDS);
         let token = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(token);
         get(format!("/api/v1/configmaps?limit=1&continue={token}"), fixture)
     });
