@@ -30,6 +30,7 @@ mod kube_rs;
 mod local_platform;
 mod merge;
 mod oidc;
+mod operators;
 mod payloads;
 mod permissions;
 mod placement;
