@@ -22,6 +22,7 @@ pub mod protobuf;
 mod query;
 pub mod registry;
 pub mod request;
+mod resource_quota;
 mod round_robin;
 pub mod server;
 pub mod service;

@@ -15,6 +15,7 @@ mod hostile;
 mod kinds;
 mod openapi;
 mod quota;
+mod resource_quota;
 mod rules;
 mod tenants;
 mod tokens;

@@ -8,7 +8,9 @@ use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, ServiceAccountIssue
 use allotment_apiserver::builtin;
 use allotment_apiserver::listener;
 use allotment_apiserver::registry::Registry;
-use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
+use allotment_apiserver::server::{
+    ApiServer, Component, ServerConfig, ServerOptions, TenantConfig, bootstrap_template,
+};
 use allotment_apiserver::service::ApiService;
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_pki::{CertificateAuthority, KeySource, RandomKeys, ServiceAccountKeys};
@@ -68,14 +70,18 @@ impl EmbeddedServer {
         let ca = CertificateAuthority::new("testkit", keys.generate()?, now.as_second(), LIFETIME)?;
         let socket = tokio::net::TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
         let address = socket.local_addr()?;
-        let server = ApiServer::start(ServerConfig {
+        // The reference server runs without this controller, because its writes are asynchronous.
+        let mut options = ServerOptions::default();
+        options.disabled.insert(Component::ResourceQuotaController);
+        let config = ServerConfig {
             store: Arc::new(store),
             clock: Arc::new(WallClock),
             entropy: Arc::new(Random),
             builtin: Registry::new(builtin::kinds()),
             admission: Vec::new(),
             readiness: Vec::new(),
-        });
+        };
+        let server = ApiServer::start_with(config, options);
         let admin = UserInfo {
             name: ADMIN.to_owned(),
             groups: vec![GROUP_MASTERS.to_owned(), "system:authenticated".to_owned()],

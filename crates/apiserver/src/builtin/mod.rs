@@ -11,6 +11,7 @@ pub(crate) mod certificates;
 mod core;
 pub(crate) mod devices;
 mod flowcontrol;
+pub(crate) mod limits;
 mod networking;
 mod policy;
 mod print;
@@ -26,9 +27,7 @@ pub(crate) use self::core::pod::referenced_secrets;
 pub(crate) use self::core::pod::{
     MIRROR as MIRROR_POD_ANNOTATION, check_ephemeral_secrets, check_mountable as check_mountable_secrets,
 };
-pub(crate) use self::core::service::allocation::{
-    Allocation, AllocationError, AllocationPool, SERVICE_CIDR, allocate, allocations,
-};
+pub(crate) use self::core::service::allocation::{Allocation, AllocationError, AllocationPool, allocate, allocations};
 pub(crate) use apiregistration::local_condition as local_api_service_condition;
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;

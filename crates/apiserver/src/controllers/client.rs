@@ -98,6 +98,10 @@ impl Client {
         Client { cx: Context::new(server, tenant, user, RequestInfo { verb: "delete", ..RequestInfo::default() }) }
     }
 
+    pub(super) fn context(&self) -> &Context {
+        &self.cx
+    }
+
     pub(super) fn tenant(&self) -> &TenantState {
         &self.cx.tenant
     }

@@ -11,6 +11,7 @@ use allotment_store::Resource;
 use super::client::{Client, ReconcileError};
 use super::graph::ObjectKey;
 use super::kubernetes_service;
+use crate::server::Component;
 
 /// The name of the ServiceAccount in every namespace.
 pub(super) const DEFAULT_ACCOUNT: &str = "default";
@@ -34,6 +35,9 @@ pub(super) async fn ensure(client: &Client, namespace: &Arc<str>) -> Result<(), 
     }
     if **namespace == *kubernetes_service::NAMESPACE {
         kubernetes_service::ensure(client).await?;
+    }
+    if !client.context().server.options().is_enabled(Component::ControllerManager) {
+        return Ok(());
     }
     let account = key("serviceaccounts", namespace, DEFAULT_ACCOUNT);
     if client.get(&account).await?.is_none() {

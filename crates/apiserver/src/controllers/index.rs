@@ -14,6 +14,8 @@ use super::kubernetes_service;
 use super::queue::Work;
 use super::rollouts;
 use super::token_secrets::{self, annotation_of};
+use crate::builtin::limits::is_counted_only;
+use crate::resource_quota::QUOTAS;
 
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
@@ -37,6 +39,8 @@ struct TenantIndex {
     token_secrets: BTreeMap<(Arc<str>, Arc<str>), Arc<str>>,
     /// Whether the tenant has had an APIService, whose condition depends on a Service.
     has_api_services: bool,
+    /// The number of ResourceQuotas in each namespace that has any.
+    quotas: BTreeMap<Arc<str>, usize>,
 }
 
 impl Index {
@@ -149,6 +153,20 @@ impl TenantIndex {
         })
     }
 
+    /// Returns the work for a change that can affect the status of the namespace's quotas.
+    fn quota_work(&mut self, entry: &Entry, new: bool, deleted: bool) -> Option<Work> {
+        let (resource, namespace) = (entry.resource.as_str(), &entry.namespace);
+        if resource == QUOTAS {
+            let count = self.quotas.remove(namespace).unwrap_or_default() + usize::from(new);
+            if count > usize::from(deleted) {
+                self.quotas.insert(Arc::clone(namespace), count - usize::from(deleted));
+            }
+        } else if !self.quotas.contains_key(namespace) || (!new && !deleted && is_counted_only(resource)) {
+            return None;
+        }
+        Some(Work::Quotas(Arc::clone(namespace)))
+    }
+
     /// Returns the work that is specific to the object's resource. `deleting` is `None` if the object was deleted.
     fn resource_work(&mut self, entry: &Entry, deleting: Option<bool>, new: bool) -> Vec<Work> {
         let mut work = Vec::new();
@@ -200,6 +218,7 @@ impl TenantIndex {
         if deleted && entry.resource.as_str() == "serviceaccounts" {
             work.extend(self.token_secrets_of(&entry.namespace, name));
         }
+        work.extend(self.quota_work(entry, new, deleted));
         if self.terminating.contains(&entry.namespace) {
             work.push(Work::Namespace(Arc::clone(&entry.namespace)));
         }

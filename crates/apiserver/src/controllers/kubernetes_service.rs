@@ -17,15 +17,15 @@ use super::graph::ObjectKey;
 pub(super) const NAMESPACE: &str = "default";
 /// The name of the Service, its Endpoints and its EndpointSlice.
 pub(super) const NAME: &str = "kubernetes";
-/// The reserved cluster IP.
-const CLUSTER_IP: &str = "10.0.0.1";
 /// The Service port. The listener's port is the target port.
 const PORT: i64 = 443;
 
 /// Creates or repairs the Service and its endpoints, so they point to the current server URL.
 pub(super) async fn ensure(client: &Client) -> Result<(), ReconcileError> {
     let Some((address, port)) = address_of(&client.tenant().server_url) else { return Ok(()) };
-    ensure_object(client, Resource::new("services", ""), service(port), &[&["spec", "ports"]], &[]).await?;
+    let cluster_ip = client.context().server.options().service_range.first().to_string();
+    ensure_object(client, Resource::new("services", ""), service(&cluster_ip, port), &[&["spec", "ports"]], &[])
+        .await?;
     if address.is_some_and(is_reachable) {
         let text = address.map(|address| address.to_string()).unwrap_or_default();
         ensure_object(client, Resource::new("endpoints", ""), endpoints(&text, port), &[&["subsets"]], &[]).await?;
@@ -109,11 +109,11 @@ fn is_reachable(address: IpAddr) -> bool {
     !(address.is_loopback() || address.is_unspecified() || address.is_multicast() || link_local)
 }
 
-fn service(port: i64) -> Value {
+fn service(cluster_ip: &str, port: i64) -> Value {
     json!({
         "metadata": {"labels": {"component": "apiserver", "provider": "kubernetes"}},
         "spec": {
-            "clusterIP": CLUSTER_IP, "clusterIPs": [CLUSTER_IP],
+            "clusterIP": cluster_ip, "clusterIPs": [cluster_ip],
             "internalTrafficPolicy": "Cluster", "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack",
             "ports": [{"name": "https", "port": PORT, "protocol": "TCP", "targetPort": port}],
             "sessionAffinity": "None", "type": "ClusterIP"

@@ -1,6 +1,6 @@
 //! The kube-controller-manager controllers that a cluster without nodes needs: namespace deletion, garbage collection,
-//! default objects, token Secrets, CRD cleanup, APIService conditions and simulated rollouts. ClusterRole aggregation
-//! is in [`crate::auth`].
+//! default objects, token Secrets, quota status, CRD cleanup, APIService conditions and simulated rollouts.
+//! ClusterRole aggregation is in [`crate::auth`].
 //!
 //! All tenants share one set of controllers. A single watch on the store feeds an index and a work queue, which a
 //! bounded number of workers drains. Adding a tenant starts no task.
@@ -44,7 +44,8 @@ use index::Index;
 use queue::{Item, Queue, Work};
 pub use rollouts::is_simulated_resource;
 
-use crate::server::ApiServer;
+use crate::resource_quota;
+use crate::server::{ApiServer, Component};
 
 /// Maximum number of concurrent reconciles. They mostly wait for the store.
 const MAX_WORKERS: usize = 16;
@@ -221,6 +222,15 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
     if server.has_paused_controllers(&item.tenant) {
         return Err(ReconcileError::NotServed);
     }
+    let component = match item.work {
+        // In Kubernetes, the API server itself finalizes CRDs and maintains the `kubernetes` Service.
+        Work::Crd(_) | Work::CrdNames(_) | Work::Defaults(_) => None,
+        Work::Quotas(_) => Some(Component::ResourceQuotaController),
+        _ => Some(Component::ControllerManager),
+    };
+    if component.is_some_and(|component| !server.options().is_enabled(component)) {
+        return Ok(());
+    }
     let client = Client::new(server.clone(), Arc::clone(&tenant));
     let work = async {
         match &item.work {
@@ -231,6 +241,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::ApiServices => api_services::update_conditions(&client).await,
             Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
             Work::Rollout(key) => rollouts::simulate(&client, key).await,
+            Work::Quotas(namespace) => Ok(resource_quota::reconcile(client.context(), namespace).await?),
             Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key).await,
             Work::Owner(key) => garbage_collector::reconcile_owner(&client, index, key).await,
         }

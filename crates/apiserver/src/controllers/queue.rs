@@ -39,6 +39,8 @@ pub(super) enum Work {
     TokenSecret(ObjectKey),
     /// A workload whose status is simulated.
     Rollout(ObjectKey),
+    /// The ResourceQuotas of a namespace.
+    Quotas(Arc<str>),
     /// An object whose owners may have been deleted.
     Dependent(ObjectKey),
     /// An object whose deletion waits for the garbage collector.

@@ -12,12 +12,14 @@ use super::metadata::{check_name, dedup_owner_references, drop_self_link, format
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, certificates, conversion, crds, decode, devices, dynamic_admission, managed_fields, pods, services,
+    Call, Output, certificates, conversion, crds, decode, devices, dynamic_admission, limit_ranger, managed_fields,
+    pods, services,
 };
 use crate::auth::{self, Attributes, Decision, check_escalation};
 use crate::registry::{Operation, RegisteredResource};
 use crate::request::RequestInfo;
-use crate::server::{AdmissionOperation, Context};
+use crate::resource_quota;
+use crate::server::{AdmissionOperation, Component, Context};
 use crate::status::ApiError;
 
 /// Metadata fields that clients cannot set on create (`rest.WipeObjectMetaSystemFields`).
@@ -121,7 +123,7 @@ async fn begin_admission<'a>(
         return Err(ApiError::forbidden(subject(resource, name), reason));
     }
     let namespace = if resource.kind.namespaced { namespace } else { "" };
-    if resource.kind.namespaced {
+    if resource.kind.namespaced && cx.server.options().is_enabled(Component::NamespaceLifecycle) {
         check_namespace(cx, resource, namespace, name).await?;
     }
     Ok(Admission { cx, resource, operation: AdmissionOperation::Create, namespace, name, dry_run })
@@ -234,6 +236,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
         cx.warn(text);
     }
     resource.kind.strategy.canonicalise(&mut object);
+    limit_ranger::validate(cx, resource, &object, None).await?;
     pods::check_overhead(cx, resource, &object).await?;
     let mut object = admission.validate(object, None).await?;
     let _naming_guard = crds::before_write(cx, resource, &mut object).await?;
@@ -242,6 +245,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
         if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let name = metadata_str(&object, "name").unwrap_or_default();
     let key = store::key(cx, resource, metadata_str(&object, "namespace").unwrap_or_default(), name);
+    let charge = resource_quota::admit(cx, resource, &object, None, dry_run).await?;
     if !dry_run {
         check_no_version(&object)?;
     }
@@ -253,7 +257,10 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
         };
     }
     match store::put(cx, key, Expect::Absent, encoded).await {
-        Ok(entry) => Ok(response(resource, entry.body().into_owned())?),
+        Ok(entry) => {
+            charge.record(cx).await;
+            Ok(response(resource, entry.body().into_owned())?)
+        }
         Err(WriteError::Conflict(current)) => {
             let current = current.as_ref().map(|entry| entry.body());
             Err(CreateError::AlreadyExists(already_exists(resource, &object, current.as_ref().map(|body| &***body))))

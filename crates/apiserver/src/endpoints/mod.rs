@@ -12,6 +12,7 @@ mod devices;
 mod dynamic_admission;
 mod field_order;
 mod get;
+mod limit_ranger;
 mod list;
 mod managed_fields;
 pub(crate) mod metadata;

@@ -15,11 +15,12 @@ use super::crds::NamingGuard;
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, certificates, conversion, crds, create, decode, devices, dynamic_admission, managed_fields, metadata,
-    pods, services,
+    Call, Output, certificates, conversion, crds, create, decode, devices, dynamic_admission, limit_ranger,
+    managed_fields, metadata, pods, services,
 };
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
+use crate::resource_quota;
 use crate::server::{AdmissionOperation, Context, QuotaPermit, Reservation};
 use crate::status::ApiError;
 
@@ -217,6 +218,7 @@ pub(super) async fn replace_tracked(
     revision: RevisionSource,
 ) -> Result<Bytes, AttemptError> {
     let conditional = check_revision(resource, &mut object, &current)? && revision == RevisionSource::Sent;
+    limit_ranger::apply_defaults(cx, resource, &mut object, Some(&old)).await?;
     // Convert once to the type that admission takes, to avoid a copy per phase.
     let old = Value::Object(old);
     let modified = |error| match error {
@@ -227,12 +229,15 @@ pub(super) async fn replace_tracked(
     };
     let (object, reservation, _locks) =
         prepare_update(cx, resource, &old, object, &current, options).await.map_err(modified)?;
-    write(cx, resource, &current, object, options.dry_run).await.map_err(|failure| {
+    let charge = resource_quota::admit(cx, resource, &object, old.as_object(), options.dry_run).await?;
+    let body = write(cx, resource, &current, object, options.dry_run).await.map_err(|failure| {
         if let AttemptError::Failed(error) = &failure {
             services::after_write(reservation, Some(error));
         }
         modified(failure)
-    })
+    })?;
+    charge.record(cx).await;
+    Ok(body)
 }
 
 /// Checks the object's resourceVersion and sets the current one. Returns whether the update is conditional.
@@ -302,6 +307,7 @@ async fn prepare_update(
     }
     resource.kind.strategy.canonicalise(&mut object);
     managed_fields::ignore_timestamp_changes(old, &mut object);
+    limit_ranger::validate(cx, resource, &object, Some(old)).await?;
     pods::check_ephemeral_containers(cx, &object).await?;
     let mut object = admission.validate(object, Some(before)).await?;
     let naming_guard = crds::before_write(cx, resource, &mut object).await?;

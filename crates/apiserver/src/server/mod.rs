@@ -5,6 +5,7 @@ mod cache_sync;
 mod context;
 mod flow_control;
 mod lifecycle;
+mod options;
 mod quota;
 mod service_allocator;
 mod template;
@@ -28,6 +29,7 @@ pub use admission::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProc
 pub use context::Context;
 use flow_control::FlowControl;
 pub(crate) use flow_control::Seat;
+pub use options::{Component, ServerOptions, ServiceRange, ServiceRangeError};
 pub(crate) use quota::QuotaPermit;
 pub use quota::{Quota, QuotaPolicy, QuotaScope};
 pub(crate) use service_allocator::{Reservation, ReserveError, ServiceAllocator};
@@ -91,6 +93,7 @@ impl WeakApiServer {
 
 struct Shared {
     config: ServerConfig,
+    options: ServerOptions,
     tenants: RwLock<BTreeMap<Tenant, Arc<TenantState>>>,
     tenant_locks: tenant_locks::TenantLocks,
     lifecycle: lifecycle::Lifecycle,
@@ -126,9 +129,15 @@ impl ApiServer {
     /// Starts a server without tenants, along with its cache sync and built-in controllers. Must be called within a
     /// tokio runtime. The server runs until [`ApiServer::stop`].
     pub fn start(config: ServerConfig) -> Self {
+        ApiServer::start_with(config, ServerOptions::default())
+    }
+
+    /// Like [`ApiServer::start`], with options.
+    pub fn start_with(config: ServerConfig, options: ServerOptions) -> Self {
         let server = ApiServer {
             shared: Arc::new(Shared {
                 config,
+                options,
                 tenants: RwLock::default(),
                 tenant_locks: tenant_locks::TenantLocks::default(),
                 lifecycle: lifecycle::Lifecycle::default(),
@@ -150,7 +159,9 @@ impl ApiServer {
             }),
         };
         server.spawn_critical("the CRD and RBAC cache sync", server.clone().sync_caches());
-        server.spawn_critical("the ClusterRole aggregation controller", run_aggregation(server.clone()));
+        if server.options().is_enabled(Component::ControllerManager) {
+            server.spawn_critical("the ClusterRole aggregation controller", run_aggregation(server.clone()));
+        }
         server.spawn_critical("the built-in controllers", controllers::run(server.clone()));
         server
     }
@@ -206,6 +217,10 @@ impl ApiServer {
         if tokio::time::timeout(STOP_TIMEOUT, self.shared.tasks.wait()).await.is_err() {
             tracing::warn!(tasks = self.shared.tasks.len(), "the server stopped while requests were still running");
         }
+    }
+
+    pub(crate) fn options(&self) -> &ServerOptions {
+        &self.shared.options
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {

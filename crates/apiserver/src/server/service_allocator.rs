@@ -148,7 +148,8 @@ impl ServiceAllocator {
             u32::from_be_bytes(bytes) % bound.max(1)
         };
         let before = old.map(builtin::allocations).unwrap_or_default();
-        builtin::allocate(old, service, &AllocationPool { is_taken: &is_taken, random_below: &random_below })
+        let range = cx.server.options().service_range;
+        builtin::allocate(old, service, &AllocationPool { range, is_taken: &is_taken, random_below: &random_below })
             .map_err(ReserveError::Rejected)?;
         let allocations: Vec<Allocation> = builtin::allocations(service).difference(&before).copied().collect();
         reservations.reserved.extend(allocations.iter().copied());

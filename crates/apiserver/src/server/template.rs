@@ -7,9 +7,8 @@ use allotment_store::{Expect, Key, Resource, StoreError, Template, TemplateEntry
 use futures::future::try_join_all;
 use jiff::Timestamp;
 
-use super::{ApiServer, TenantState};
+use super::{ApiServer, ServerOptions, ServiceRange, TenantState};
 use crate::auth::bootstrap_policy;
-use crate::builtin::SERVICE_CIDR;
 use crate::endpoints::metadata::format_time;
 
 /// The namespaces that every cluster has.
@@ -21,20 +20,27 @@ const MAX_ATTEMPTS: usize = 5;
 /// Returns the template for new tenants. The result, including UIDs, depends only on `created`, so all tenants can
 /// share it.
 pub fn bootstrap_template(created: Timestamp) -> Template {
-    let mut entries = bootstrap_policy(created);
-    entries.extend(service_cidr(created));
-    // The store keeps templates by ID, so other entries need another prefix.
-    Template { id: format!("defaults-{}", created.as_second()), entries }
+    ServerOptions::default().bootstrap_template(created)
+}
+
+impl ServerOptions {
+    /// Like [`bootstrap_template`], for a server with these options. A store must always be used with the same range.
+    pub fn bootstrap_template(&self, created: Timestamp) -> Template {
+        let mut entries = bootstrap_policy(created);
+        entries.extend(service_cidr(self.service_range, created));
+        // The store keeps templates by ID, so other entries need another prefix.
+        Template { id: format!("defaults-{}", created.as_second()), entries }
+    }
 }
 
 /// Returns the ServiceCIDR that reports the range of cluster IPs.
-fn service_cidr(created: Timestamp) -> Option<TemplateEntry> {
+fn service_cidr(range: ServiceRange, created: Timestamp) -> Option<TemplateEntry> {
     const NAME: &str = "kubernetes";
     const UID: &str = "5c1d6f0e-7b0a-8c55-9d3e-0a0000001600";
     let created = format_time(created);
     let object = json!({
         "metadata": {"name": NAME, "uid": UID, "creationTimestamp": (created.as_str())},
-        "spec": {"cidrs": [SERVICE_CIDR]},
+        "spec": {"cidrs": [(range.to_string())]},
         "status": {"conditions": [{
             "type": "Ready", "status": "True", "lastTransitionTime": (created.as_str()), "reason": "",
             "message": "Kubernetes default Service CIDR is ready"

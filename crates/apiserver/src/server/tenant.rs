@@ -17,6 +17,7 @@ use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
 use crate::endpoints::ConfigurationCache;
 use crate::registry::Registry;
+use crate::resource_quota::Ledgers;
 use crate::webhook::TenantCalls;
 
 /// The configuration of a tenant.
@@ -60,6 +61,7 @@ pub struct TenantState {
     pub access: Access,
     pub(crate) service_allocator: ServiceAllocator,
     pub(super) pending_growth: PendingGrowth,
+    pub(crate) quota_ledgers: Ledgers,
     /// Held during CRD writes, so two CRDs cannot both acquire a free name.
     pub(crate) naming: Arc<tokio::sync::Mutex<()>>,
     /// Limits the watches of network clients.
@@ -105,6 +107,7 @@ impl TenantState {
             access: Access::new(config.access),
             service_allocator: ServiceAllocator::default(),
             pending_growth: PendingGrowth::default(),
+            quota_ledgers: Ledgers::default(),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             naming: Arc::default(),
             stop_watches: stop.child_token(),

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
+use allotment_apiserver::server::{Component, ServerOptions};
 use allotment_machinery::json;
 use allotment_machinery::json::{Value, parse};
+use allotment_store::Memory;
 
-use crate::fixture::Fixture;
+use crate::fixture::{FixedClock, Fixture};
 
 /// Server-assigned fields, whose values vary between runs.
 const ASSIGNED: [&str; 5] = ["clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort", "lastPhaseTransitionTime"];
@@ -41,7 +44,10 @@ fn mask_cells(cells: &[Value]) -> Vec<Value> {
 
 #[tokio::test]
 async fn defaults_and_tables_match_kube_apiserver() {
-    let fixture = Fixture::new().await;
+    // The cases share a namespace, so the LimitRange and the ResourceQuota must not interact with the others.
+    let mut options = ServerOptions::default();
+    options.disabled.extend([Component::LimitRanger, Component::ResourceQuotaController]);
+    let fixture = Fixture::with_options(Memory::default(), Arc::new(FixedClock), options).await;
     // The recordings come from a server that mounts no tokens.
     let account = |name: &str| json!({"metadata": {"name": name}, "automountServiceAccountToken": false});
     fixture.create("/api/v1/namespaces/default/serviceaccounts", account("sa")).await;

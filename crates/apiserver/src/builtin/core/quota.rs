@@ -1,5 +1,5 @@
-//! Strategies for LimitRanges and ResourceQuotas (`k8s.io/kubernetes/pkg/apis/core/validation`). Both are stored but
-//! not enforced.
+//! Strategies for LimitRanges and ResourceQuotas (`k8s.io/kubernetes/pkg/apis/core/validation`).
+//! [`crate::builtin::limits`] has the rules that enforce them.
 
 use std::collections::BTreeSet;
 

@@ -10,11 +10,11 @@ use allotment_machinery::object::metadata_str;
 use allotment_store::{ListQuery, Resource, Scope};
 use jiff::Timestamp;
 
-use super::super::store;
+use super::super::{limit_ranger, store};
 use super::{builtin_resource, key, pod_subject};
 use crate::builtin::{self, MIRROR_POD_ANNOTATION};
 use crate::registry::RegisteredResource;
-use crate::server::Context;
+use crate::server::{Component, Context};
 use crate::status::ApiError;
 
 const DEFAULT_ACCOUNT: &str = "default";
@@ -45,13 +45,22 @@ pub(in crate::endpoints) async fn before_create(
     let forbidden = |reason: String| ApiError::forbidden(pod_subject(&name), &reason);
     let is_mirror =
         pod.get("metadata").and_then(|metadata| metadata.at(&["annotations", MIRROR_POD_ANNOTATION])).is_some();
-    if is_mirror {
-        check_mirror(pod).map_err(forbidden)?;
-    } else {
-        apply_service_account(cx, pod, &forbidden).await?;
+    limit_ranger::apply_defaults(cx, resource, pod, None).await?;
+    let options = cx.server.options();
+    if options.is_enabled(Component::ServiceAccount) {
+        if is_mirror {
+            check_mirror(pod).map_err(forbidden)?;
+        } else {
+            apply_service_account(cx, pod, &forbidden).await?;
+        }
     }
-    set_priority(cx, pod, &forbidden).await?;
-    apply_runtime_class(cx, pod, &forbidden).await
+    if options.is_enabled(Component::Priority) {
+        set_priority(cx, pod, &forbidden).await?;
+    }
+    if options.is_enabled(Component::RuntimeClass) {
+        apply_runtime_class(cx, pod, &forbidden).await?;
+    }
+    Ok(())
 }
 
 /// Rejects a Pod that sets `spec.overhead` unless its RuntimeClass defines one.
@@ -62,7 +71,7 @@ pub(in crate::endpoints) async fn check_overhead(
 ) -> Result<(), ApiError> {
     let is_pod = resource.kind.group.is_empty() && resource.kind.plural == "pods";
     let given = || pod.get("spec").and_then(|spec| spec.get("overhead")).is_some_and(|overhead| !overhead.is_null());
-    if !is_pod || !given() {
+    if !is_pod || !given() || !cx.server.options().is_enabled(Component::RuntimeClass) {
         return Ok(());
     }
     let class = runtime_class(cx, &spec_text(pod, "runtimeClassName")).await?;
@@ -178,7 +187,7 @@ async fn apply_service_account(
 
 /// Checks the Secrets that an update of `pods/ephemeralcontainers` references. Ignores other requests.
 pub(in crate::endpoints) async fn check_ephemeral_containers(cx: &Context, pod: &Map) -> Result<(), ApiError> {
-    if cx.info.subresource != "ephemeralcontainers" {
+    if cx.info.subresource != "ephemeralcontainers" || !cx.server.options().is_enabled(Component::ServiceAccount) {
         return Ok(());
     }
     let forbidden = |reason: String| ApiError::forbidden(pod_subject(&cx.info.name), &reason);
@@ -216,7 +225,9 @@ async fn account(cx: &Context, namespace: &str, name: &str) -> Result<Option<Map
 pub(crate) async fn wait_for_default_account(cx: &Context, resource: &RegisteredResource) -> Result<(), ApiError> {
     let info = &cx.info;
     let creates_pod = info.verb == "create" && info.subresource.is_empty() && resource.kind.plural == "pods";
-    if !creates_pod || !resource.kind.group.is_empty() {
+    let is_enabled = |component| cx.server.options().is_enabled(component);
+    let needs_account = || is_enabled(Component::ServiceAccount) && is_enabled(Component::ControllerManager);
+    if !creates_pod || !resource.kind.group.is_empty() || !needs_account() {
         return Ok(());
     }
     let account = key(cx, Resource::new("serviceaccounts", ""), &info.namespace, DEFAULT_ACCOUNT);

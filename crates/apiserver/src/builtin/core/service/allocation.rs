@@ -12,16 +12,10 @@ use super::validation;
 use super::{HEADLESS, is_headless, needs_cluster_ip, needs_health_check_port, needs_node_port};
 use crate::builtin::rules::Errors;
 use crate::builtin::rules::accessors::{flag, int, is_set, items, items_mut, list, object, string, strings};
+use crate::server::ServiceRange;
 
-/// The range of cluster IPs.
-pub(crate) const SERVICE_CIDR: &str = "10.0.0.0/16";
-/// The base address of [`SERVICE_CIDR`].
-const BASE: u32 = u32::from_be_bytes([10, 0, 0, 0]);
+const ALREADY_ALLOCATED: &str = "provided IP is already allocated";
 const OTHER_NETWORK: &str = "the provided network does not match the current range";
-/// Offset of the last allocatable IP. The next one is the broadcast address.
-const LAST_OFFSET: u32 = 0xfffe;
-/// Offset of the first allocatable IP. Offset 1 is reserved for the `default/kubernetes` Service.
-const FIRST_OFFSET: u32 = 2;
 /// The default node port range of Kubernetes.
 const NODE_PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
 
@@ -36,6 +30,7 @@ pub(crate) enum Allocation {
 
 /// The pool that cluster IPs and node ports are allocated from.
 pub(crate) struct AllocationPool<'a> {
+    pub(crate) range: ServiceRange,
     /// Returns whether another Service holds the IP or port.
     pub(crate) is_taken: &'a dyn Fn(Allocation) -> bool,
     /// Returns a random number that is less than the argument.
@@ -216,10 +211,11 @@ impl Allocator<'_> {
     }
 
     fn next_ip(&mut self) -> Result<Ipv4Addr, AllocationError> {
-        let count = LAST_OFFSET - FIRST_OFFSET + 1;
+        let (first, last) = self.pool.range.allocatable().into_inner();
+        let count = last - first + 1;
         let start = (self.pool.random_below)(count);
         (0..count)
-            .map(|step| Ipv4Addr::from(BASE + FIRST_OFFSET + (start + step) % count))
+            .map(|step| Ipv4Addr::from(first + (start + step) % count))
             .find(|address| self.try_allocate(Allocation::ClusterIp(*address)))
             .ok_or_else(|| AllocationError::Full("failed to allocate a serviceIP: range is full".to_owned()))
     }
@@ -256,14 +252,11 @@ impl Allocator<'_> {
     /// Allocates a specific cluster IP.
     fn allocate_ip(&mut self, text: &str, bad_value: &Value) -> Result<(), AllocationError> {
         let reason = match text.parse::<Ipv4Addr>() {
-            Ok(address) if !(BASE + 1..=BASE + LAST_OFFSET).contains(&u32::from(address)) => OTHER_NETWORK.to_owned(),
-            Ok(address)
-                if u32::from(address) < BASE + FIRST_OFFSET || !self.try_allocate(Allocation::ClusterIp(address)) =>
-            {
-                "provided IP is already allocated".to_owned()
-            }
+            Ok(address) if address == self.pool.range.first() => ALREADY_ALLOCATED,
+            Ok(address) if !self.pool.range.allocatable().contains(&u32::from(address)) => OTHER_NETWORK,
+            Ok(address) if !self.try_allocate(Allocation::ClusterIp(address)) => ALREADY_ALLOCATED,
             Ok(_) => return Ok(()),
-            Err(_) => OTHER_NETWORK.to_owned(),
+            Err(_) => OTHER_NETWORK,
         };
         let detail = format!("failed to allocate IP {text}: {reason}");
         let path = Path::new("spec").child("clusterIPs");
@@ -373,7 +366,11 @@ mod tests {
             parse(text.as_bytes()).expect(spec).as_object().expect("an object").clone()
         };
         let (old, mut new) = (old.map(service), service(new));
-        let pool = AllocationPool { is_taken: &|allocation| taken.contains(&allocation), random_below: &|_| 0 };
+        let pool = AllocationPool {
+            range: ServiceRange::default(),
+            is_taken: &|allocation| taken.contains(&allocation),
+            random_below: &|_| 0,
+        };
         match allocate(old.as_ref(), &mut new, &pool) {
             Ok(()) => new.get("spec").map(ToString::to_string).unwrap_or_default(),
             Err(AllocationError::Invalid(errors)) => {
@@ -427,7 +424,7 @@ mod tests {
 
     #[test]
     fn reports_full_range() {
-        let pool = AllocationPool { is_taken: &|_| true, random_below: &|_| 5 };
+        let pool = AllocationPool { range: ServiceRange::default(), is_taken: &|_| true, random_below: &|_| 5 };
         let mut service =
             parse(br#"{"spec":{"type":"ClusterIP"}}"#).expect("valid JSON").as_object().expect("an object").clone();
         assert!(matches!(allocate(None, &mut service, &pool), Err(AllocationError::Full(_))));

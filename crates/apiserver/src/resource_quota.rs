@@ -1,0 +1,217 @@
+//! Enforces ResourceQuotas and keeps their status current.
+//!
+//! A write that a quota covers holds its namespace's lock from the check until the status is updated, so concurrent
+//! writes never exceed a limit. The check measures the stored objects. A new quota or a deletion thus takes effect
+//! before the controller has seen it.
+//!
+//! Without the controller, the status is the only record of limits and usage, as in kube-apiserver.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::object::{Encoded, metadata_str};
+use allotment_store::{Entry, Expect, ListQuery, Page, Resource, Revision, Scope, StoreError, Write};
+use tokio::sync::OwnedMutexGuard;
+
+use crate::builtin::limits::{Change, Consumption, ResourceQuota, Totals, is_counted_only};
+use crate::endpoints::{MAX_OBJECT_BYTES, api_error};
+use crate::registry::RegisteredResource;
+use crate::server::{Component, Context};
+use crate::status::{ApiError, ErrorSubject};
+
+/// The name of the stored resource.
+pub(crate) const QUOTAS: &str = "resourcequotas";
+
+/// The ledgers of a tenant's namespaces that have quotas.
+#[derive(Debug, Default)]
+pub(crate) struct Ledgers(Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<Ledger>>>>);
+
+/// The consumption of a namespace's objects by resource, name and revision, so that each version is parsed once.
+#[derive(Debug, Default)]
+struct Ledger(BTreeMap<String, BTreeMap<(Arc<str>, Revision), Consumption>>);
+
+/// An admitted write's use of quotas. It holds the namespace's lock until it is recorded or dropped.
+#[derive(Default)]
+#[must_use]
+pub(crate) struct Charge {
+    quotas: Vec<StoredQuota>,
+    _lock: Option<OwnedMutexGuard<Ledger>>,
+}
+
+struct StoredQuota {
+    entry: Arc<Entry>,
+    object: Map,
+    quota: ResourceQuota,
+}
+
+/// Checks a create or update against the namespace's quotas. `old` is the object that an update replaces.
+///
+/// In-process users are exempt, so that the platform can always grant and revoke access. Their objects still count.
+pub(crate) async fn admit(
+    cx: &Context,
+    resource: &RegisteredResource,
+    object: &Map,
+    old: Option<&Map>,
+    dry_run: bool,
+) -> Result<Charge, ApiError> {
+    let kind = &resource.kind;
+    if !kind.namespaced
+        || !matches!(cx.info.subresource.as_str(), "" | "resize")
+        || cx.user.is_in_process()
+        || !cx.server.options().is_enabled(Component::ResourceQuota)
+    {
+        return Ok(Charge::default());
+    }
+    let stored = kind.resource();
+    let (stored, namespace) = (stored.as_str(), metadata_str(object, "namespace").unwrap_or_default());
+    let failed = |error: StoreError| api_error(&error);
+    if (old.is_some() && is_counted_only(stored)) || covering(cx, namespace, stored).await.map_err(failed)?.is_empty() {
+        return Ok(Charge::default());
+    }
+    let (new, old) = (Consumption::of(stored, object), old.map(|old| Consumption::of(stored, old)));
+    if old.as_ref() == Some(&new) {
+        return Ok(Charge::default());
+    }
+    let mut ledger = cx.tenant.quota_ledgers.lock(namespace).await;
+    // The quotas may have changed during the wait.
+    let mut quotas = covering(cx, namespace, stored).await.map_err(failed)?;
+    if has_controller(cx) {
+        let totals = BTreeMap::from([(stored.to_owned(), ledger.totals(cx, namespace, stored).await.map_err(failed)?)]);
+        quotas.iter_mut().for_each(|stored| stored.quota.set_usage(&totals));
+    }
+    let change = Change { resource: stored, object, new, old, now: cx.server.clock().now() };
+    let name = metadata_str(object, "name").unwrap_or_default();
+    let subject = ErrorSubject { group: &kind.group, resource: &kind.plural, name };
+    for stored in &mut quotas {
+        stored.quota.charge(&change).map_err(|reason| ApiError::forbidden(subject, &reason))?;
+    }
+    Ok(if dry_run { Charge::default() } else { Charge { quotas, _lock: Some(ledger) } })
+}
+
+impl Charge {
+    /// Updates the quotas' status. Call it once the write is stored.
+    pub(crate) async fn record(self, cx: &Context) {
+        for stored in self.quotas {
+            // The client's write has succeeded, and its event makes the controller repair the status.
+            if let Err(error) = stored.write_status(cx).await {
+                tracing::debug!(%error, "failed to update the status of a ResourceQuota");
+            }
+        }
+    }
+}
+
+/// Recomputes the status of a namespace's quotas.
+pub(crate) async fn reconcile(cx: &Context, namespace: &str) -> Result<(), StoreError> {
+    let mut ledger = cx.tenant.quota_ledgers.lock(namespace).await;
+    let quotas = load(cx, namespace, ResourceQuota::from_spec).await?;
+    if quotas.is_empty() {
+        drop(ledger);
+        cx.tenant.quota_ledgers.remove(namespace);
+        return Ok(());
+    }
+    let resources: BTreeSet<&str> = quotas.iter().flat_map(|stored| stored.quota.resources()).collect();
+    ledger.0.retain(|resource, _| resources.contains(resource.as_str()));
+    let mut totals = BTreeMap::new();
+    for resource in resources {
+        totals.insert(resource.to_owned(), ledger.totals(cx, namespace, resource).await?);
+    }
+    for mut stored in quotas {
+        stored.quota.set_usage(&totals);
+        stored.write_status(cx).await?;
+    }
+    Ok(())
+}
+
+fn has_controller(cx: &Context) -> bool {
+    cx.server.options().is_enabled(Component::ResourceQuotaController)
+        && !cx.server.has_paused_controllers(&cx.tenant.tenant)
+}
+
+/// Returns the quotas that limit `resource`.
+async fn covering(cx: &Context, namespace: &str, resource: &str) -> Result<Vec<StoredQuota>, StoreError> {
+    let parse = |quota: &Map| {
+        if has_controller(cx) { ResourceQuota::from_spec(quota) } else { ResourceQuota::from_status(quota) }
+    };
+    let mut quotas = load(cx, namespace, parse).await?;
+    quotas.retain(|stored| stored.quota.covers(resource));
+    Ok(quotas)
+}
+
+async fn load(
+    cx: &Context,
+    namespace: &str,
+    parse: impl Fn(&Map) -> ResourceQuota,
+) -> Result<Vec<StoredQuota>, StoreError> {
+    let entries = list(cx, namespace, QUOTAS, 0).await?.entries.into_iter();
+    let objects = entries.filter_map(|entry| Some((decode(&entry)?, entry)));
+    Ok(objects.map(|(object, entry)| StoredQuota { quota: parse(&object), entry, object }).collect())
+}
+
+async fn list(cx: &Context, namespace: &str, resource: &str, limit: usize) -> Result<Page, StoreError> {
+    let tenant = cx.tenant.tenant.clone();
+    let scope = Scope { tenant, resource: Resource::new(resource, ""), namespace: Some(namespace.into()) };
+    cx.server.store().list(ListQuery { scope, at: None, after: None, limit }).await
+}
+
+fn decode(entry: &Entry) -> Option<Map> {
+    match json::parse(&entry.body()) {
+        Ok(Value::Object(object)) => Some(object),
+        _ => None,
+    }
+}
+
+impl StoredQuota {
+    async fn write_status(mut self, cx: &Context) -> Result<(), StoreError> {
+        if !self.quota.update_status(&mut self.object) {
+            return Ok(());
+        }
+        // A quota with no room for its status is enforced without one.
+        let Some(body) = Encoded::of(&self.object).filter(|body| body.bytes.len() <= MAX_OBJECT_BYTES) else {
+            return Ok(());
+        };
+        let (key, expect) = (self.entry.key(&cx.tenant.tenant), Expect::Revision(self.entry.revision));
+        cx.server.store().commit(Write::Put { key, expect, body }).await.map(drop)
+    }
+}
+
+impl Ledgers {
+    async fn lock(&self, namespace: &str) -> OwnedMutexGuard<Ledger> {
+        let ledger = Arc::clone(self.all().entry(namespace.to_owned()).or_default());
+        ledger.lock_owned().await
+    }
+
+    /// Frees a namespace's ledger unless a write holds it or waits for it.
+    fn remove(&self, namespace: &str) {
+        let mut all = self.all();
+        if all.get(namespace).is_some_and(|ledger| Arc::strong_count(ledger) == 1) {
+            all.remove(namespace);
+        }
+    }
+
+    fn all(&self) -> MutexGuard<'_, BTreeMap<String, Arc<tokio::sync::Mutex<Ledger>>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Ledger {
+    /// Measures the stored objects of a resource.
+    async fn totals(&mut self, cx: &Context, namespace: &str, resource: &str) -> Result<Totals, StoreError> {
+        if is_counted_only(resource) {
+            let page = list(cx, namespace, resource, 1).await?;
+            return Ok(Totals::of_count(resource, page.entries.len() + page.remaining));
+        }
+        let entries = list(cx, namespace, resource, 0).await?.entries;
+        let known = self.0.entry(resource.to_owned()).or_default();
+        let mut previous = std::mem::take(known);
+        let (mut totals, now) = (Totals::default(), cx.server.clock().now());
+        for entry in entries {
+            let key = (Arc::clone(&entry.name), entry.revision);
+            let evaluate = || Consumption::of(resource, &decode(&entry).unwrap_or_default());
+            let consumption = previous.remove(&key).unwrap_or_else(evaluate);
+            totals.add(&consumption, now);
+            known.insert(key, consumption);
+        }
+        Ok(totals)
+    }
+}
