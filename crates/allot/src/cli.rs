@@ -6,6 +6,7 @@ mod catalog;
 mod clusters;
 mod controlplane_flags;
 mod controlplanes;
+mod envtest;
 mod inspect;
 mod limits;
 mod local;
@@ -32,6 +33,7 @@ pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, Cat
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
+pub(crate) use envtest::{Apiserver, Envtest, EtcdStandIn};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
@@ -141,6 +143,13 @@ pub(crate) enum Command {
     /// Customize the versions and templates of nested control planes
     #[command(subcommand)]
     Channels(ChannelsCommand),
+    /// Write a KUBEBUILDER_ASSETS directory that runs controller-runtime's envtest on Allotment
+    Envtest(Envtest),
+    /// Run an API server for envtest, with the flags of kube-apiserver
+    Apiserver(Box<Apiserver>),
+    /// Stand in for etcd in envtest, without storing anything
+    #[command(hide = true)]
+    EtcdStandIn(EtcdStandIn),
     /// Print the CustomResourceDefinitions
     Crds(Crds),
     /// List the well-known traits

@@ -14,7 +14,7 @@ mod progress;
 
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser};
 
 use crate::cli::{Cli, Command};
@@ -29,7 +29,7 @@ fn main() -> ExitCode {
         Err(error) => {
             // clap also returns --help and --version as errors. They go to stdout and exit with 0.
             let code = if error.use_stderr() { usage_code() as u8 } else { 0 };
-            let _ = with_purpose_tip(error).print();
+            let _ = with_apiserver_tip(with_purpose_tip(error)).print();
             return ExitCode::from(code);
         }
     };
@@ -55,6 +55,17 @@ fn with_purpose_tip(mut error: clap::Error) -> clap::Error {
         && missing.iter().any(|argument| argument.contains("--purpose <"))
     {
         let tip = "run `allot top purposes` to list the Purposes; by default, `mcp` is dedicated and `workload` shared";
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+/// Adds a tip to the error for a flag that kube-apiserver may have but `allot apiserver` does not.
+fn with_apiserver_tip(mut error: clap::Error) -> clap::Error {
+    if error.kind() == ErrorKind::UnknownArgument && std::env::args_os().nth(1).is_some_and(|name| name == "apiserver")
+    {
+        let tip = "`allot apiserver` supports only some flags of kube-apiserver; remove this one, or use \
+                   kube-apiserver for this test";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
@@ -88,7 +99,7 @@ fn report(failure: &Failure) -> ExitCode {
 fn log_to_stderr(cli: &Cli) {
     use tracing_subscriber::EnvFilter;
     let default = match cli.command {
-        Command::Up(_) | Command::Controllers(_) | Command::Release(cli::Release::Run(_)) => {
+        Command::Up(_) | Command::Controllers(_) | Command::Apiserver(_) | Command::Release(cli::Release::Run(_)) => {
             "warn,allot=info,kube_client::client=off,kube_runtime::watcher=off"
         }
         Command::Demo(_) => "error",

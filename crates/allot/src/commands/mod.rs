@@ -12,6 +12,7 @@ mod crds;
 mod credential;
 mod demo;
 mod dry_run;
+mod envtest;
 mod explain;
 mod files;
 mod help;
@@ -95,6 +96,9 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Cp(CpCommand::Backup(arguments)) => Ok(cp::backup::run(target, arguments).await?),
         Command::Cp(CpCommand::Restore(arguments)) => Ok(cp::restore::run(target, arguments).await?),
         Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),
+        Command::Envtest(arguments) => envtest::assets::run(&arguments),
+        Command::Apiserver(arguments) => envtest::apiserver::run(*arguments).await,
+        Command::EtcdStandIn(arguments) => envtest::etcd::run(arguments).await,
         Command::Crds(arguments) => crds::run(arguments),
         Command::Traits(arguments) => traits::run(arguments),
         Command::Version(arguments) => version::run(arguments),

@@ -50,6 +50,7 @@ pub(crate) use fatal::run_supervised;
 pub(crate) use files::{DataDir, private_temp_dir, write_private};
 pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
+pub(crate) use service::serve as serve_api;
 
 /// The platform's cluster name in kubeconfigs.
 pub(crate) const CLUSTER_NAME: &str = "allotment";

@@ -16,7 +16,7 @@ const RESERVED_DESCRIPTORS: u64 = 128;
 const MIN_CONNECTIONS: u64 = 64;
 
 /// Serves the API on `listener` until `tasks` end.
-pub(super) fn serve(tasks: &Tasks, listener: TcpListener, config: Arc<rustls::ServerConfig>, server: &ApiServer) {
+pub(crate) fn serve(tasks: &Tasks, listener: TcpListener, config: Arc<rustls::ServerConfig>, server: &ApiServer) {
     let (service, stop) = (ApiService::new(server.clone()), tasks.stopping());
     let limits = limits();
     tasks.spawn_draining(async move {

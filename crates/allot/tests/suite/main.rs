@@ -18,6 +18,7 @@ mod credentials;
 mod data_dir;
 mod delegated;
 mod deletion;
+mod envtest;
 mod existing;
 mod explain;
 mod external_providers;

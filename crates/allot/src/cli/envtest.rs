@@ -1,0 +1,145 @@
+//! The flags of `allot envtest`, and of the two programs that it installs.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use allotment_apiserver::server::ServiceRange;
+use clap::{Arg, ArgAction, Args};
+
+/// Flags of kube-apiserver that only tune its performance, logs or network setup.
+const IGNORED_BY_APISERVER: &[&str] = &[
+    "advertise-address",
+    "delete-collection-workers",
+    "enable-aggregator-routing",
+    "enable-priority-and-fairness",
+    "endpoint-reconciler-type",
+    "etcd-prefix",
+    "event-ttl",
+    "logging-format",
+    "max-mutating-requests-inflight",
+    "max-requests-inflight",
+    "min-request-timeout",
+    "profiling",
+    "request-timeout",
+    "storage-media-type",
+    "v",
+    "vmodule",
+    "watch-cache",
+];
+
+/// Flags of etcd that have no meaning without storage and peers.
+const IGNORED_BY_ETCD: &[&str] = &[
+    "advertise-client-urls",
+    "listen-peer-urls",
+    "log-level",
+    "max-request-bytes",
+    "quota-backend-bytes",
+    "unsafe-no-fsync",
+];
+
+/// `allot envtest`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot envtest bin/envtest
+
+Prints the directory's absolute path, which is the value for KUBEBUILDER_ASSETS. Its `kube-apiserver` and `etcd` run \
+this executable, so repeat the command if you move it.")]
+pub(crate) struct Envtest {
+    /// Directory to create or update
+    pub(crate) dir: PathBuf,
+}
+
+/// `allot apiserver`
+#[derive(Clone, Debug, Args)]
+#[command(args_override_self = true, args = ignored(IGNORED_BY_APISERVER), after_help = apiserver_notes())]
+pub(crate) struct Apiserver {
+    /// URL of the `etcd` that `allot envtest` writes. A real etcd is not supported
+    #[arg(long, value_name = "URL")]
+    pub(crate) etcd_servers: String,
+    /// IP address to listen on
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
+    pub(crate) bind_address: IpAddr,
+    /// Port to listen on
+    #[arg(long, value_name = "PORT", default_value_t = 6443)]
+    pub(crate) secure_port: u16,
+    /// Directory that contains the serving certificate `apiserver.crt` and its key `apiserver.key`
+    #[arg(long, value_name = "DIR", required_unless_present = "tls_cert_file")]
+    pub(crate) cert_dir: Option<PathBuf>,
+    /// Serving certificate to use instead of the one in --cert-dir
+    #[arg(long, value_name = "FILE", requires = "tls_private_key_file")]
+    pub(crate) tls_cert_file: Option<PathBuf>,
+    /// Key of --tls-cert-file
+    #[arg(long, value_name = "FILE", requires = "tls_cert_file")]
+    pub(crate) tls_private_key_file: Option<PathBuf>,
+    /// CAs that sign client certificates
+    #[arg(long, value_name = "FILE")]
+    pub(crate) client_ca_file: Option<PathBuf>,
+    /// Bearer tokens, as CSV lines of the form token,user,uid,"group1,group2"
+    #[arg(long, value_name = "FILE")]
+    pub(crate) token_auth_file: Option<PathBuf>,
+    /// Treat requests without credentials as `system:anonymous`, which envtest's health check needs
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
+    #[arg(default_value_t = true, default_missing_value = "true")]
+    pub(crate) anonymous_auth: bool,
+    /// Authorizers. `Node` has no effect
+    #[arg(long, value_name = "MODES", value_delimiter = ',', value_parser = ["RBAC", "Node"])]
+    pub(crate) authorization_mode: Vec<String>,
+    /// Issuer of ServiceAccount tokens
+    #[arg(long, value_name = "URL")]
+    pub(crate) service_account_issuer: String,
+    /// Key that signs ServiceAccount tokens
+    #[arg(long, value_name = "FILE")]
+    pub(crate) service_account_signing_key_file: PathBuf,
+    /// Keys or certificates that verify ServiceAccount tokens; repeatable
+    #[arg(long, value_name = "FILE")]
+    pub(crate) service_account_key_file: Vec<PathBuf>,
+    /// Audiences that tokens must be issued for [default: the issuer]
+    #[arg(long, value_name = "AUDIENCES", value_delimiter = ',')]
+    pub(crate) api_audiences: Vec<String>,
+    /// IPv4 range of cluster IPs
+    #[arg(long, value_name = "CIDR", default_value = "10.0.0.0/24")]
+    pub(crate) service_cluster_ip_range: ServiceRange,
+    /// Admission plugins to disable
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(crate) disable_admission_plugins: Vec<String>,
+    /// Admission plugins that must run. All supported ones are enabled by default
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(crate) enable_admission_plugins: Vec<String>,
+    /// Privileged containers are always allowed
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, value_parser = ["true"])]
+    #[arg(default_missing_value = "true")]
+    allow_privileged: Option<String>,
+    /// Ignored with a warning: the feature gates have their default values
+    #[arg(long, value_name = "GATES")]
+    pub(crate) feature_gates: Vec<String>,
+    /// Ignored with a warning: the default API versions are served
+    #[arg(long, value_name = "APIS")]
+    pub(crate) runtime_config: Vec<String>,
+}
+
+/// `allot etcd-stand-in`
+#[derive(Clone, Debug, Args)]
+#[command(args_override_self = true, args = ignored(IGNORED_BY_ETCD))]
+pub(crate) struct EtcdStandIn {
+    /// Loopback URL to listen on
+    #[arg(long, value_name = "URL")]
+    pub(crate) listen_client_urls: String,
+    /// Directory that must not contain the data of a real etcd. Nothing is written to it
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+}
+
+fn ignored(names: &'static [&'static str]) -> impl Iterator<Item = Arg> {
+    names.iter().map(|name| Arg::new(*name).long(*name).num_args(0..=1).hide(true))
+}
+
+fn apiserver_notes() -> String {
+    format!(
+        "Examples:\n  allot apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs \
+         --service-account-issuer=https://localhost --service-account-signing-key-file=certs/sa.key\n\n\
+         Keeps all objects in memory. Like kube-apiserver alone, it collects no garbage and does not finish deleting \
+         namespaces.\n\nThese flags of kube-apiserver are accepted and have no effect: --{}.",
+        IGNORED_BY_APISERVER.join(", --")
+    )
+}

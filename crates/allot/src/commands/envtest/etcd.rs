@@ -1,0 +1,118 @@
+//! The stand-in for etcd, and the handshake by which `allot apiserver` recognizes it.
+//!
+//! The stand-in stores nothing. It passes envtest's health check and permits one API server to keep its objects in
+//! memory. A second one would not see those objects, so it is rejected.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use allotment_apiserver::ResponseBody;
+use allotment_apiserver::listener::{self, Limits, RequestHandler};
+use anyhow::{Context as _, Result, bail};
+use http::{Method, Request, Response, StatusCode, Uri};
+use hyper::body::Incoming;
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::EtcdStandIn;
+use crate::commands::up::stop_signal;
+use crate::exit::{Code, Failure, Outcome};
+
+/// The path to which an API server posts its claim. A real etcd responds with 404.
+const CLAIM_PATH: &str = "/allotment/memory-store";
+/// The response to the first claim.
+const GRANTED: &str = "granted";
+/// The response to later claims.
+const TAKEN: &str = "taken";
+/// A local process responds at once, but a test machine may be overloaded.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Runs the stand-in until it receives a stop signal.
+pub(in crate::commands) async fn run(arguments: EtcdStandIn) -> Outcome {
+    let Some(address) = loopback_address(&arguments.listen_client_urls) else {
+        return Err(Failure::new(Code::Usage, "--listen-client-urls must be one URL such as http://127.0.0.1:2379"));
+    };
+    if let Some(dir) = arguments.data_dir.filter(|dir| dir.join("member").exists()) {
+        let message = format!(
+            "--data-dir: {} contains the data of a real etcd, which this stand-in cannot read; use an empty directory",
+            dir.display()
+        );
+        return Err(Failure::new(Code::DataDirForeign, message));
+    }
+    let stop = stop_signal()?;
+    let socket = super::bind("--listen-client-urls", address).await?;
+    tokio::select! {
+        biased;
+        () = stop => Ok(()),
+        served = listener::serve(socket, None, StandIn::default(), Limits::default(), CancellationToken::new()) => {
+            Ok(served?)
+        }
+    }
+}
+
+/// Claims the stand-in at `url`, which permits an in-memory store. Fails for anything else, such as a real etcd.
+pub(super) async fn claim(url: &str) -> Result<()> {
+    const ADVICE: &str = "`allot apiserver` cannot store objects in etcd; use the `etcd` that `allot envtest` writes";
+    // The URL may contain a password, so errors name only the parsed address.
+    let Some(address) = loopback_address(url) else {
+        bail!("--etcd-servers is not a single http URL on loopback: {ADVICE}");
+    };
+    let post = move || {
+        let config = ureq::Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
+        let agent = config.timeout_global(Some(CLAIM_TIMEOUT)).build().new_agent();
+        agent.post(format!("http://{address}{CLAIM_PATH}")).send_empty()?.body_mut().read_to_string()
+    };
+    let response = tokio::task::spawn_blocking(post).await?;
+    match response.with_context(|| format!("--etcd-servers: no response from {address}; {ADVICE}"))?.as_str() {
+        GRANTED => Ok(()),
+        TAKEN => bail!(
+            "--etcd-servers: another API server has used the stand-in at {address} and kept its objects in memory; \
+             restart both programs, or use a real kube-apiserver and etcd for this test"
+        ),
+        _ => bail!("--etcd-servers: {address} is a real etcd or another server: {ADVICE}"),
+    }
+}
+
+fn loopback_address(url: &str) -> Option<SocketAddr> {
+    let uri: Uri = url.parse().ok().filter(|uri: &Uri| uri.scheme_str() == Some("http") && !url.contains(','))?;
+    let ip = match uri.host()?.trim_matches(['[', ']']) {
+        "localhost" => Ipv4Addr::LOCALHOST.into(),
+        host => host.parse().ok()?,
+    };
+    Some(SocketAddr::new(ip, uri.port_u16()?)).filter(|address| address.ip().is_loopback())
+}
+
+#[derive(Clone, Default)]
+struct StandIn {
+    claimed: Arc<AtomicBool>,
+}
+
+impl RequestHandler for StandIn {
+    async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
+        let (status, text) = match (request.method(), request.uri().path()) {
+            (&Method::GET, "/health") => (StatusCode::OK, r#"{"health":"true"}"#),
+            (&Method::POST, CLAIM_PATH) if self.claimed.swap(true, Ordering::Relaxed) => (StatusCode::CONFLICT, TAKEN),
+            (&Method::POST, CLAIM_PATH) => (StatusCode::OK, GRANTED),
+            _ => (StatusCode::NOT_IMPLEMENTED, "this is the stand-in that `allot envtest` writes, not etcd\n"),
+        };
+        let mut response = Response::new(ResponseBody::full(text));
+        *response.status_mut() = status;
+        response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_only_one_plain_loopback_url() {
+        for (url, address) in [("http://localhost:1", "127.0.0.1:1"), ("http://[::1]:2/", "[::1]:2")] {
+            assert_eq!(loopback_address(url), address.parse().ok(), "{url}");
+        }
+        for url in ["https://127.0.0.1:1", "http://192.0.2.1:1", "http://127.0.0.1:1/,http://127.0.0.1:2", "etcd"] {
+            assert_eq!(loopback_address(url), None, "{url}");
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! The errors of `allot envtest` and its programs. The Go suite in `tests/envtest` covers their normal use.
+
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
+use allotment_testkit::ports;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::Command;
+
+use crate::commands::check;
+use crate::harness::{TIMEOUT, TestEnv, embedded_only, run};
+
+/// Writes the programs and the server's keys to the environment's directory.
+fn install(env: &TestEnv) {
+    let dir = env.path().to_str().expect("a UTF-8 path");
+    check(&run(env, &["envtest", dir]), 0, &[dir]);
+    let key = RandomKeys.generate().expect("a key");
+    let ca = CertificateAuthority::new("test", key, jiff::Timestamp::now().as_second(), 3600).expect("a CA");
+    std::fs::write(env.path().join("apiserver.crt"), ca.pair().certificate_pem()).expect("the file is written");
+    std::fs::write(env.path().join("apiserver.key"), ca.pair().key_pem()).expect("the file is written");
+}
+
+fn program(dir: &Path, name: &str) -> Command {
+    let mut command = Command::new(dir.join(name));
+    command.current_dir(dir).env_remove("ALLOT_LOG").kill_on_drop(true);
+    command
+}
+
+fn apiserver(dir: &Path, etcd: &str) -> Command {
+    let mut command = program(dir, "kube-apiserver");
+    command.args(["--cert-dir=.", "--secure-port=0", "--service-account-signing-key-file=apiserver.key"]);
+    command.args(["--service-account-issuer=https://localhost", "--etcd-servers", etcd]);
+    command
+}
+
+async fn finish(command: &mut Command) -> Output {
+    tokio::time::timeout(TIMEOUT, command.output()).await.expect("the program exits").expect("the program starts")
+}
+
+#[tokio::test]
+async fn replaces_only_its_own_programs() {
+    embedded_only!("it needs no platform");
+    let env = TestEnv::new();
+    install(&env);
+    install(&env);
+    std::fs::write(env.path().join("etcd"), "real").expect("the file is written");
+    check(&run(&env, &["envtest", env.path().to_str().expect("a UTF-8 path")]), 1, &["etcd exists and was not"]);
+    assert_eq!(std::fs::read_to_string(env.path().join("etcd")).expect("the file exists"), "real");
+}
+
+#[tokio::test]
+async fn rejects_flags_that_it_cannot_honor() {
+    embedded_only!("it needs no platform");
+    let env = TestEnv::new();
+    install(&env);
+    for (flag, code, message) in [
+        ("--audit-log-path=-", 64, "supports only some flags of kube-apiserver"),
+        ("--enable-admission-plugins=PodSecurity", 64, "PodSecurity is not implemented"),
+        ("--disable-admission-plugins=ServiceAccount,Odd", 64, "Odd is not an admission plugin"),
+        ("--service-cluster-ip-range=10.0.0.0/24,fd00::/108", 64, "IPv6 is not supported"),
+        ("--allow-privileged=false", 64, "--allow-privileged"),
+        ("--client-ca-file=missing", 1, "--client-ca-file: cannot read missing"),
+        ("--v=2", 1, "--etcd-servers is not a single http URL"),
+    ] {
+        check(&finish(apiserver(env.path(), "none").arg(flag)).await, code, &[message]);
+    }
+}
+
+#[tokio::test]
+async fn never_replaces_a_real_etcd_with_memory() {
+    embedded_only!("it needs no platform");
+    let env = TestEnv::new();
+    install(&env);
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let respond_like_etcd = async {
+        let mut lines = BufReader::new(listener.accept().await.expect("a connection").0).lines();
+        while lines.next_line().await.expect("a request").is_some_and(|line| !line.is_empty()) {}
+        let response = b"HTTP/1.1 404 Not Found\r\ncontent-length: 19\r\n\r\n404 page not found\n";
+        lines.get_mut().write_all(response).await.expect("the response is sent");
+        lines
+    };
+    let mut command = apiserver(env.path(), &url);
+    let (output, _connection) = tokio::join!(finish(&mut command), tokio::time::timeout(TIMEOUT, respond_like_etcd));
+    check(&output, 1, &["is a real etcd", "cannot store objects in etcd"]);
+
+    std::fs::create_dir(env.path().join("member")).expect("the directory is created");
+    let flags = ["--listen-client-urls=http://127.0.0.1:0", "--data-dir=."];
+    check(&finish(program(env.path(), "etcd").args(flags)).await, 11, &["the data of a real etcd"]);
+}
+
+#[tokio::test]
+async fn second_api_server_is_rejected_instead_of_starting_empty() {
+    embedded_only!("it needs no platform");
+    let env = TestEnv::new();
+    install(&env);
+    let [port] = ports::unused().expect("a port");
+    let url = format!("http://127.0.0.1:{port}");
+    let _etcd = program(env.path(), "etcd").args(["--listen-client-urls", &url]).spawn().expect("etcd starts");
+    let started = async {
+        while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let mut first = apiserver(env.path(), &url).stderr(Stdio::piped()).spawn().expect("the server starts");
+        let mut log = BufReader::new(first.stderr.take().expect("a pipe")).lines();
+        while !log.next_line().await.expect("a log").expect("the server runs").contains("serving") {}
+    };
+    tokio::time::timeout(TIMEOUT, started).await.expect("the first server starts");
+    check(&finish(&mut apiserver(env.path(), &url)).await, 1, &["another API server has used the stand-in"]);
+}
