@@ -5,6 +5,7 @@ mod assets;
 mod clients;
 mod e2e;
 mod edges;
+mod envtest;
 mod generate;
 mod golden;
 mod live;
@@ -58,6 +59,12 @@ enum Task {
         #[arg(long)]
         only: Vec<String>,
     },
+    /// Run a controller-runtime test suite against `allot envtest`
+    Envtest {
+        /// Run it against kube-apiserver and etcd instead
+        #[arg(long)]
+        reference: bool,
+    },
     /// Run kube-apiserver (`live serve`), or compare Allotment with it (`live compare --count 1000`)
     #[command(disable_help_flag = true)]
     Live {
@@ -108,6 +115,7 @@ fn main() -> Result<()> {
         Task::Golden { only, tenant, update: false } if !only.is_empty() => golden::show(&only, tenant),
         Task::Golden { update, .. } => golden::check(update),
         Task::Clients { only } => clients::check(&only),
+        Task::Envtest { reference } => envtest::check(reference),
         Task::Live { arguments } => live::run_live(arguments),
         Task::External => e2e::run_suite(e2e::Mode::External).and_then(|()| live::check_guides()),
         Task::Node { test: true, .. } => node::lint_scripts().and_then(|()| node::test(false)),

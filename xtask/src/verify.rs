@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
-use crate::{artifacts, assets, clients, e2e, edges, generate, golden, live, node, openapi, tidy};
+use crate::{artifacts, assets, clients, e2e, edges, envtest, generate, golden, live, node, openapi, tidy};
 
 /// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
@@ -23,6 +23,7 @@ pub(crate) fn full(soak: bool) -> Result<()> {
     step("generated files", || generate::types(true))?;
     let programs = || {
         step("Kubernetes programs", || assets::kubernetes().map(drop))?;
+        step("envtest suite", || envtest::build().map(drop))?;
         if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
     };
     concurrently(programs, build)?;
@@ -53,6 +54,7 @@ fn clippy() -> Result<()> {
 
 fn lints() -> Result<()> {
     clippy()?;
+    step("Go lints", envtest::lint)?;
     // This also checks that the libraries compile without the features that only tests enable.
     step("docs", || {
         run(low_priority_cargo()
@@ -80,6 +82,7 @@ fn tests_without_kubernetes() -> Result<()> {
 fn tests_with_kubernetes(soak: bool) -> Result<()> {
     all([
         step("clients", || clients::check(&[])),
+        step("envtest", || envtest::check(false)),
         step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded)),
         step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External)),
         step("guides, external", live::check_guides),
