@@ -115,6 +115,11 @@ impl Kubernetes {
         self.apiserver.as_ref().map(Process::id)
     }
 
+    /// Returns the PID of etcd.
+    pub fn etcd_id(&self) -> u32 {
+        self.etcd.id()
+    }
+
     /// Returns the directory with the data, logs, `ca.crt` and `token`.
     pub fn dir(&self) -> &Path {
         &self.dir

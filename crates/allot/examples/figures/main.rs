@@ -3,16 +3,19 @@
 //!
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
 //! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `watches`,
-//! `apply`, `logical`, `quota`, `payload`, `fleet`, `groups`, `spare`, `placement`, `landscape` or `catalog`.
+//! `apply`, `logical`, `quota`, `payload`, `fleet`, `groups`, `spare`, `placement`, `landscape`, `catalog`,
+//! `envtest`, `routes` or `operators`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod apply;
 mod catalog;
 mod create;
+mod envtest;
 mod fleet;
 mod groups;
 mod logical;
+mod operators;
 mod payload;
 mod placement;
 mod pods;
@@ -87,6 +90,9 @@ async fn main() -> Result<()> {
         "steady" => steady::run(binary).await,
         "landscape" => requests::landscape(binary).await,
         "catalog" => catalog::catalog(binary).await,
+        "envtest" => envtest::run(binary).await,
+        "routes" => operators::routes(binary).await,
+        "operators" => operators::install(binary).await,
         other => bail!("unknown benchmark {other}"),
     }
 }
@@ -123,19 +129,24 @@ impl Server {
 
     /// Returns the resident memory in KiB.
     fn resident(&self) -> Result<u64> {
-        self.memory("VmRSS:")
+        resident(self.child.id())
     }
 
-    /// Returns the resident memory in KiB without the mapped binary, whose size depends on the page cache.
+    /// Returns the resident memory in KiB without the mapped binary, whose share depends on the page cache.
     fn anonymous(&self) -> Result<u64> {
-        self.memory("RssAnon:")
+        status_field(self.child.id(), "RssAnon:")
     }
+}
 
-    fn memory(&self, field: &str) -> Result<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let value = status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
-        value.with_context(|| format!("the process status has no number for {field}"))
-    }
+/// Returns a process's resident memory in KiB.
+fn resident(pid: u32) -> Result<u64> {
+    status_field(pid, "VmRSS:")
+}
+
+fn status_field(pid: u32, field: &str) -> Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let value = status.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next()?.parse().ok());
+    value.with_context(|| format!("the process status has no number for {field}"))
 }
 
 impl Server {
