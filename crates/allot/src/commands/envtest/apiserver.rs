@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use allotment_apiserver::builtin;
 use allotment_apiserver::registry::Registry;
-use allotment_apiserver::server::{
-    ApiServer, Component, ServerConfig, ServerOptions, TenantConfig, bootstrap_template,
-};
+use allotment_apiserver::server::{ApiServer, Component, ServerConfig, ServerOptions, TenantConfig};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::framework::Tasks;
 use allotment_store::{Memory, Store, Tenant};
@@ -32,12 +30,14 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     let socket = super::bind("--secure-port", SocketAddr::new(flags.bind_address, flags.secure_port)).await?;
     let url = format!("https://{}", socket.local_addr()?);
     let env = system_env();
-    let template = Arc::new(bootstrap_template(env.now()));
+    let template = Arc::new(options.bootstrap_template(env.now()));
     let builtin = Registry::new(builtin::kinds());
     let store = open_store(&flags.etcd_servers).await?;
     let (clock, entropy) = (env.clock, env.entropy);
     let config = ServerConfig { store, clock, entropy, builtin, admission: Vec::new(), readiness: Vec::new() };
     let server = ApiServer::start_with(config, options);
+    // A test suite serves its webhooks on loopback.
+    server.set_webhook_allowed_addresses(vec!["127.0.0.0/8".parse()?, "::1/128".parse()?]);
     let tenant = TenantConfig {
         tenant: Tenant::platform(),
         version: KUBERNETES_VERSION.to_owned(),
