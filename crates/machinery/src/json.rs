@@ -10,6 +10,7 @@ mod write;
 
 pub use map::Map;
 pub use number::Number;
+pub(crate) use parse::parse_first_within;
 pub use parse::{JsonError, JsonErrorKind, MAX_DEPTH, Parsed, parse, parse_first, parse_with_duplicates};
 pub use write::{write_compact, write_string};
 

@@ -4,22 +4,30 @@
 //! `n` are booleans, and `010` is octal. Valid JSON number literals such as `1.0` are preserved, and timestamps are
 //! strings. Merge keys (`<<`) and concatenated JSON are supported.
 //!
-//! The parser limits input size, nesting depth ([`crate::json::MAX_DEPTH`]) and alias expansion.
+//! The parser limits input size, the number of nodes, nesting depth ([`crate::json::MAX_DEPTH`]) and alias expansion.
 
+mod encoding;
 mod file;
+mod lines;
 mod read;
+mod repair;
 mod resolve;
 mod write;
 
-pub use file::{DocumentError, EncodingError, decode, list_items, parse_each};
+pub use encoding::{EncodingError, decode, decode_lossy};
+pub use file::{DocumentError, list_items, list_items_with_paths, parse_each};
+pub use lines::FieldLines;
 pub use write::{to_string, write};
 
 use crate::json::Value;
 
 /// Maximum input size in bytes. It is far above any real manifest and still limits memory use.
 pub const MAX_LENGTH: usize = 32 * 1024 * 1024;
-/// Maximum total of nodes and string bytes that anchors store and aliases add. Real manifests alias a few values, but
-/// nested aliases grow exponentially.
+/// Maximum number of keys, scalars and collections in one input. A node can take two bytes of text but a hundred of
+/// memory, so the size limit alone is not enough. Real manifests of [`MAX_LENGTH`] have about two million.
+pub const MAX_NODES: usize = 3_000_000;
+/// Maximum total of nodes and string bytes that the anchors of a document store and its aliases add. Real manifests
+/// alias a few values, but nested aliases grow exponentially.
 pub const MAX_EXPANSION: usize = 4 * 1024 * 1024;
 
 /// One document of a stream.
@@ -56,13 +64,24 @@ pub struct YamlError {
 
 /// Parses a multi-document stream, skipping empty and `null` documents.
 pub fn parse_stream(text: &str) -> Result<Vec<Document>, YamlError> {
+    let mut nodes_left = MAX_NODES;
+    parse_within(&encoding::without_marks(text.into()), &mut nodes_left)
+}
+
+/// Parses like [`parse_stream`], and subtracts the nodes from `nodes_left`. Fails when the count reaches zero.
+fn parse_within(text: &str, nodes_left: &mut usize) -> Result<Vec<Document>, YamlError> {
     if text.len() > MAX_LENGTH {
         let problem = format!("input of {} bytes exceeds the limit of {MAX_LENGTH} bytes", text.len());
         return Err(YamlError { line: 1, problem });
     }
-    match read::json_stream(text) {
+    let before = *nodes_left;
+    match read::json_stream(text, nodes_left) {
         Some(documents) => Ok(documents),
-        None => read::yaml_stream(text),
+        None if *nodes_left == 0 => Err(YamlError { line: 1, problem: read::too_many_nodes() }),
+        None => {
+            *nodes_left = before;
+            read::yaml_stream(text, nodes_left)
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use allotment_core::controlplanes::{Channels, is_valid_channel_name};
+use allotment_machinery::yaml;
 use anyhow::{Context, Result};
 
 /// The depth of `packages/<name>/<version>/`. The limit also ends symlink cycles.
@@ -29,7 +30,8 @@ fn read_files(dir: &Path, prefix: &str, files: &mut BTreeMap<String, String>) ->
         if path.is_dir() && prefix.matches('/').count() < MAX_DEPTH {
             read_files(&path, &format!("{relative}/"), files)?;
         } else if path.is_file() && (is_valid_channel_name(&relative) || name.ends_with(".yaml")) {
-            let text = fs::read_to_string(&path).with_context(|| format!("cannot read {relative}"))?;
+            let read = || anyhow::Ok(yaml::decode(&fs::read(&path)?)?.into_owned());
+            let text = read().with_context(|| format!("cannot read {relative}"))?;
             files.insert(relative, text);
         }
     }

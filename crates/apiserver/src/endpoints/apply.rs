@@ -95,8 +95,8 @@ fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
     {
         return Ok((parsed.value, Vec::new()));
     }
-    let text = std::str::from_utf8(body).map_err(|_| "yaml: the body is not valid UTF-8".to_owned())?;
-    let mut documents = yaml::parse_stream(text).map_err(|error| error.to_string())?.into_iter();
+    let text = yaml::decode(body).map_err(|error| format!("yaml: {error}"))?;
+    let mut documents = yaml::parse_stream(&text).map_err(|error| error.to_string())?.into_iter();
     let Some(document) = documents.next() else { return Ok((Value::Null, Vec::new())) };
     Ok((document.value, document.duplicates.iter().map(ToString::to_string).collect()))
 }

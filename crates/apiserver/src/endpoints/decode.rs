@@ -53,8 +53,8 @@ fn json_error_message(body: &[u8], error: &json::JsonError) -> String {
 
 /// Parses a YAML body. Like kube-apiserver, uses only the first document.
 fn parse_yaml(body: &[u8]) -> Result<Parsed, String> {
-    let text = std::str::from_utf8(body).map_err(|_| "yaml: the body is not valid UTF-8".to_owned())?;
-    let mut documents = yaml::parse_stream(text).map_err(|error| error.to_string())?.into_iter();
+    let text = yaml::decode(body).map_err(|error| format!("yaml: {error}"))?;
+    let mut documents = yaml::parse_stream(&text).map_err(|error| error.to_string())?.into_iter();
     let Some(document) = documents.next() else { return Ok(Parsed { value: Value::Null, strict_errors: Vec::new() }) };
     let strict_errors = document.duplicates.iter().map(ToString::to_string).collect();
     Ok(Parsed { value: document.value, strict_errors })

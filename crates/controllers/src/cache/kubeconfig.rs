@@ -18,6 +18,9 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 
 const MAX_KUBECONFIG_BYTES: usize = 256 * 1024;
+/// A byte order mark and YAML 1.1's additional line breaks. Next to one of them, kubectl can find fields in text that
+/// our parser reads as a comment.
+const AMBIGUOUS_CHARACTERS: [char; 4] = ['\u{feff}', '\u{85}', '\u{2028}', '\u{2029}'];
 /// Prefix of the only plugin arguments that a provider may choose: additional OIDC scopes.
 const SCOPE_FLAG: &str = "--oidc-extra-scope=";
 
@@ -34,7 +37,7 @@ pub fn kubeconfig_fault(secret: &Secret) -> Option<String> {
 
 fn validate<'a>(kubeconfig: &str, text: &dyn Fn(&str) -> Option<&'a str>) -> Result<(), String> {
     let stream = Some(kubeconfig)
-        .filter(|text| text.len() <= MAX_KUBECONFIG_BYTES)
+        .filter(|text| text.len() <= MAX_KUBECONFIG_BYTES && !text.contains(AMBIGUOUS_CHARACTERS))
         .and_then(|text| yaml::parse_stream(text).ok());
     let document = stream.as_deref().and_then(|stream| match stream {
         [document] if document.duplicates.is_empty() => serde_json::from_slice::<Value>(&document.value.to_vec()).ok(),
@@ -249,6 +252,10 @@ mod tests {
         let duplicate_key = format!("{}\nkind: Config\n", "users: []\nkind: Config");
         for text in [duplicate_key.as_str(), "[]", "text", ": :", "{"] {
             assert!(kubeconfig_fault(&secret(text, &TOKEN)).is_some(), "{text}");
+        }
+        for (comment, is_valid) in [("\n# a\n", true), ("\n\u{feff}# a\n", false), ("\n# a\u{2028}b: c\n", false)] {
+            let text = format!("{}{comment}", token());
+            assert_eq!(kubeconfig_fault(&secret(&text, &TOKEN)).is_none(), is_valid, "{comment:?}");
         }
         let plain = [("issuer", "http://issuer.example.com"), ("clientID", "far")];
         assert!(kubeconfig_fault(&secret(&with_user(login(&good)).to_string(), &plain)).is_some());

@@ -41,7 +41,7 @@ pub enum Duplicates {
 /// Validates an object against a type.
 ///
 /// # Errors
-/// Returns the mismatches, with the same messages as kube-apiserver.
+/// Returns the mismatches, with the same messages as kube-apiserver. An unquoted version also gets a hint.
 pub fn validate(object: &Map, ty: TypeRef<'_>, duplicates: Duplicates) -> Result<(), TypeErrors> {
     let mut validator = Validator { duplicates, path: Vec::new(), errors: Vec::new() };
     match ty.resolve().map {
@@ -74,7 +74,11 @@ impl Validator {
                 other => self.report(format!("expected map, got &{{{}}}", go_plain(other))),
             }
         } else if let Some(scalar) = atom.scalar {
-            if let Some(message) = scalar_error(scalar, value) {
+            if let Some(mut message) = scalar_error(scalar, value) {
+                let is_version = matches!(&self.path[..], [first, .., last] if first == ".spec" && last == ".version");
+                if is_version && matches!((scalar, value), (Scalar::String, Value::Number(_))) {
+                    message.push_str(": quote the version, as in \"1.30\"");
+                }
                 self.report(message);
             }
         } else if let Some(list) = atom.list {

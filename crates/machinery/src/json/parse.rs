@@ -63,7 +63,7 @@ pub fn parse(input: &[u8]) -> Result<Value, JsonError> {
 pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
     let text = std::str::from_utf8(input)
         .map_err(|error| JsonError { offset: error.valid_up_to(), kind: JsonErrorKind::NotUtf8 })?;
-    let mut parser = Parser { text, offset: 0, depth: 0, path: Vec::new(), duplicates: Vec::new() };
+    let mut parser = Parser::new(text, usize::MAX);
     parser.skip_space();
     let value = parser.value()?;
     parser.skip_space();
@@ -75,10 +75,20 @@ pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
 
 /// Parses the first value in a stream of concatenated JSON. Also returns the number of bytes consumed.
 pub fn parse_first(text: &str) -> Result<(Parsed, usize), JsonError> {
-    let mut parser = Parser { text, offset: 0, depth: 0, path: Vec::new(), duplicates: Vec::new() };
+    let mut parser = Parser::new(text, usize::MAX);
     parser.skip_space();
     let value = parser.value()?;
     Ok((Parsed { value, duplicates: parser.duplicates }, parser.offset))
+}
+
+/// Parses like [`parse_first`], and subtracts the keys and values from `nodes_left`. Returns `None` if the input is
+/// invalid or the count reaches zero.
+pub(crate) fn parse_first_within(text: &str, nodes_left: &mut usize) -> Option<(Parsed, usize)> {
+    let mut parser = Parser::new(text, *nodes_left);
+    parser.skip_space();
+    let value = parser.value();
+    *nodes_left = parser.nodes_left;
+    Some((Parsed { value: value.ok()?, duplicates: parser.duplicates }, parser.offset))
 }
 
 enum Step {
@@ -108,9 +118,19 @@ struct Parser<'a> {
     depth: usize,
     path: Vec<Step>,
     duplicates: Vec<String>,
+    nodes_left: usize,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    fn new(text: &'a str, nodes_left: usize) -> Self {
+        Parser { text, offset: 0, depth: 0, path: Vec::new(), duplicates: Vec::new(), nodes_left }
+    }
+
+    fn count_node(&mut self) -> Result<(), JsonError> {
+        self.nodes_left = self.nodes_left.saturating_sub(1);
+        if self.nodes_left == 0 { Err(self.unexpected()) } else { Ok(()) }
+    }
+
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.offset).copied()
     }
@@ -134,6 +154,7 @@ impl Parser<'_> {
     }
 
     fn value(&mut self) -> Result<Value, JsonError> {
+        self.count_node()?;
         match self.peek() {
             Some(b'{') => self.nested(Self::object),
             Some(b'[') => self.nested(Self::array),
@@ -201,6 +222,7 @@ impl Parser<'_> {
             if self.peek() != Some(b'"') {
                 return Err(self.unexpected());
             }
+            self.count_node()?;
             let key = self.string()?;
             self.skip_space();
             if self.peek() != Some(b':') {

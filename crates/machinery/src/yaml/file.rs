@@ -1,17 +1,7 @@
-//! Reads manifest files as kubectl does: text encodings, independent documents and Lists.
+//! Reads manifest files as kubectl does: independent documents and Lists.
 
-use std::borrow::Cow;
-
-use super::{Document, DuplicateKey, YamlError, parse_stream};
+use super::{Document, DuplicateKey, MAX_NODES, YamlError, parse_within};
 use crate::json::{self, Value};
-
-/// An error for a file that is neither UTF-8 nor UTF-16 with a byte order mark.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} is not valid {encoding} text; save the file as UTF-8")]
-pub struct EncodingError {
-    line: usize,
-    encoding: &'static str,
-}
 
 /// A syntax error in one document of a file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,38 +12,19 @@ pub struct DocumentError {
     pub error: YamlError,
 }
 
-/// Decodes UTF-8, or UTF-16 with a byte order mark. Removes the marks, including those of concatenated files.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    let invalid_at = |bytes: &[u8], offset: usize| EncodingError {
-        line: bytes[..offset].split(|byte| *byte == b'\n').count(),
-        encoding: "UTF-8",
-    };
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(decode_utf16(rest, u16::from_le_bytes)?),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(decode_utf16(rest, u16::from_be_bytes)?),
-        _ => Cow::Borrowed(str::from_utf8(bytes).map_err(|error| invalid_at(bytes, error.valid_up_to()))?),
-    };
-    // The parser takes NUL for the end of the input, and would drop the rest.
-    if let Some(offset) = text.find('\0') {
-        return Err(invalid_at(text.as_bytes(), offset));
-    }
-    if !text.contains('\u{feff}') {
-        return Ok(text);
-    }
-    Ok(Cow::Owned(text.trim_start_matches('\u{feff}').replace("\n\u{feff}", "\n")))
-}
-
-/// Parses one document at a time, and continues after a syntax error. Skips empty documents.
+/// Parses one document at a time, and continues after a syntax error. Skips empty documents. Ends with an
+/// error when the documents together reach [`MAX_NODES`].
 pub fn parse_each(text: &str) -> impl Iterator<Item = Result<Document, DocumentError>> {
     let (mut rest, mut documents_before, mut lines_before) = (text, 0, 0);
+    let mut nodes_left = MAX_NODES;
     let next = move || {
-        if rest.trim_start().is_empty() {
+        if nodes_left == 0 || rest.trim_start().is_empty() {
             return None;
         }
         let part;
         (part, rest) = rest.split_at(first_document_length(rest));
         let mut count = 1;
-        let results = match parse_stream(part) {
+        let results = match parse_within(part, &mut nodes_left) {
             Ok(documents) => {
                 let shift = |mut document: Document| {
                     count = document.number;
@@ -79,18 +50,29 @@ pub fn parse_each(text: &str) -> impl Iterator<Item = Result<Document, DocumentE
 }
 
 /// Expands a List into its items, which keep the List's number and line. Returns any other document unchanged.
-pub fn list_items(mut document: Document) -> Vec<Document> {
+pub fn list_items(document: Document) -> Vec<Document> {
+    list_items_with_paths(document).into_iter().map(|(_, item)| item).collect()
+}
+
+/// Expands Lists like [`list_items`]. Also returns the path of each item in the document, such as `items[2].`.
+pub fn list_items_with_paths(document: Document) -> Vec<(String, Document)> {
+    let mut items = Vec::new();
+    expand(String::new(), document, &mut items);
+    items
+}
+
+fn expand(path: String, mut document: Document, expanded: &mut Vec<(String, Document)>) {
     let text = |field: &str| document.value.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
     let (api_version, kind) = (text("apiVersion"), text("kind"));
-    let Some(item_kind) = kind.strip_suffix("List") else { return vec![document] };
+    let Some(item_kind) = kind.strip_suffix("List") else { return expanded.push((path, document)) };
     let items = match document.value.get_mut("items") {
         Some(Value::Array(items)) => std::mem::take(items),
         Some(Value::Null) => Vec::new(),
         None if item_kind.is_empty() => Vec::new(),
         // An ordinary kind may also end in "List".
-        _ => return vec![document],
+        _ => return expanded.push((path, document)),
     };
-    let item = |(index, mut value): (usize, Value)| {
+    for (index, mut value) in items.into_iter().enumerate() {
         if let Some(fields) = value.as_object_mut().filter(|_| !item_kind.is_empty()) {
             // Items of a typed list may omit these fields.
             fields.get_or_insert_with("apiVersion", || api_version.as_str().into());
@@ -101,27 +83,16 @@ pub fn list_items(mut document: Document) -> Vec<Document> {
             .duplicates
             .iter()
             .filter_map(|key| Some(DuplicateKey { path: key.path.strip_prefix(&prefix)?.to_owned(), ..key.clone() }));
-        Document { number: document.number, line: document.line, value, duplicates: duplicates.collect() }
-    };
-    items.into_iter().enumerate().map(item).collect()
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError> {
-    let invalid_after = |text: &str| EncodingError { line: text.split('\n').count(), encoding: "UTF-16" };
-    let (pairs, remainder) = bytes.as_chunks::<2>();
-    let mut text = String::with_capacity(pairs.len());
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        let character = character.map_err(|_| invalid_after(&text))?;
-        text.push(character);
+        let item = Document { number: document.number, line: document.line, value, duplicates: duplicates.collect() };
+        expand(format!("{path}{prefix}"), item, expanded);
     }
-    if remainder.is_empty() { Ok(text) } else { Err(invalid_after(&text)) }
 }
 
 /// Returns the offset of the next `---` line or of the next concatenated JSON object.
 fn first_document_length(text: &str) -> usize {
     let trimmed = text.trim_start();
     if trimmed.starts_with('{')
-        && let Ok((_, length)) = json::parse_first(trimmed)
+        && let Some((_, length)) = json::parse_first_within(trimmed, &mut { MAX_NODES })
         && trimmed[length..].trim_start().starts_with('{')
     {
         return text.len() - trimmed.len() + length;

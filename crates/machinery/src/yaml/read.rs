@@ -3,17 +3,38 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 
-use super::{Document, DuplicateKey, MAX_EXPANSION, YamlError, resolve};
+use super::{Document, DuplicateKey, MAX_EXPANSION, MAX_NODES, YamlError, repair, resolve};
 use crate::field::MAX_ERRORS;
 use crate::json::{self, MAX_DEPTH, Map, Value};
 
 /// Most mappings have so few keys that a scan finds a duplicate faster than an index does.
 const MAX_SCANNED_KEYS: usize = 16;
+/// The length of text that counts as one node, because it takes about as much memory.
+const BYTES_PER_NODE: usize = 64;
+/// Maximum number of syntax errors to repair. Each repair parses the text again.
+const MAX_REPAIRS: usize = 16;
 
-/// Parses concatenated JSON values. Returns `None` if the input is not JSON.
-pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
+pub(super) fn too_many_nodes() -> String {
+    format!("the input has more than {MAX_NODES} keys and values; split it into several files")
+}
+
+/// Returns the event parser. Like go-yaml, it accepts flow collections and quoted scalars with too little indentation.
+pub(super) fn events(text: &str) -> Parser<'_, StrInput<'_>> {
+    // The parser looks ahead, so its limits are above ours. Otherwise its less helpful error would come first.
+    let options = granit_parser::options! {
+        emit_comments: false,
+        flow_nesting_limit: 2 * MAX_DEPTH,
+        block_nesting_limit: 2 * MAX_DEPTH,
+    };
+    Parser::new_from_str_with_options(text, options)
+}
+
+/// Parses concatenated JSON values. Returns `None` if the input is not JSON or has too many nodes.
+pub(super) fn json_stream(text: &str, nodes_left: &mut usize) -> Option<Vec<Document>> {
     let mut documents = Vec::new();
     let mut rest = text.trim_start();
     let (mut line, mut counted) = (1, 0);
@@ -21,7 +42,7 @@ pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
         return None;
     }
     while !rest.is_empty() {
-        let (parsed, length) = json::parse_first(rest).ok()?;
+        let (parsed, length) = json::parse_first_within(rest, nodes_left)?;
         let start = text.len() - rest.len();
         line += text[counted..start].matches('\n').count();
         counted = start;
@@ -38,20 +59,35 @@ pub(super) fn json_stream(text: &str) -> Option<Vec<Document>> {
 }
 
 /// Parses a stream of YAML documents.
-pub(super) fn yaml_stream(text: &str) -> Result<Vec<Document>, YamlError> {
-    let mut reader = Reader::default();
-    let mut parser = Parser::new_from_str(text);
+pub(super) fn yaml_stream(text: &str, nodes_left: &mut usize) -> Result<Vec<Document>, YamlError> {
+    let (mut text, mut repairs) = (Cow::Borrowed(text), 0..MAX_REPAIRS);
+    loop {
+        let mut reader = Reader { nodes_left: *nodes_left, ..Reader::default() };
+        let documents = read_documents(&text, &mut reader);
+        if reader.has_syntax_error
+            && let Some(repaired) = repairs.next().and_then(|_| repair::repaired(&text))
+        {
+            text = Cow::Owned(repaired);
+            continue;
+        }
+        *nodes_left = reader.nodes_left;
+        return documents;
+    }
+}
+
+fn read_documents(text: &str, reader: &mut Reader) -> Result<Vec<Document>, YamlError> {
+    let mut parser = events(text);
     let mut documents = Vec::new();
     let (mut number, mut start) = (0, 1);
     while let Some(event) = parser.next_event() {
-        let (event, span) =
-            event.map_err(|error| YamlError { line: error.marker().line(), problem: error.info().to_owned() })?;
+        reader.has_syntax_error = event.is_err();
+        let (event, span) = event.map_err(|error| YamlError { line: error.marker().line(), problem: error.info() })?;
         reader.line = span.start.line();
         match event {
-            Event::Nothing | Event::StreamStart | Event::StreamEnd => {}
-            Event::DocumentStart(_) => {
+            Event::DocumentStart(..) => {
                 (number, start) = (number + 1, reader.line);
                 reader.anchors.clear();
+                reader.expansion = 0;
             }
             Event::DocumentEnd => {
                 let value = reader.root.take().unwrap_or_default();
@@ -62,9 +98,10 @@ pub(super) fn yaml_stream(text: &str) -> Result<Vec<Document>, YamlError> {
             }
             Event::Alias(anchor) => reader.alias(anchor)?,
             Event::Scalar(text, style, anchor, tag) => reader.scalar(text, style, anchor, tag.as_deref())?,
-            Event::SequenceStart(anchor, _) => reader.open(Content::List(Vec::new()), anchor)?,
-            Event::MappingStart(anchor, _) => reader.open(Content::Map(Mapping::default()), anchor)?,
+            Event::SequenceStart(_, anchor, _) => reader.open(Content::List(Vec::new()), anchor)?,
+            Event::MappingStart(_, anchor, _) => reader.open(Content::Map(Mapping::default()), anchor)?,
             Event::SequenceEnd | Event::MappingEnd => reader.close()?,
+            _ => {}
         }
     }
     Ok(documents)
@@ -78,15 +115,23 @@ struct Reader {
     duplicates: Vec<DuplicateKey>,
     /// The line of the current event.
     line: usize,
-    /// Nodes and bytes produced so far, including aliases.
-    produced: usize,
+    /// The size of all values so far, including aliases.
+    produced: Size,
+    nodes_left: usize,
+    has_syntax_error: bool,
     /// Nodes and bytes stored for anchors or added by aliases.
     expansion: usize,
 }
 
+#[derive(Clone, Copy, Default)]
+struct Size {
+    nodes: usize,
+    bytes: usize,
+}
+
 struct Anchored {
     value: Value,
-    cost: usize,
+    size: Size,
     depth: usize,
 }
 
@@ -94,7 +139,7 @@ struct Frame {
     content: Content,
     anchor: usize,
     /// The value of [`Reader::produced`] when this collection started.
-    produced_at_start: usize,
+    produced_at_start: Size,
 }
 
 enum Content {
@@ -108,7 +153,8 @@ struct Mapping {
     /// The keys after the first [`MAX_SCANNED_KEYS`].
     indexed: BTreeSet<String>,
     key: Option<Key>,
-    merged: Vec<Map>,
+    /// The values of merge keys, each with the number of entries before it.
+    merged: Vec<(usize, Vec<Map>)>,
 }
 
 enum Key {
@@ -126,8 +172,14 @@ impl Reader {
             return self.error(format!("nested deeper than {MAX_DEPTH} levels"));
         }
         self.stack.push(Frame { content, anchor, produced_at_start: self.produced });
-        self.produced += 1;
-        Ok(())
+        self.produce(Size { nodes: 1, bytes: 0 })
+    }
+
+    fn produce(&mut self, size: Size) -> Result<(), YamlError> {
+        self.produced.nodes += size.nodes;
+        self.produced.bytes += size.bytes;
+        self.nodes_left = self.nodes_left.saturating_sub(size.nodes + size.bytes / BYTES_PER_NODE);
+        if self.nodes_left == 0 { self.error(too_many_nodes()) } else { Ok(()) }
     }
 
     fn close(&mut self) -> Result<(), YamlError> {
@@ -136,7 +188,9 @@ impl Reader {
             Content::List(items) => Value::Array(items),
             Content::Map(mapping) => Value::Object(mapping.finish()),
         };
-        self.store_anchor(frame.anchor, &value, self.produced - frame.produced_at_start)?;
+        let (start, end) = (frame.produced_at_start, self.produced);
+        let size = Size { nodes: end.nodes - start.nodes, bytes: end.bytes - start.bytes };
+        self.store_anchor(frame.anchor, &value, size)?;
         self.value(value, false)
     }
 
@@ -147,10 +201,10 @@ impl Reader {
         anchor: usize,
         tag: Option<&Tag>,
     ) -> Result<(), YamlError> {
-        let cost = 1 + text.len();
-        self.produced += cost;
+        let size = Size { nodes: 1, bytes: text.len() };
+        self.produce(size)?;
         let plain = style == ScalarStyle::Plain;
-        let is_merge = plain && tag.is_none() && text == "<<";
+        let is_merge = text == "<<" && tag.map_or(plain, |tag| tag.suffix() == "merge");
         let value = match tag {
             None if plain => match resolve::plain(&text) {
                 Some(value) => value,
@@ -159,32 +213,38 @@ impl Reader {
             None => Value::String(text.into_owned()),
             Some(tag) => self.tagged(text, tag)?,
         };
-        self.store_anchor(anchor, &value, cost)?;
+        self.store_anchor(anchor, &value, size)?;
         self.value(value, is_merge)
     }
 
     fn tagged(&self, text: Cow<'_, str>, tag: &Tag) -> Result<Value, YamlError> {
-        if !tag.is_yaml_core_schema() {
-            // Custom tags have no JSON equivalent.
-            return Ok(Value::String(text.into_owned()));
-        }
-        let value = resolve::plain(&text).unwrap_or_default();
-        match (tag.suffix.as_str(), value) {
-            ("str" | "timestamp", _) => Ok(Value::String(text.into_owned())),
-            ("null", value @ Value::Null) | ("bool", value @ Value::Bool(_)) => Ok(value),
-            ("int", Value::Number(number)) if number.is_integer() => Ok(Value::Number(number)),
-            ("float", value @ Value::Number(_)) => Ok(value),
-            (suffix, _) => self.error(format!("cannot read {text:?} as !!{suffix}")),
-        }
+        let suffix = tag.suffix_in_namespace("tag:yaml.org,2002:").unwrap_or_default();
+        let value = match &*suffix {
+            "null" => resolve::plain(&text).filter(Value::is_null),
+            "bool" => resolve::plain(&text).filter(|value| matches!(value, Value::Bool(_))),
+            "int" => {
+                resolve::plain(&text).filter(|value| matches!(value, Value::Number(number) if number.is_integer()))
+            }
+            "float" => resolve::plain(&text).filter(|value| matches!(value, Value::Number(_))),
+            "binary" => {
+                let Ok(bytes) = STANDARD.decode(text.replace(['\n', '\r'], "")) else {
+                    return self.error("!!binary value contains invalid base64 data");
+                };
+                Some(Value::String(String::from_utf8_lossy(&bytes).into_owned()))
+            }
+            // Other tags have no JSON equivalent.
+            _ => return Ok(Value::String(text.into_owned())),
+        };
+        value.map_or_else(|| self.error(format!("cannot read {text:?} as !!{suffix}")), Ok)
     }
 
     /// Stores an anchored value for later aliases.
-    fn store_anchor(&mut self, anchor: usize, value: &Value, cost: usize) -> Result<(), YamlError> {
+    fn store_anchor(&mut self, anchor: usize, value: &Value, size: Size) -> Result<(), YamlError> {
         if anchor == 0 {
             return Ok(());
         }
-        self.expand(cost)?;
-        let anchored = Anchored { value: value.clone(), cost, depth: depth(value) };
+        self.expand(size)?;
+        let anchored = Anchored { value: value.clone(), size, depth: depth(value) };
         self.anchors.insert(anchor, anchored);
         Ok(())
     }
@@ -194,18 +254,18 @@ impl Reader {
         let Some(anchored) = self.anchors.get(&anchor) else {
             return self.error("alias refers to an undefined or enclosing anchor");
         };
-        let (cost, depth) = (anchored.cost, anchored.depth);
+        let (size, depth) = (anchored.size, anchored.depth);
         if self.stack.len() + depth > MAX_DEPTH {
             return self.error(format!("nested deeper than {MAX_DEPTH} levels"));
         }
-        self.expand(cost)?;
-        self.produced += cost;
+        self.expand(size)?;
+        self.produce(size)?;
         let value = self.anchors.get(&anchor).map(|anchored| anchored.value.clone()).unwrap_or_default();
         self.value(value, false)
     }
 
-    fn expand(&mut self, cost: usize) -> Result<(), YamlError> {
-        self.expansion += cost;
+    fn expand(&mut self, size: Size) -> Result<(), YamlError> {
+        self.expansion += size.nodes + size.bytes;
         if self.expansion > MAX_EXPANSION {
             return self.error("document contains excessive aliasing");
         }
@@ -243,7 +303,7 @@ impl Reader {
                 let Some(maps) = mergeable(value) else {
                     return self.error("map merge requires map or sequence of maps as the value");
                 };
-                mapping.merged.extend(maps);
+                mapping.merged.push((mapping.entries.len(), maps));
             }
             Some(Key::Name(key)) => mapping.push(key, value),
         }
@@ -281,13 +341,19 @@ impl Mapping {
         self.entries.push((key, value));
     }
 
-    /// Builds the map. Explicit keys override merged ones, and earlier merges override later ones.
+    /// Builds the map. As in go-yaml, a merge overrides the keys before it, and the keys after it override the merge.
+    /// Within one merge, earlier maps override later ones.
     fn finish(self) -> Map {
         if self.merged.is_empty() {
             return Map::from_iter(self.entries);
         }
-        let merged = self.merged.into_iter().rev().flatten();
-        merged.chain(self.entries).collect()
+        let (mut all, mut explicit, mut taken) = (Vec::new(), self.entries.into_iter(), 0);
+        for (position, maps) in self.merged {
+            all.extend(explicit.by_ref().take(position - taken));
+            all.extend(maps.into_iter().rev().flatten());
+            taken = position;
+        }
+        all.into_iter().chain(explicit).collect()
     }
 }
 

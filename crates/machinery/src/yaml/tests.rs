@@ -66,7 +66,8 @@ fn collections_become_objects_and_lists() {
 #[test]
 fn resolves_aliases_and_merge_keys() {
     assert_parses("a: &x {b: 1}\nc: *x\n", r#"{"a":{"b":1},"c":{"b":1}}"#);
-    assert_parses("a: &x {b: 1, c: 2}\nd:\n  b: 3\n  <<: *x\n", r#"{"a":{"b":1,"c":2},"d":{"b":3,"c":2}}"#);
+    assert_parses("a: &x {b: 1, c: 2}\nd:\n  <<: *x\n  b: 3\n", r#"{"a":{"b":1,"c":2},"d":{"b":3,"c":2}}"#);
+    assert_parses("a: &x {b: 1, c: 2}\nd:\n  b: 3\n  <<: *x\n", r#"{"a":{"b":1,"c":2},"d":{"b":1,"c":2}}"#);
     assert_parses("- &x {a: 1}\n- &y {a: 2, b: 2}\n- <<: [*x, *y]\n", r#"[{"a":1},{"a":2,"b":2},{"a":1,"b":2}]"#);
     assert_parses("<<: 1\n", "yaml: line 1: map merge requires map or sequence of maps as the value");
     assert_parses("a: &x [*x]\n", "yaml: line 1: alias refers to an undefined or enclosing anchor");
@@ -91,6 +92,84 @@ fn limits_alias_expansion_and_depth() {
     assert!(parse(&deep).expect_err("too deep").problem.starts_with("nested deeper than"));
     for deep in ["[".repeat(100_000), "- ".repeat(100_000), "{a: ".repeat(100_000)] {
         assert!(parse(&deep).is_err());
+    }
+}
+
+/// The expected values are those of `sigs.k8s.io/yaml`.
+#[test]
+fn accepts_the_lenient_forms_of_go_yaml() {
+    for (yaml, expect) in [
+        ("a:\n  b: [\n  \"c\"\n  ]\n", r#"{"a":{"b":["c"]}}"#),
+        ("a:\n  b: {\nc: d,\n}\n", r#"{"a":{"b":{"c":"d"}}}"#),
+        ("a:\n  b: [c,\nd]\n", r#"{"a":{"b":["c","d"]}}"#),
+        ("a:\tb\nc:\t-1\t# d\n", r#"{"a":"b","c":-1}"#),
+        ("a:\n  b: \"c\nd\"\n  e: 'f\n\tg'\n", r#"{"a":{"b":"c d","e":"f g"}}"#),
+        ("a:\n  b: [\n\tc,\n\t{d: e}\n\t]\n  f: |\n    g\n    \th\n", r#"{"a":{"b":["c",{"d":"e"}],"f":"g\n\th\n"}}"#),
+        ("a: \"b\"# c\nd: [\n\te]#f\n", r#"{"a":"b","d":["e"]}"#),
+        ("a: !!binary |\n  aGVs\n  bG8=\n", r#"{"a":"hello"}"#),
+        ("a: !!python/unicode b\n", r#"{"a":"b"}"#),
+        ("\u{feff}a: b\n\u{feff}c: d\n", r#"{"a":"b","c":"d"}"#),
+    ] {
+        assert_parses(yaml, expect);
+    }
+    assert!(parse("a:\n  b: [c]\n\td: e\n").is_err(), "tabs cannot indent a block");
+}
+
+#[test]
+fn decodes_utf16_marks_and_latin1_comments() {
+    let check = |bytes: &[u8], expect: Result<&str, &str>| {
+        let value = decode(bytes).map(|text| parse(&text).expect("YAML").to_string());
+        assert_eq!(value.as_deref().map_err(ToString::to_string), expect.map_err(str::to_owned), "{bytes:?}");
+    };
+    let units = || "\u{feff}a: é\r\n".encode_utf16();
+    check(&units().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), Ok(r#"{"a":"é"}"#));
+    check(&units().flat_map(u16::to_be_bytes).collect::<Vec<_>>(), Ok(r#"{"a":"é"}"#));
+    check(b"\xef\xbb\xbf# caf\xe9\na: b # \x93c\x94\n", Ok(r#"{"a":"b"}"#));
+    check(b"# caf\xe9\na: b#caf\xe9\n", Err("line 2 is not valid UTF-8 text; save the file as UTF-8"));
+    let (text, replaced) = decode_lossy(b"a: caf\xe9").expect("text");
+    assert_eq!((&*text, replaced.is_some()), ("a: caf\u{fffd}", true));
+}
+
+#[test]
+fn limits_the_number_of_nodes() {
+    let is_rejected = |text: &str| {
+        parse_within(text, &mut 100).map_err(|error| assert_eq!(error.problem, read::too_many_nodes())).is_err()
+    };
+    let forms: [fn(usize) -> String; _] = [
+        |count| format!("x: [{}1]", "1,".repeat(count)),
+        |count| format!("{{\"x\": [{}1]}}", "1,".repeat(count)),
+        |count| "{}\n".repeat(count),
+        |count| "---\n".repeat(count),
+        |count| format!("- &a [1, 2, 3]\n{}", "- *a\n".repeat(count / 4)),
+    ];
+    for form in forms {
+        assert!(!is_rejected(&form(80)) && is_rejected(&form(100)), "{}", form(4));
+    }
+}
+
+#[test]
+fn expands_nested_lists() {
+    let text = "kind: List\nitems:\n- {kind: A}\n- {kind: BList, apiVersion: v1, items: [{}]}\n";
+    let items = list_items_with_paths(parse_stream(text).expect("YAML").remove(0));
+    let items: Vec<String> = items.iter().map(|(path, item)| format!("{path} {}", item.value)).collect();
+    assert_eq!(items, [r#"items[0]. {"kind":"A"}"#, r#"items[1].items[0]. {"apiVersion":"v1","kind":"B"}"#]);
+}
+
+#[test]
+fn finds_the_line_of_a_path() {
+    let lines = FieldLines::new(
+        "# comment\nspec:\n  images:\n  - name: a\n  - versions:\n    - {version: 1.30}\n    name: b\n  labels:\n    \
+         a.b/c: d\n---\nother: 1\n",
+    );
+    for (path, line) in [
+        ("spec.images[0].name", 4),
+        ("spec.images[1].name: Invalid value", 7),
+        ("spec.images[b].versions[1.30].version", 6),
+        ("spec.labels[a.b/c]", 9),
+        ("spec.images.missing", 3),
+        ("other", 2),
+    ] {
+        assert_eq!(lines.line(path), line, "{path}");
     }
 }
 
