@@ -10,6 +10,7 @@ pub mod catalog;
 pub mod controlplanes;
 mod deprecated;
 pub mod lookup;
+mod mistakes;
 pub mod placement;
 mod requests;
 pub mod tenancy;
@@ -17,5 +18,6 @@ mod warnings;
 mod write;
 
 pub use deprecated::*;
+pub use mistakes::check_quoted_versions;
 pub use requests::{Request, RequiredStages, Reviewed, is_provider_restricted, mutate, required_stages, review};
 pub use write::{Caller, Config, Denial, Operation, Stage, Write};

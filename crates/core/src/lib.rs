@@ -12,6 +12,7 @@ pub mod conditions;
 pub mod controlplanes;
 pub mod decisions;
 pub mod fleet;
+pub mod kind_schema;
 pub mod metadata;
 pub mod placement;
 pub mod providers;

@@ -15,6 +15,7 @@ use super::changes::Changes;
 use super::lookups::{Lookup, LookupResults};
 use super::private::{self, Private};
 use super::{cloud, shoot};
+use crate::mistakes::misspelled_fields;
 use crate::{Config, Denial, Operation, Stage, Write};
 
 const PRIVATE: &str = "PrivateCloudProfile";
@@ -243,6 +244,10 @@ impl<'a> ParsedRequest<'a> {
             return Err(Denial::Forbidden(NOT_MUTATED.to_owned()));
         }
         warnings.extend(self.check_finalizer_removal(results)?);
+        // Placement reports those of Shoots.
+        if matches!(self.subject, Subject::Cloud(_) | Subject::Private(_)) {
+            warnings.extend(misspelled_fields(self.write));
+        }
         warnings.extend(match &self.subject {
             Subject::Cloud(Ok(specs)) => cloud::validate(self, specs, results)?,
             Subject::Private(Ok(private)) => private.validate(self, results)?,

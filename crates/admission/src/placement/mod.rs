@@ -5,7 +5,6 @@
 mod lookups;
 pub mod seed;
 pub mod shoot;
-mod spelling;
 
 use allotment_api::tenancy::names::GROUP_NAMESPACE_PREFIX;
 use allotment_machinery::field::{FieldError, Path};
@@ -14,8 +13,8 @@ use serde::de::DeserializeOwned;
 
 use crate::{Denial, Operation, Write};
 
+pub use crate::mistakes::misspelled_fields;
 pub use lookups::{Found, Halt, Lookup, LookupResults};
-pub use spelling::misspelled_fields;
 
 /// Denies a new Shoot or PrivateCloudProfile in the namespace of a ProjectGroup. Any user can get such a namespace, and
 /// both kinds block the deletion of their CloudProfile.

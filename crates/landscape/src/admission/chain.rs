@@ -1,9 +1,12 @@
 //! The ordered chain of admission plugins for the platform API.
 
+use allotment_admission::check_quoted_versions;
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use async_trait::async_trait;
+
+use super::context::denial_error;
 
 /// A list of plugins that acts as one.
 ///
@@ -52,8 +55,12 @@ impl InProcessAdmission for Chain {
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let mut warnings = Vec::new();
-        for plugin in self.matching(request) {
+        let (plugins, mut warnings) = (self.matching(request), Vec::new());
+        if !plugins.is_empty() && request.subresource.is_empty() {
+            check_quoted_versions(request.group, request.kind, request.object, request.old)
+                .map_err(|denial| denial_error(denial, request))?;
+        }
+        for plugin in plugins {
             warnings.extend(plugin.mutate(request).await?);
         }
         Ok(warnings)
