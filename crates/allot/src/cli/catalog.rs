@@ -37,7 +37,7 @@ exits with 1.
 Unquoted versions and dates with a missing digit are corrected with a warning. A NamespacedCloudProfile is read as \
 a PrivateCloudProfile, without its providerConfig.")]
 pub(crate) struct CatalogRender {
-    /// Files with CloudProfiles and PrivateCloudProfiles
+    /// Files or directories with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
@@ -61,13 +61,13 @@ An error is anything that the API server would reject, including the formatting 
 Exits with 0 if there are no errors and 1 if there are. Exits with 2 if the check cannot run: a file is \
 unreadable, there are no profiles, the server is unreachable, or the arguments are invalid.")]
 pub(crate) struct CatalogLint {
-    /// Files with CloudProfiles and PrivateCloudProfiles
+    /// Files or directories with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
     #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
-    /// Treat warnings as errors
+    /// Treat warnings as errors, including misspelled fields and skipped profiles
     #[arg(long)]
     pub(crate) strict: bool,
     /// Fetch parents that are not in the files from the server
@@ -88,7 +88,7 @@ the parent takes precedence.
 
 Reads profiles from the server with -n, and from files otherwise.")]
 pub(crate) struct CatalogDiff {
-    /// Files with CloudProfiles and PrivateCloudProfiles or, with -n, names of PrivateCloudProfiles
+    /// Files or directories with CloudProfiles and PrivateCloudProfiles or, with -n, names of PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE|NAME")]
     pub(crate) inputs: Vec<String>,
     /// Read the PrivateCloudProfiles from this namespace on the server
@@ -119,7 +119,7 @@ specifies the version or one of its Shoots uses it.
 Without files, reads from the server. Pass -n if you cannot list all namespaces. Objects that you cannot list are \
 reported on stderr, and in `unseen` with -o json.")]
 pub(crate) struct CatalogExpiring {
-    /// Files with CloudProfiles, PrivateCloudProfiles and Shoots [default: read from the server]
+    /// Files or directories with CloudProfiles, PrivateCloudProfiles and Shoots [default: read from the server]
     #[arg(value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Include versions that expire within this period

@@ -140,13 +140,13 @@ pub(crate) struct Simulate {
     /// Number of requests to simulate
     #[arg(long, value_name = "NUMBER", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100_000), requires = "spec_source")]
     pub(crate) count: u32,
-    /// YAML or JSON file with a ClusterRequest to use as the template, or with new or changed SeedBindings and
+    /// File or directory with a ClusterRequest to use as the template, or with new or changed SeedBindings and
     /// ProjectGroups, or `-` for stdin
     #[arg(short, long, value_name = "FILE", conflicts_with = "purposes")]
     pub(crate) file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) spec_args: SpecArgs,
-    /// File with new or changed Purposes (repeatable)
+    /// File or directory with new or changed Purposes (repeatable)
     #[arg(long, value_name = "FILE")]
     pub(crate) purpose_file: Vec<PathBuf>,
     /// Simulate that this Cluster accepts no new requests (repeatable)

@@ -158,7 +158,7 @@ pub(crate) struct ExplainShoot {
     /// Namespace of the Shoot [default: from the file or the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// YAML or JSON file with the Shoot or with profiles, or `-` for stdin (repeatable)
+    /// File or directory with the Shoot or with profiles, or `-` for stdin (repeatable)
     #[arg(short, long = "file", value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// Output format
@@ -206,7 +206,7 @@ pub(crate) struct ExplainRequest {
     /// Preview the decision for the request given by flags or --file, without creating it
     #[arg(long, requires = "spec_source")]
     pub(crate) dry_run: bool,
-    /// YAML or JSON file with the ClusterRequest, or `-` for stdin
+    /// File or directory with the ClusterRequest, or `-` for stdin
     #[arg(short, long, value_name = "FILE", conflicts_with = "purposes")]
     pub(crate) file: Option<PathBuf>,
     #[command(flatten)]

@@ -2,7 +2,6 @@
 
 mod diff;
 mod expiring;
-mod schema;
 mod validate;
 
 use std::collections::BTreeMap;
@@ -14,7 +13,7 @@ use self::validate::{Finding, Level, MergedProfile, Operation, Validation};
 use crate::cli::{CatalogLint, CatalogRender, DocumentFormat, Target};
 use crate::client::Platform;
 use crate::commands::manifests::{self, Kind};
-use crate::commands::profiles;
+use crate::commands::{files, profiles};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output;
 use crate::platform::system_env;
@@ -48,18 +47,23 @@ pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
 /// Validates the profiles in the files. With `--server`, fetches missing parents from the server.
 async fn validate_files(target: &Target, arguments: &CatalogLint) -> Result<Validation, Failure> {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
-    let documents = manifests::read(&arguments.files, &Kind::PROFILES)?;
-    if !arguments.server {
-        return Validation::from_documents(&documents, None, now);
+    let (documents, skipped) = manifests::read_with_skipped(&arguments.files, &Kind::PROFILES)?;
+    if documents.is_empty() {
+        skipped.iter().for_each(|text| files::warn(text));
+        return Err(manifests::no_profiles(&arguments.files).into());
     }
-    let platform = Platform::connect(target).await?;
-    let mut parents = BTreeMap::new();
-    for name in validate::missing_parents(&documents) {
-        if let Some(found) = profiles::find_parent(&platform, &name).await? {
-            parents.insert(name, found.map(|parent| (parent, None)));
+    let mut parents = None;
+    if arguments.server {
+        let (platform, parents) = (Platform::connect(target).await?, parents.insert(BTreeMap::new()));
+        for name in validate::missing_parents(&documents) {
+            if let Some(found) = profiles::find_parent(&platform, &name).await? {
+                parents.insert(name, found.map(|parent| (parent, None)));
+            }
         }
     }
-    Validation::from_documents(&documents, Some(parents), now)
+    let mut validation = Validation::from_documents(&documents, parents, now);
+    validation.findings.extend(skipped.into_iter().map(Finding::skipped));
+    Ok(validation)
 }
 
 /// Prints the errors and warnings for the profiles in the files.

@@ -1,31 +1,95 @@
-//! Reads input files, with a size limit.
+//! The manifest reader of all commands. It reads files, directories and stdin as `kubectl apply -f` does.
 
+mod manifest;
+mod select;
+
+use std::collections::BTreeMap;
+use std::fs;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use allotment_core::releases::has_manifest_extension;
 use allotment_machinery::yaml;
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
-/// Reads a file, or stdin if the path is `-`.
-///
-/// # Errors
-/// Fails if the file is unreadable or exceeds the YAML size limit. The error includes the path.
-pub(super) fn text(path: &Path) -> anyhow::Result<String> {
-    let text = || match path.to_str() {
-        Some("-") => read_limited(std::io::stdin().lock(), yaml::MAX_LENGTH),
-        _ => read_limited(std::fs::File::open(path)?, yaml::MAX_LENGTH),
-    };
-    text().with_context(|| format!("cannot read {}", display_name(path)))
+pub(crate) use self::manifest::{Manifest, decode_error, unquoted_error};
+pub(crate) use self::select::GroupKind;
+use self::select::Selection;
+use crate::output;
+
+/// Maximum number of problems to list. A file that is no manifest at all has one in every document.
+const MAX_PROBLEMS: usize = 100;
+
+/// The objects that a command needs from its files.
+#[derive(Debug, Default)]
+pub(super) struct Input {
+    manifests: Vec<Manifest>,
+    /// Describes input that was skipped, but that the user probably meant the command to read.
+    problems: Vec<String>,
+    /// The number of skipped objects of each other kind.
+    others: BTreeMap<String, usize>,
 }
 
-fn read_limited(source: impl Read, max_bytes: usize) -> anyhow::Result<String> {
-    let mut bytes = Vec::new();
-    // Read one extra byte to detect input that exceeds the limit.
-    source.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > max_bytes {
-        bail!("the input exceeds {max_bytes} bytes");
+impl Input {
+    /// Reads the objects of the `wanted` kinds in order, and reports the other kinds on stderr. A path is a file, a
+    /// directory, or `-` for stdin.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable, exceeds a limit, or is neither YAML nor JSON.
+    pub(super) fn read(paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
+        let mut input = Input::default();
+        for path in paths.iter().map(AsRef::as_ref) {
+            let is_directory = path != Path::new("-") && path.is_dir();
+            let files = if is_directory { list(path) } else { Ok(vec![path.to_owned()]) };
+            for file in files.with_context(|| format!("cannot read {}", path.display()))? {
+                let name = display_name(&file);
+                let text = text(&file).with_context(|| format!("cannot read {name}"))?;
+                if input.add(&name, text, wanted)? == 0 {
+                    let problem = format!("{name} contains no objects");
+                    if is_directory { warn(&problem) } else { input.problems.push(problem) }
+                }
+            }
+        }
+        if !input.others.is_empty() {
+            let counts: Vec<String> = input.others.iter().map(|(kind, count)| format!("{kind} ({count})")).collect();
+            output::note(&output::sanitize(&format!("skipped other kinds: {}", counts.join(", "))));
+        }
+        Ok(input)
     }
-    Ok(yaml::decode(&bytes)?.into_owned())
+
+    /// Adds the objects in the text of one file, and returns their number.
+    pub(super) fn add(&mut self, file: &str, text: String, wanted: &[GroupKind]) -> Result<usize> {
+        let mut count = 0;
+        let on_manifest = |manifest: Manifest| {
+            count += 1;
+            match select::select(&manifest.value, wanted) {
+                Selection::Wanted => self.manifests.push(manifest),
+                Selection::Other => *self.others.entry(manifest.kind().to_owned()).or_default() += 1,
+                Selection::Mistake(problem) if self.problems.len() < MAX_PROBLEMS => {
+                    self.problems.push(format!("{file}: {}", manifest.origin.with_line(&problem)));
+                }
+                Selection::Mistake(_) => {}
+            }
+        };
+        manifest::parse(file, text, on_manifest).map_err(|error| anyhow!("cannot read {file}: {error}"))?;
+        Ok(count)
+    }
+
+    /// Returns the objects, and the problems for the caller to report.
+    pub(super) fn into_parts(self) -> (Vec<Manifest>, Vec<String>) {
+        (self.manifests, self.problems)
+    }
+
+    /// Returns the objects. Fails if there is a problem.
+    pub(super) fn strict(self) -> Result<Vec<Manifest>> {
+        ensure!(self.problems.is_empty(), "{}", self.problems.join("; "));
+        Ok(self.manifests)
+    }
+}
+
+/// Prints a warning that may quote the input.
+pub(super) fn warn(text: &str) {
+    output::note(&output::sanitize(&format!("warning: {text}")));
 }
 
 /// Returns the name to use for an input file in messages.
@@ -36,6 +100,57 @@ pub(super) fn display_name(path: &Path) -> String {
     }
 }
 
+/// Lists the manifest files of a directory by name. Like kubectl without `--recursive`, it omits subdirectories.
+fn list(directory: &Path) -> Result<Vec<PathBuf>> {
+    let (subdirectories, mut files): (Vec<_>, Vec<_>) = entries(directory)?.into_iter().partition(|path| path.is_dir());
+    for subdirectory in subdirectories.iter().filter(|path| !file_name(path).starts_with('.')) {
+        if entries(subdirectory).is_ok_and(|paths| paths.iter().any(|path| is_manifest(path))) {
+            output::note(&output::sanitize(&format!("skipped the subdirectory {}", subdirectory.display())));
+        }
+    }
+    files.retain(|path| is_manifest(path));
+    ensure!(!files.is_empty(), "the directory has no .yaml, .yml or .json files");
+    Ok(files)
+}
+
+fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn is_manifest(path: &Path) -> bool {
+    let name = file_name(path);
+    // macOS stores extended attributes in `._` files.
+    has_manifest_extension(&name) && !name.starts_with("._")
+}
+
+fn text(path: &Path) -> Result<String> {
+    let bytes = match path.to_str() {
+        Some("-") => read_limited(std::io::stdin().lock(), yaml::MAX_LENGTH)?,
+        _ => read_limited(fs::File::open(path)?, yaml::MAX_LENGTH)?,
+    };
+    let (text, replaced) = yaml::decode_lossy(&bytes)?;
+    if let Some(error) = replaced {
+        warn(&format!("{}: {error}; like kubectl, using U+FFFD for the invalid characters", display_name(path)));
+    }
+    Ok(text.into_owned())
+}
+
+fn read_limited(source: impl Read, max_bytes: usize) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    // Read one extra byte to detect input that exceeds the limit.
+    source.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > max_bytes {
+        bail!("the input exceeds {max_bytes} bytes");
+    }
+    Ok(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -44,7 +159,7 @@ mod tests {
     fn rejects_input_over_the_limit() {
         let check = |max_bytes: usize, expect: Result<&str, &str>| {
             let read = read_limited("a: b\n".as_bytes(), max_bytes).map_err(|error| error.to_string());
-            assert_eq!(read, expect.map(str::to_owned).map_err(str::to_owned), "{max_bytes}");
+            assert_eq!(read, expect.map(Vec::from).map_err(str::to_owned), "{max_bytes}");
         };
         check(6, Ok("a: b\n"));
         check(5, Ok("a: b\n"));

@@ -1,19 +1,18 @@
-//! Reads profiles and Shoots from files. Skips other kinds, and corrects and reports formatting errors.
+//! Reads profiles and Shoots from files. Corrects and reports formatting errors.
 
 use std::path::PathBuf;
 
-use allotment_api::catalog::{API_VERSION, GROUP, Shoot, ShootSpec};
+use allotment_api::catalog::{GROUP, Shoot, ShootSpec};
 use allotment_core::catalog::correct;
+use allotment_core::kind_schema::KindSchema;
+use allotment_machinery::field::{FieldError, FieldErrorKind};
 use allotment_machinery::json::{Map, Value};
-use allotment_machinery::metadata::validate_always;
 use allotment_machinery::schema::normalise_numbers;
-use allotment_machinery::{names, yaml};
-use anyhow::{anyhow, bail};
+use anyhow::anyhow;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
 
-use super::files::{self, display_name};
-use crate::output;
+use super::files::{self, GroupKind, Input, Manifest, decode_error, display_name, unquoted_error};
 
 /// Gardener's name for the private profile kind.
 const NAMESPACED: &str = "NamespacedCloudProfile";
@@ -53,48 +52,66 @@ impl Kind {
             Kind::Shoot => "Shoot",
         }
     }
+
+    fn group_kind(self) -> GroupKind {
+        (GROUP, self.as_str())
+    }
+
+    fn schema(self) -> Option<&'static KindSchema> {
+        KindSchema::find(GROUP, if self == Kind::Namespaced { Kind::Private } else { self }.as_str())
+    }
 }
 
 /// A profile or Shoot in a file.
 #[derive(Debug)]
 pub(super) struct Document {
-    file: String,
+    /// The object, after corrections.
+    pub(super) manifest: Manifest,
     pub(super) kind: Kind,
     pub(super) namespace: String,
     pub(super) name: String,
-    /// The object, after corrections.
-    pub(super) value: Value,
     /// The formatting errors that were corrected.
     pub(super) corrections: Vec<String>,
     /// Warnings about ignored fields.
     pub(super) warnings: Vec<String>,
-    /// Validation errors outside the spec.
+    /// Errors in the metadata, and unknown fields.
     pub(super) errors: Vec<String>,
 }
 
-/// Reads the objects of the given kinds in file order. Fails if there are none.
+/// Reads the objects of the given kinds in file order, and warns about skipped input. Fails if there are none.
 pub(super) fn read(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
     let found = read_any(paths, kinds)?;
     if found.is_empty() {
-        bail!("{} contains no CloudProfile or PrivateCloudProfile of {GROUP}", display_names(paths));
+        return Err(no_profiles(paths));
     }
     Ok(found)
+}
+
+/// Returns the error for files without a profile.
+pub(super) fn no_profiles(paths: &[PathBuf]) -> anyhow::Error {
+    anyhow!("{} contains no CloudProfile or PrivateCloudProfile of {GROUP}", display_names(paths))
 }
 
 /// Reads like [`read`], but allows an empty result.
 pub(super) fn read_any(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let mut found = Vec::new();
-    for path in paths {
-        found.extend(parse_file(&display_name(path), &files::text(path)?, kinds)?);
-    }
-    Ok(found)
+    let (documents, skipped) = read_with_skipped(paths, kinds)?;
+    skipped.iter().for_each(|text| files::warn(text));
+    Ok(documents)
+}
+
+/// Reads like [`read_any`], but returns the messages about skipped input.
+pub(super) fn read_with_skipped(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<(Vec<Document>, Vec<String>)> {
+    let wanted: Vec<GroupKind> = kinds.iter().map(|kind| kind.group_kind()).collect();
+    let (manifests, skipped) = Input::read(paths, &wanted)?.into_parts();
+    Ok((manifests.into_iter().filter_map(Document::new).collect(), skipped))
 }
 
 /// Parses the objects of the given kinds from one file's text.
+#[cfg(test)]
 pub(super) fn parse_file(file: &str, text: &str, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let documents = yaml::parse_stream(text).map_err(|error| anyhow!("{file} is neither YAML nor JSON: {error}"))?;
-    let objects = documents.into_iter().flat_map(yaml::list_items);
-    Ok(objects.filter_map(|document| Document::parse(file, document, kinds)).collect())
+    let mut input = Input::default();
+    input.add(file, text.to_owned(), &kinds.iter().map(|kind| kind.group_kind()).collect::<Vec<_>>())?;
+    Ok(input.strict()?.into_iter().filter_map(Document::new).collect())
 }
 
 /// Joins file names for messages.
@@ -103,34 +120,29 @@ pub(super) fn display_names(paths: &[PathBuf]) -> String {
 }
 
 impl Document {
-    fn parse(file: &str, document: yaml::Document, kinds: &[Kind]) -> Option<Self> {
-        let mut value = document.value;
-        let text = |value: &Value, path: &[&str]| value.at(path).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let api_version = text(&value, &["apiVersion"]);
-        if api_version.split('/').next() != Some(GROUP) {
-            return None;
+    fn new(mut manifest: Manifest) -> Option<Self> {
+        let kind = Kind::read(manifest.kind())?;
+        let mut corrections = std::mem::take(&mut manifest.duplicates);
+        corrections.extend(correct(&mut manifest.value).iter().map(ToString::to_string));
+        let [namespace, name] = ["namespace", "name"].map(|field| manifest.text(&["metadata", field]).to_owned());
+        if kind == Kind::Public && !namespace.is_empty() {
+            corrections.push(
+                "metadata.namespace: Forbidden: a CloudProfile is cluster-scoped: remove the namespace".to_owned(),
+            );
         }
-        let kind_name = text(&value, &["kind"]);
-        let kind = Kind::read(&kind_name);
-        if kind.is_none() {
-            let known = "CloudProfile, PrivateCloudProfile and Shoot";
-            output::note(&output::sanitize(&format!(
-                "warning: {file}: skipping unsupported kind {kind_name} in {GROUP}; the supported kinds are {known}"
-            )));
-        }
-        let kind = kind.filter(|kind| kinds.contains(kind))?;
-        let mut corrections: Vec<String> =
-            document.duplicates.iter().map(|key| format!("{}: {key}; using the last value", key.path)).collect();
-        corrections.extend(correct(&mut value).iter().map(ToString::to_string));
-        let mut warnings = Vec::new();
-        let errors = if kind == Kind::Namespaced { Vec::new() } else { validate_header(&value, &api_version, kind) };
-        let spec = value.get_mut("spec").and_then(Value::as_object_mut);
+        let schema = kind.schema()?;
+        let mistakes = schema.mistakes(&manifest.value);
+        let mut warnings = mistakes.misspelled;
+        let errors = if kind == Kind::Namespaced {
+            Vec::new()
+        } else {
+            [manifest.header_errors(schema), mistakes.unknown].concat()
+        };
+        let spec = manifest.value.get_mut("spec").and_then(Value::as_object_mut);
         if kind == Kind::Namespaced && spec.is_some_and(|spec| spec.remove("providerConfig").is_some()) {
             warnings.push("spec.providerConfig: is ignored: providerConfig is inherited from the parent".to_owned());
         }
-        let namespace = text(&value, &["metadata", "namespace"]);
-        let name = text(&value, &["metadata", "name"]);
-        Some(Document { file: file.to_owned(), kind, namespace, name, value, corrections, warnings, errors })
+        Some(Document { manifest, kind, namespace, name, corrections, warnings, errors })
     }
 
     /// Returns the namespace and name.
@@ -138,15 +150,32 @@ impl Document {
         (&self.namespace, &self.name)
     }
 
-    /// Returns the file, kind and name, for messages.
-    pub(super) fn location(&self) -> String {
-        let slash = if self.namespace.is_empty() { "" } else { "/" };
-        format!("{}: {} {}{slash}{}", self.file, self.kind.as_str(), self.namespace, self.name)
+    /// Adds the file, kind, name and line to a message.
+    pub(super) fn describe(&self, message: &str) -> String {
+        let (origin, slash) = (&self.manifest.origin, if self.namespace.is_empty() { "" } else { "/" });
+        let (kind, message) = (self.kind.as_str(), origin.with_line(message));
+        format!("{}: {kind} {}{slash}{}: {message}", origin.file(), self.namespace, self.name)
     }
 
     /// Decodes the metadata.
     pub(super) fn metadata(&self) -> Result<ObjectMeta, String> {
-        typed_metadata(&self.value)
+        self.manifest.metadata()
+    }
+
+    /// Returns the schema violations. A NamespacedCloudProfile is checked only against the size limits.
+    pub(super) fn violations(&self) -> Vec<String> {
+        let is_size_limit =
+            |error: &FieldError| matches!(error.kind, FieldErrorKind::TooLong | FieldErrorKind::TooMany(_));
+        let all = self.kind.schema().into_iter().flat_map(|schema| schema.violations(&self.manifest.value));
+        all.filter(|error| self.kind != Kind::Namespaced || is_size_limit(error))
+            .map(|error| error.to_string())
+            .collect()
+    }
+
+    /// Fails with the first reason for which the API server would reject the corrected object before admission.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        let error = self.errors.first().cloned().or_else(|| self.violations().into_iter().next());
+        error.map_or(Ok(()), |error| Err(anyhow!(self.describe(&error))))
     }
 
     /// Checks that the object has a name.
@@ -170,21 +199,17 @@ impl Document {
 
     /// Prints the corrections and ignored fields to stderr.
     pub(super) fn print_warnings(&self) {
-        self.note(self.corrections.iter().chain(&self.warnings).map(|text| format!("{}: {text}", self.location())));
+        self.corrections.iter().chain(&self.warnings).for_each(|text| files::warn(&self.describe(text)));
     }
 
     /// Prints [`Document::all_warnings`] to stderr.
     pub(super) fn print_all_warnings(&self) {
-        self.note(self.all_warnings());
-    }
-
-    fn note(&self, warnings: impl IntoIterator<Item = String>) {
-        warnings.into_iter().for_each(|text| output::note(&output::sanitize(&format!("warning: {text}"))));
+        self.all_warnings().iter().for_each(|text| files::warn(text));
     }
 
     /// Returns the corrections, the ignored fields, and anything else that must change before the file can be applied.
     pub(super) fn all_warnings(&self) -> Vec<String> {
-        let uses = || self.value.at(&["spec", "cloudProfile", "kind"]).and_then(Value::as_str);
+        let uses = || self.manifest.value.at(&["spec", "cloudProfile", "kind"]).and_then(Value::as_str);
         let private = Kind::Private.as_str();
         let other = match self.kind {
             Kind::Namespaced => Some(format!("is read as a {private}: change the kind before applying")),
@@ -193,8 +218,8 @@ impl Document {
             )),
             Kind::Public | Kind::Private | Kind::Shoot => None,
         };
-        let all = self.corrections.iter().chain(&self.warnings).chain(&self.errors).chain(&other);
-        all.map(|text| format!("{}: {text}", self.location())).collect()
+        let all = self.corrections.iter().chain(&self.warnings).chain(&other);
+        all.map(|text| self.describe(text)).collect()
     }
 
     /// Decodes the spec. The error names the invalid field if possible.
@@ -204,7 +229,10 @@ impl Document {
     }
 
     fn unnamed_spec<T: DeserializeOwned>(&self) -> Result<T, String> {
-        let spec = self.value.get("spec").and_then(Value::as_object);
+        if let Some(error) = self.manifest.size_error() {
+            return Err(error);
+        }
+        let spec = self.manifest.value.get("spec").and_then(Value::as_object);
         let spec = spec.ok_or(match self.kind {
             Kind::Shoot => "spec: Required value: the Shoot needs a spec",
             Kind::Public | Kind::Private | Kind::Namespaced => "spec: Required value: the profile needs a spec",
@@ -213,57 +241,17 @@ impl Document {
         let mut spec = spec.clone();
         normalise_numbers(&mut spec);
         serde_json::from_slice(&Value::Object(spec.clone()).to_vec()).map_err(|outer_error| {
+            let mistakes = self.kind.schema().map(|schema| schema.mistakes(&self.manifest.value));
+            if let Some(unquoted) = mistakes.unwrap_or_default().unquoted.first() {
+                return unquoted_error(unquoted);
+            }
             let fields = spec.iter().filter_map(|(field, value)| field_error::<T>(field, value));
             fields
                 .map(|(path, cause)| format!("spec.{path}: {cause}"))
                 .next()
-                .unwrap_or_else(|| format!("spec: {}", error_message(&outer_error)))
+                .unwrap_or_else(|| format!("spec: {}", decode_error(&outer_error)))
         })
     }
-}
-
-/// Validates `apiVersion` and `metadata`.
-fn validate_header(value: &Value, api_version: &str, kind: Kind) -> Vec<String> {
-    let mut errors = Vec::new();
-    if api_version != API_VERSION {
-        errors.push(format!("apiVersion: {api_version:?} is not served: use {API_VERSION:?}"));
-    }
-    let metadata = |field: &str| value.at(&["metadata", field]).filter(|value| !value.is_null());
-    for field in ["name", "namespace"] {
-        let Some(given) = metadata(field) else { continue };
-        let Some(text) = given.as_str() else {
-            errors.push(format!("metadata.{field}: Invalid value: must be a string: put it in quotes"));
-            continue;
-        };
-        let faults = match field {
-            _ if text.is_empty() => continue,
-            "name" => names::dns1123_subdomain(text),
-            _ => names::dns1123_label(text),
-        };
-        errors.extend(faults.iter().map(|fault| format!("metadata.{field}: Invalid value: {text:?}: {fault}")));
-    }
-    if kind == Kind::Public && metadata("namespace").is_some() {
-        errors.push("metadata.namespace: Forbidden: a CloudProfile is cluster-scoped: remove the namespace".to_owned());
-    }
-    for field in ["labels", "annotations"] {
-        let all = metadata(field).and_then(Value::as_object).into_iter().flat_map(|all| all.iter());
-        for (key, _) in all.filter(|(_, value)| value.as_str().is_none()) {
-            errors.push(format!("metadata.{field}[{key}]: Invalid value: must be a string: put it in quotes"));
-        }
-    }
-    let typed = typed_metadata(value).err();
-    // Prefer the more specific metadata errors from above.
-    errors.extend(typed.filter(|_| errors.iter().all(|error| !error.starts_with("metadata."))));
-    let all = value.get("metadata").and_then(Value::as_object);
-    errors.extend(all.into_iter().flat_map(validate_always).map(|error| error.to_string()));
-    errors
-}
-
-fn typed_metadata(value: &Value) -> Result<ObjectMeta, String> {
-    let Some(metadata) = value.get("metadata").filter(|metadata| !metadata.is_null()) else {
-        return Ok(ObjectMeta::default());
-    };
-    serde_json::from_slice(&metadata.to_vec()).map_err(|error| format!("metadata: {}", error_message(&error)))
 }
 
 /// Decodes a single spec field. On failure, returns the path of the field or list entry, and the error.
@@ -276,16 +264,8 @@ fn field_error<T: DeserializeOwned>(field: &str, value: &Value) -> Option<(Strin
     for (index, entry) in value.as_array().unwrap_or_default().iter().enumerate() {
         if let Some(error) = decode_only(Value::Array(vec![entry.clone()])) {
             let key = entry.get("name").and_then(Value::as_str).map_or_else(|| index.to_string(), str::to_owned);
-            return Some((format!("{field}[{key}]"), error_message(&error)));
+            return Some((format!("{field}[{key}]"), decode_error(&error)));
         }
     }
-    Some((field.to_owned(), error_message(&outer_error)))
-}
-
-/// Formats a decoding error without its position, which refers to internal JSON rather than the user's file.
-fn error_message(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let text = text.split(" at line ").next().unwrap_or_default();
-    let unquoted = text.starts_with("invalid type: ") && text.ends_with("expected a string");
-    if unquoted { format!("{text}: put it in quotes") } else { text.to_owned() }
+    Some((field.to_owned(), decode_error(&outer_error)))
 }

@@ -5,13 +5,13 @@ use std::path::Path;
 use allotment_api::names;
 use allotment_api::requests::{ClusterRequestSpec, KubernetesVersion};
 use allotment_api::traits::TraitEntry;
-use allotment_machinery::yaml;
-use anyhow::{anyhow, bail};
+use anyhow::bail;
 use serde_json::{Value, json};
 
-use super::files::{self, display_name};
+use super::files::{GroupKind, Input, Manifest, display_name};
 use crate::cli::SpecArgs;
-use crate::output;
+
+pub(super) const KIND: GroupKind = (names::GROUP, "ClusterRequest");
 
 /// Builds a spec from the flags.
 pub(super) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
@@ -31,92 +31,16 @@ pub(super) fn manifest(file: Option<&Path>, spec_args: &SpecArgs) -> anyhow::Res
         let spec = serde_json::to_value(spec(spec_args))?;
         return Ok(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "metadata": {}, "spec": spec}));
     };
-    ManifestFile::read(path)?.request()
+    only_request(path, &Input::read(&[path], &[KIND])?.strict()?)?.validated()
 }
 
-/// Reads the objects of one Allotment kind from a file, or from stdin for `-`. Skips other kinds.
-pub(super) fn documents(path: &Path, kind: &str) -> anyhow::Result<Vec<Value>> {
-    ManifestFile::read(path)?.objects(names::API_VERSION, kind)
-}
-
-/// The documents of a YAML or JSON file.
-pub(crate) struct ManifestFile {
-    name: String,
-    documents: Vec<Value>,
-}
-
-impl ManifestFile {
-    /// Reads a file, or stdin for `-`.
-    pub(super) fn read(path: &Path) -> anyhow::Result<Self> {
-        let (name, text) = (display_name(path), files::text(path)?);
-        let mut documents = Vec::new();
-        for document in
-            yaml::parse_stream(&text).map_err(|error| anyhow!("{name} is neither YAML nor JSON: {error}"))?
-        {
-            for key in &document.duplicates {
-                output::note(&output::sanitize(&format!("warning: {name}: {}: {key}; using the last value", key.path)));
-            }
-            documents.push(serde_json::from_slice(&document.value.to_vec())?);
-        }
-        Ok(ManifestFile { name, documents })
-    }
-
-    /// Returns the only ClusterRequest.
-    pub(super) fn request(&self) -> anyhow::Result<Value> {
-        let mut requests = self.objects(names::API_VERSION, "ClusterRequest")?;
-        match (requests.pop(), requests.len()) {
-            (Some(only), 0) => Ok(only),
-            (None, _) => bail!("{} contains no ClusterRequest", self.name),
-            (Some(_), more) => bail!("{} contains {} ClusterRequests; pass only one", self.name, more + 1),
-        }
-    }
-
-    /// Returns the objects of one kind, in any version. Fails if the file has only other kinds.
-    pub(super) fn objects(&self, api_version: &str, kind: &str) -> anyhow::Result<Vec<Value>> {
-        let (mut objects, mut other) = (Vec::new(), None);
-        for mut value in self.documents.iter().flat_map(|document| items(document.clone(), kind)) {
-            let (found, version) = (string_field(&value, "kind"), string_field(&value, "apiVersion"));
-            if found != kind || version.split('/').next() != api_version.split('/').next() {
-                other = Some(match found {
-                    "" => "an object without a kind".to_owned(),
-                    found => format!("a {found} ({version})"),
-                });
-                continue;
-            }
-            if !value["metadata"].is_object() {
-                value["metadata"] = json!({});
-            }
-            objects.push(value);
-        }
-        match other.filter(|_| objects.is_empty()) {
-            Some(other) => bail!("{} contains {other}; expected a {kind} ({api_version})", self.name),
-            None => Ok(objects),
-        }
-    }
-}
-
-fn string_field<'a>(value: &'a Value, field: &str) -> &'a str {
-    value[field].as_str().unwrap_or_default()
-}
-
-/// Expands a List into its items, and returns any other object unchanged. Items of a typed list may omit their kind.
-fn items(mut value: Value, kind: &str) -> Vec<Value> {
-    let is_typed_list = string_field(&value, "kind").strip_suffix("List") == Some(kind);
-    let is_list = is_typed_list || (string_field(&value, "kind"), string_field(&value, "apiVersion")) == ("List", "v1");
-    let version = value["apiVersion"].clone();
-    match value.get_mut("items").filter(|_| is_list).map(Value::take) {
-        Some(Value::Array(items)) if is_typed_list => {
-            let with_kind = |mut item: Value| {
-                if let Some(fields) = item.as_object_mut() {
-                    fields.entry("apiVersion").or_insert_with(|| version.clone());
-                    fields.entry("kind").or_insert_with(|| json!(kind));
-                }
-                item
-            };
-            items.into_iter().map(with_kind).collect()
-        }
-        Some(Value::Array(items)) => items,
-        _ => vec![value],
+/// Returns the only ClusterRequest among the objects of `path`.
+pub(super) fn only_request<'a>(path: &Path, manifests: &'a [Manifest]) -> anyhow::Result<&'a Manifest> {
+    let requests: Vec<&Manifest> = manifests.iter().filter(|manifest| manifest.kind() == KIND.1).collect();
+    match requests[..] {
+        [only] => Ok(only),
+        [] => bail!("{} contains no ClusterRequest", display_name(path)),
+        _ => bail!("{} contains {} ClusterRequests; pass only one", display_name(path), requests.len()),
     }
 }
 
@@ -150,21 +74,5 @@ mod tests {
         check("?a/b", "a/b", Some(true), None);
         check("not:a/b", "a/b", None, Some(true));
         check("?not:a/b", "a/b", Some(true), Some(true));
-    }
-
-    #[test]
-    fn reads_large_files_up_to_the_limit() {
-        let temp = tempfile::tempdir().unwrap();
-        let path = temp.path().join("purposes.yaml");
-        let documents = |padding: usize| {
-            let document = format!("{{apiVersion: {}, kind: Purpose}}\n", names::API_VERSION);
-            std::fs::write(&path, format!("{document}---\n{}---\n{document}", "# padding\n".repeat(padding / 10)))
-                .unwrap();
-            documents(&path, "Purpose").map(|found| found.len()).map_err(|error| format!("{error:#}"))
-        };
-        assert_eq!(documents(5 * 1024 * 1024), Ok(2));
-        let max_bytes = yaml::MAX_LENGTH;
-        let error = format!("cannot read {}: the input exceeds {max_bytes} bytes", path.display());
-        assert_eq!(documents(max_bytes), Err(error));
     }
 }

@@ -13,15 +13,15 @@ use allotment_api::requests::{
 };
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
 use allotment_core::write::ObjectKey;
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
+use super::files::{Input, Manifest, decode_error, display_name};
 use super::listing::{self, ListError, ListItem, ListScope, without_managed_fields};
-use super::placement;
-use super::request_spec::{self, ManifestFile};
+use super::{placement, request_spec};
 use crate::cli::{ExplainFormat, Simulate, Target};
 use crate::client::Platform;
 use crate::exit::Outcome;
@@ -38,12 +38,14 @@ const DECISIONS_PER_UPDATE: usize = 100;
 
 /// Runs the simulation and prints its report.
 pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
-    let file = arguments.file.as_deref().map(ManifestFile::read).transpose()?;
-    if let Some(changes) = placement::simulate::Changes::read(&arguments, file.as_ref())? {
+    let wanted = [[request_spec::KIND].as_slice(), &placement::simulate::KINDS].concat();
+    let objects = Input::read(arguments.file.as_slice(), &wanted)?.strict()?;
+    if let Some(changes) = placement::simulate::Changes::read(&arguments, &objects)? {
         return placement::simulate::run(target, &arguments, changes).await;
     }
-    let manifest = match file {
-        Some(file) => Some(file.request()?),
+    let source = arguments.file.as_deref().map(|path| request_spec::only_request(path, &objects)).transpose()?;
+    let manifest = match source {
+        Some(source) => Some(source.validated()?),
         None if arguments.spec_args.purposes.is_empty() => None,
         None => Some(request_spec::manifest(None, &arguments.spec_args)?),
     };
@@ -60,7 +62,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
         check_namespace(&snapshot, &terminating, &namespace)?;
     }
     let spec = match &manifest {
-        Some(manifest) => Some(validated_spec(&snapshot, manifest, &namespace)?),
+        Some(manifest) => Some(validated_spec(&snapshot, manifest, source, &namespace)?),
         None => None,
     };
     let mut simulation = WhatIf::new(snapshot, system_env().now());
@@ -88,14 +90,14 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
 fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
     let mut purposes = Vec::new();
     for path in &arguments.purpose_file {
-        for document in request_spec::documents(path, "Purpose")? {
-            let name = document["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-            if name.is_empty() {
-                bail!("{}: a Purpose has no metadata.name", path.display());
-            }
-            run_admission("Purpose", &name, "", &document, None).with_context(|| path.display().to_string())?;
-            let read = serde_json::from_value(document);
-            purposes.push(read.with_context(|| format!("{}: cannot decode Purpose {name}", path.display()))?);
+        let sources = Input::read(&[path], &[(names::GROUP, "Purpose")])?.strict();
+        let sources = sources.context("cannot read the Purposes")?;
+        ensure!(!sources.is_empty(), "{} contains no Purpose", display_name(path));
+        for source in &sources {
+            let (document, name) = (source.validated()?, source.text(&["metadata", "name"]));
+            ensure!(!name.is_empty(), source.error(&["metadata.name: Required value".to_owned()]));
+            run_admission("Purpose", name, "", &document, None).map_err(|errors| source.error(&errors))?;
+            purposes.push(serde_json::from_value(document).map_err(|error| source.error(&[decode_error(&error)]))?);
         }
     }
     Ok(purposes)
@@ -119,21 +121,28 @@ fn check_namespace(snapshot: &Snapshot, terminating: &BTreeSet<String>, namespac
 }
 
 /// Returns the manifest's spec if admission accepts it.
-fn validated_spec(snapshot: &Snapshot, manifest: &Value, namespace: &str) -> anyhow::Result<ClusterRequestSpec> {
-    let read = serde_json::from_value(manifest["spec"].clone());
-    let spec: ClusterRequestSpec = read.context("cannot decode the ClusterRequest's spec")?;
-    run_admission("ClusterRequest", NAME_PREFIX, namespace, manifest, Some(snapshot))?;
-    Ok(spec)
+fn validated_spec(
+    snapshot: &Snapshot,
+    manifest: &Value,
+    source: Option<&Manifest>,
+    namespace: &str,
+) -> anyhow::Result<ClusterRequestSpec> {
+    let rejected = |errors: Vec<String>| match source {
+        Some(source) => source.error(&errors),
+        None => anyhow!("the ClusterRequest would be rejected: {}", errors.join("; ")),
+    };
+    run_admission("ClusterRequest", NAME_PREFIX, namespace, manifest, Some(snapshot)).map_err(rejected)?;
+    serde_json::from_value(manifest["spec"].clone()).map_err(|error| rejected(vec![decode_error(&error)]))
 }
 
-/// Runs admission in this process and prints its warnings.
+/// Runs admission in this process. Prints its warnings and returns its errors.
 fn run_admission(
     kind: &str,
     name: &str,
     namespace: &str,
     object: &Value,
     snapshot: Option<&Snapshot>,
-) -> anyhow::Result<()> {
+) -> Result<(), Vec<String>> {
     let request = Request {
         operation: Operation::Create,
         group: names::GROUP,
@@ -153,11 +162,8 @@ fn run_admission(
             reviewed.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
             Ok(())
         }
-        Err(Denial::Invalid(errors)) => {
-            let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
-            Err(anyhow!("the {kind} would be rejected: {}", texts.join("; ")))
-        }
-        Err(Denial::Forbidden(message)) => Err(anyhow!("the {kind} would be rejected: {message}")),
+        Err(Denial::Invalid(errors)) => Err(errors.iter().map(ToString::to_string).collect()),
+        Err(Denial::Forbidden(message)) => Err(vec![message]),
     }
 }
 

@@ -49,10 +49,17 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Removes line numbers and the note about other kinds. The module `files` tests them.
+fn without_input_details(bytes: &[u8]) -> String {
+    let text = text(bytes);
+    let lines = text.lines().filter(|line| !line.starts_with("skipped other kinds: "));
+    lines.flat_map(|line| [line.rsplit_once(" (line ").map_or(line, |(message, _)| message), "\n"]).collect()
+}
+
 #[track_caller]
 fn check(files: &[(&str, &str)], arguments: &[&str], code: i32, stdout: &str, stderr: &[&str]) {
     let (_env, output) = catalog(files, arguments);
-    let (out, err) = (text(&output.stdout), text(&output.stderr));
+    let (out, err) = (without_input_details(&output.stdout), without_input_details(&output.stderr));
     assert_eq!(output.status.code(), Some(code), "{out}{err}");
     assert_eq!(out, stdout, "{err}");
     assert_eq!(err.lines().collect::<Vec<_>>(), stderr, "{out}");
@@ -125,7 +132,7 @@ fn render_prints_nothing_for_invalid_profiles() {
     embedded_only!("uses no server");
     let late = &["render", "--at", "2028-01-01T00:00:00Z"];
     let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", TEAM)], late);
-    let err = text(&output.stderr);
+    let err = without_input_details(&output.stderr);
     assert_eq!((output.status.code(), text(&output.stdout)), (Some(1), String::new()), "{err}");
     let rejected = format!(
         "error: {PRIVATE_PROFILE}: spec.kubernetes.versions[1.29.1].expirationDate: Invalid value: \"2027-06-01T00:00:00Z\": is in the past: choose \
@@ -142,7 +149,7 @@ fn render_prints_nothing_for_invalid_profiles() {
             &[("x.yaml", "kind: Pod\napiVersion: v1\n")],
             "x.yaml contains no CloudProfile or PrivateCloudProfile of core.gardener.cloud",
         ),
-        (&[("x.yaml", "a: [")], "x.yaml is neither YAML nor JSON"),
+        (&[("x.yaml", "a: [")], "cannot read x.yaml: yaml: line 1"),
         (&[("a", CENTRAL), ("b", CENTRAL), ("team.yaml", TEAM)], "b: CloudProfile central: is defined more than once"),
         (&[("a", CENTRAL), ("b", TEAM), ("c", TEAM)], "c: PrivateCloudProfile team/own: is defined more than once"),
         (&[("a", CENTRAL), ("b", &TEAM.replace("central", "own"))], "CloudProfile \"own\" is in none of the files"),
@@ -335,10 +342,6 @@ fn lint_validates_api_version_and_metadata() {
     check("cloud/v1beta1", "cloud/v1alpha1", "apiVersion: \"core.gardener.cloud/v1alpha1\" is not served");
     check("machineTypes:", "regions: [{name: no}]\n  machineTypes:", "expected a string: put it in quotes");
     check("parent: central", "parent: own", "CloudProfile \"own\" is in none of the files");
-    let misspelled = TEAM.replace("kind: PrivateCloudProfile", "kind: PrivateCloudprofile");
-    let (_env, output) = catalog(&[("central.yaml", CENTRAL), ("team.yaml", &misspelled)], &["lint", "--at", AT]);
-    let skipped = "warning: team.yaml: skipping unsupported kind PrivateCloudprofile in core.gardener.cloud";
-    assert!(text(&output.stderr).contains(skipped), "{}", text(&output.stderr));
 }
 
 #[test]

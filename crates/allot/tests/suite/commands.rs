@@ -144,7 +144,7 @@ async fn dry_run_predicts_the_actual_decision() {
     std::fs::write(env.path().join("odd.yaml"), "kind: Purpose\napiVersion: cluster.openmcp.cloud/v1alpha1\n")
         .expect("a file");
     let odd = env.path().join("odd.yaml");
-    check(&explain("new", &["-f", odd.to_str().expect("text")]), 1, &["contains a Purpose", "ClusterRequest"]);
+    check(&explain("new", &["-f", odd.to_str().expect("text")]), 1, &["Purpose (1)", "contains no ClusterRequest"]);
     let misspelt = json!({"purposes": ["pair"], "prefx": "a-"});
     std::fs::write(&odd, serde_json::to_string(&manifest("x", &misspelt)).expect("JSON")).expect("a file");
     check(&explain("new", &["-f", odd.to_str().expect("text")]), 1, &["prefx"]);

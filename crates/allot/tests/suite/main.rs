@@ -23,6 +23,7 @@ mod existing;
 mod explain;
 mod external_providers;
 mod faults;
+mod files;
 mod fleets;
 mod garden;
 mod harness;

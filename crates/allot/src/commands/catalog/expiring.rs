@@ -52,7 +52,7 @@ fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
     let mut view = CatalogView::default().with_all_private_profiles();
     for document in manifests::read(files, &Kind::ALL)? {
         document.print_warnings();
-        let invalid = |cause: String| anyhow!("{}: {cause}", document.location());
+        let invalid = |cause: String| anyhow!(document.describe(&cause));
         let object = document.metadata().map_err(invalid)?;
         match document.kind {
             Kind::Public => {
@@ -68,6 +68,7 @@ fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
                 view.add_shoot(CachedShoot::read(&document.shoot().map_err(invalid)?));
             }
         }
+        document.check()?;
     }
     if view.cloud_profiles.is_empty() {
         bail!("the files contain no CloudProfile; add the file that defines it");

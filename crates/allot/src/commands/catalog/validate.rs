@@ -14,7 +14,6 @@ use allotment_machinery::names::dns1123_subdomain;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-use super::schema::Schemas;
 use crate::commands::manifests::{self, Document, Kind};
 use crate::exit::{Code, Failure};
 use crate::output;
@@ -46,14 +45,20 @@ pub(super) enum Level {
 #[derive(Debug)]
 pub(super) struct Finding {
     pub(super) level: Level,
-    /// File, kind and name.
-    location: String,
+    /// The message, with the file, object and line.
     text: String,
+}
+
+impl Finding {
+    /// Returns the warning for input that the reader skipped.
+    pub(super) fn skipped(text: String) -> Self {
+        Finding { level: Level::Warning, text }
+    }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.location, self.text)
+        f.write_str(&self.text)
     }
 }
 
@@ -105,19 +110,18 @@ const INVALID_PARENT: &str = "is invalid: fix its errors first";
 /// The inputs for validating private profiles.
 struct Context<'a> {
     parents: &'a Parents,
-    schemas: &'a Schemas,
     /// The message for a missing parent.
     missing: &'static str,
 }
 
 /// Returns the names of parents that `documents` refer to but do not contain.
 pub(super) fn missing_parents(documents: &[Document]) -> BTreeSet<String> {
-    let is_present =
-        |name: &String| documents.iter().any(|document| document.kind == Kind::Public && document.name == *name);
+    let public = documents.iter().filter(|document| document.kind == Kind::Public);
+    let present: BTreeSet<&String> = public.map(|document| &document.name).collect();
     let private = documents.iter().filter(|document| document.kind != Kind::Public);
     let named = private.filter_map(|document| Some(document.spec::<PrivateCloudProfileSpec>().ok()?.parent.name));
     // Skip invalid names. Validation reports them separately.
-    named.filter(|name| dns1123_subdomain(name).is_empty() && !is_present(name)).collect()
+    named.filter(|name| dns1123_subdomain(name).is_empty() && !present.contains(name)).collect()
 }
 
 impl Validation {
@@ -148,7 +152,7 @@ impl Validation {
     }
 
     fn from_files(files: &[PathBuf], now: Timestamp) -> Result<Validation, Failure> {
-        Validation::from_documents(&manifests::read(files, &Kind::PROFILES)?, None, now)
+        Ok(Validation::from_documents(&manifests::read(files, &Kind::PROFILES)?, None, now))
     }
 
     /// Validates `documents`. Parents come from the documents and, if given, from `server_parents`.
@@ -156,17 +160,16 @@ impl Validation {
         documents: &[Document],
         server_parents: Option<Parents>,
         now: Timestamp,
-    ) -> Result<Validation, Failure> {
+    ) -> Validation {
         let missing = match server_parents {
             Some(_) => "is neither in the files nor on the server: create it, or add its file",
             None => "is in none of the files: add its file",
         };
         let mut parents = server_parents.unwrap_or_default();
-        let schemas = Schemas::new()?;
         let mut validation = Validation::default();
         for document in documents.iter().filter(|document| document.kind == Kind::Public) {
             validation.add_parse_findings(document);
-            let profile = validation.cloud_profile(document, &schemas, now).ok_or_else(|| INVALID_PARENT.to_owned());
+            let profile = validation.cloud_profile(document, now).ok_or_else(|| INVALID_PARENT.to_owned());
             if parents.insert(document.name.clone(), profile).is_some() {
                 validation.error(document, "is defined more than once: remove the duplicate");
             }
@@ -181,18 +184,13 @@ impl Validation {
                 continue;
             }
             let is_private = |name: &str| name != document.name && all.contains(&(document.namespace.as_str(), name));
-            validation.private_profile(
-                document,
-                &Context { parents: &parents, schemas: &schemas, missing },
-                &is_private,
-                now,
-            );
+            validation.private_profile(document, &Context { parents: &parents, missing }, &is_private, now);
         }
-        Ok(validation)
+        validation
     }
 
     fn add(&mut self, document: &Document, level: Level, text: impl Into<String>) {
-        self.findings.push(Finding { level, location: document.location(), text: text.into() });
+        self.findings.push(Finding { level, text: document.describe(&text.into()) });
     }
 
     fn error(&mut self, document: &Document, text: impl Into<String>) {
@@ -223,14 +221,14 @@ impl Validation {
 
     /// Decodes the spec and checks it against the schema. On failure, records the errors and returns `None`, because
     /// the API server would also stop there.
-    fn spec<T: DeserializeOwned>(&mut self, document: &Document, schemas: &Schemas) -> Option<T> {
+    fn spec<T: DeserializeOwned>(&mut self, document: &Document) -> Option<T> {
         let errors = match document.spec() {
             Ok(spec) => {
-                let violations = schemas.violations(document);
+                let violations = document.violations();
                 if violations.is_empty() {
                     return Some(spec);
                 }
-                violations.iter().map(ToString::to_string).collect()
+                violations
             }
             Err(cause) => vec![cause],
         };
@@ -238,12 +236,12 @@ impl Validation {
         None
     }
 
-    fn cloud_profile(&mut self, document: &Document, schemas: &Schemas, now: Timestamp) -> Option<ParentProfile> {
-        let spec: CloudProfileSpec = self.spec(document, schemas)?;
+    fn cloud_profile(&mut self, document: &Document, now: Timestamp) -> Option<ParentProfile> {
+        let spec: CloudProfileSpec = self.spec(document)?;
         if !self.add_findings(document, validate_cloud_profile(&spec, None, now)) {
             return None;
         }
-        let config = document.value.at(&["spec", "providerConfig"]).cloned();
+        let config = document.manifest.value.at(&["spec", "providerConfig"]).cloned();
         Some((Parent::new(document.name.clone(), spec), config))
     }
 
@@ -254,7 +252,7 @@ impl Validation {
         is_private: &dyn Fn(&str) -> bool,
         now: Timestamp,
     ) {
-        let Some(spec) = self.spec::<PrivateCloudProfileSpec>(document, context.schemas) else { return };
+        let Some(spec) = self.spec::<PrivateCloudProfileSpec>(document) else { return };
         let parent_name = &spec.parent.name;
         let (parent, config) = match context.parents.get(parent_name) {
             Some(Ok(profile)) => profile,

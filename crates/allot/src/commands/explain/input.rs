@@ -39,7 +39,7 @@ impl Files {
     fn from_documents(documents: &[Document], files: &str) -> anyhow::Result<Files> {
         let (mut shoots, mut cloud, mut private) = (Vec::new(), Vec::new(), Vec::new());
         for document in documents {
-            let invalid = |cause: String| anyhow!("{}: {cause}", document.location());
+            let invalid = |cause: String| anyhow!(document.describe(&cause));
             match document.kind {
                 Kind::Public => {
                     let spec = document.spec().map_err(invalid)?;
@@ -55,6 +55,7 @@ impl Files {
                 }
                 Kind::Shoot => shoots.push(document.shoot().map_err(invalid)?),
             }
+            document.check()?;
         }
         match (shoots.pop(), shoots.len()) {
             (Some(mut shoot), 0) => {
@@ -159,12 +160,12 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
         check(
             "{name: own, namespace",
             "{namespace",
-            "all.yaml: NamespacedCloudProfile team/: metadata.name: Required value: the NamespacedCloudProfile needs a name",
+            "all.yaml: NamespacedCloudProfile team/: metadata.name: Required value: the NamespacedCloudProfile needs a name (line 12)",
         );
         check(
             "kubernetes: {version: 1.30.2}",
             "region: 1",
-            "all.yaml: Shoot team/: spec.region: invalid type: integer `1`, expected a string: put it in quotes",
+            "all.yaml: Shoot team/: spec.region: Invalid value: 1: expected a string: put it in quotes (line 18)",
         );
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use allotment_admission::Denial;
 use allotment_admission::tenancy::check_new_binding;
-use allotment_api::catalog::API_VERSION;
+use allotment_api::catalog::GROUP;
 use allotment_api::tenancy::{ProjectGroup, SeedBinding};
 use allotment_core::placement::Policy;
 use allotment_core::placement::views::{Impact, ShootImpact};
@@ -21,9 +21,13 @@ use super::names;
 use super::state::{Scope, VisibleState};
 use crate::cli::{ExplainFormat, Simulate, Target};
 use crate::client::{self, Platform};
-use crate::commands::request_spec::ManifestFile;
+use crate::commands::files::{GroupKind, Manifest, decode_error};
+use crate::commands::request_spec;
 use crate::exit::Outcome;
 use crate::output;
+
+/// The kinds whose changes can be simulated.
+pub(crate) const KINDS: [GroupKind; 2] = [(GROUP, "ProjectGroup"), (GROUP, "SeedBinding")];
 
 /// The objects to apply and to delete.
 pub(crate) struct Changes {
@@ -43,17 +47,20 @@ struct Simulation {
 
 impl Changes {
     /// Collects the changes. Returns `None` if the simulation is about ClusterRequests.
-    pub(crate) fn read(arguments: &Simulate, file: Option<&ManifestFile>) -> Result<Option<Self>> {
+    pub(crate) fn read(arguments: &Simulate, manifests: &[Manifest]) -> Result<Option<Self>> {
         let changes = Changes {
-            groups: decode(file)?,
-            bindings: decode(file)?,
+            groups: decode(manifests)?,
+            bindings: decode(manifests)?,
             deleted_groups: arguments.without_group.clone(),
             deleted_bindings: arguments.without_binding.iter().filter_map(|key| ObjectKey::parse(key)).collect(),
         };
         let deletes = !changes.deleted_groups.is_empty() || !changes.deleted_bindings.is_empty();
         let applies = !changes.groups.is_empty() || !changes.bindings.is_empty();
-        let has_request = file.is_some_and(|file| file.request().is_ok());
+        let has_request = manifests.iter().any(|manifest| manifest.kind() == request_spec::KIND.1);
         if !deletes && (!applies || has_request) {
+            if applies {
+                output::note("warning: skipped the SeedBindings and ProjectGroups; simulate them in a separate run");
+            }
             return Ok(None);
         }
         let options = [&arguments.spec_args.purposes, &arguments.drain, &arguments.without_provider];
@@ -144,13 +151,16 @@ pub(crate) async fn run(target: &Target, arguments: &Simulate, mut changes: Chan
     })
 }
 
-fn decode<K: Resource<DynamicType = ()> + DeserializeOwned>(file: Option<&ManifestFile>) -> Result<Vec<K>> {
+fn decode<K: Resource<DynamicType = ()> + DeserializeOwned>(manifests: &[Manifest]) -> Result<Vec<K>> {
     let (kind, mut objects) = (K::kind(&()), Vec::new());
-    for document in file.and_then(|file| file.objects(API_VERSION, &kind).ok()).unwrap_or_default() {
-        let mut object: K = serde_json::from_value(document).with_context(|| format!("cannot decode a {kind}"))?;
-        for name in std::iter::once(object.name_any()).chain(object.namespace()) {
-            ensure!(dns1123_label(&name).is_empty(), "{name:?} in the metadata of a {kind} must be a DNS label");
-        }
+    for manifest in manifests.iter().filter(|manifest| manifest.kind() == kind) {
+        let decoded = serde_json::from_value(manifest.validated()?);
+        let mut object: K = decoded.map_err(|error| manifest.error(&[decode_error(&error)]))?;
+        let name = object.name_any();
+        ensure!(
+            dns1123_label(&name).is_empty(),
+            manifest.error(&[format!("metadata.name: Invalid value: {name:?}: must be a DNS label")])
+        );
         let metadata = object.meta_mut();
         (metadata.managed_fields, metadata.resource_version, metadata.uid) = (None, None, None);
         objects.push(object);
