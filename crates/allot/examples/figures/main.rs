@@ -4,7 +4,7 @@
 //! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
 //! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `watches`,
 //! `apply`, `logical`, `quota`, `payload`, `fleet`, `groups`, `spare`, `placement`, `landscape`, `catalog`,
-//! `envtest`, `routes` or `operators`.
+//! `files`, `envtest`, `routes` or `operators`.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
@@ -12,6 +12,7 @@ mod apply;
 mod catalog;
 mod create;
 mod envtest;
+mod files;
 mod fleet;
 mod groups;
 mod logical;
@@ -70,6 +71,7 @@ async fn main() -> Result<()> {
         "ready" => ready(binary).await,
         "apply" => apply::run(binary).await,
         "create" => create::create(binary).await,
+        "files" => files::run(binary),
         "fleet" => fleet::run(binary).await,
         "many" => many(binary).await,
         "request" => request(binary).await,
