@@ -9,6 +9,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use allotment_core::releases::has_manifest_extension;
+use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
@@ -19,6 +20,9 @@ use crate::output;
 
 /// Maximum number of problems to list. A file that is no manifest at all has one in every document.
 const MAX_PROBLEMS: usize = 100;
+/// Maximum number of mappings in the specs that a command reads from one file. Decoding a free-form mapping, as in
+/// `providerConfig`, takes about two kilobytes, so the parser's limit on nodes would allow several gigabytes.
+const MAX_MAPPINGS: usize = 350_000;
 
 /// The objects that a command needs from its files.
 #[derive(Debug, Default)]
@@ -59,7 +63,7 @@ impl Input {
 
     /// Adds the objects in the text of one file, and returns their number.
     pub(super) fn add(&mut self, file: &str, text: String, wanted: &[GroupKind]) -> Result<usize> {
-        let mut count = 0;
+        let (mut count, first) = (0, self.manifests.len());
         let on_manifest = |manifest: Manifest| {
             count += 1;
             match select::select(&manifest.value, wanted) {
@@ -72,6 +76,11 @@ impl Input {
             }
         };
         manifest::parse(file, text, on_manifest).map_err(|error| anyhow!("cannot read {file}: {error}"))?;
+        let specs = self.manifests[first..].iter().filter_map(|manifest| manifest.value.get("spec"));
+        ensure!(
+            specs.map(count_mappings).sum::<usize>() <= MAX_MAPPINGS,
+            "cannot read {file}: its specs have more than {MAX_MAPPINGS} mappings; split it into several files"
+        );
         Ok(count)
     }
 
@@ -97,6 +106,14 @@ pub(super) fn display_name(path: &Path) -> String {
     match path.to_str() {
         Some("-") => "stdin".to_owned(),
         _ => path.display().to_string(),
+    }
+}
+
+fn count_mappings(value: &Value) -> usize {
+    match value {
+        Value::Object(fields) => 1 + fields.iter().map(|(_, value)| count_mappings(value)).sum::<usize>(),
+        Value::Array(items) => items.iter().map(count_mappings).sum(),
+        _ => 0,
     }
 }
 

@@ -170,6 +170,7 @@ fn errors_name_the_file_field_and_line() {
         (purposes, PURPOSE.replace("workload", "Work"), "metadata.name: Invalid value"),
         (purposes, PURPOSE.repeat(2), "separate the objects with a `---` line"),
         (purposes, format!("{PURPOSE}---\n{}", PURPOSE.replace("Purpose", "purpose")), "use Purpose"),
+        (purposes, PURPOSE.replace("kind: ", "kind:\u{a0}"), "line 2 has a no-break space"),
         (purposes, "# nothing\n".to_owned(), "in.yaml contains no objects"),
         (purposes, REQUEST.to_owned(), "in.yaml contains no Purpose"),
         (request, unquoted(REQUEST), &format!("in.yaml: ClusterRequest build: {quote} (line 8)")),
@@ -190,6 +191,8 @@ fn rejects_input_past_the_limits() {
     check(&run("catalog lint in.yaml", large), 2, "cannot read in.yaml: the input exceeds 33554432 bytes");
     let many = format!("[{}null]", "null,".repeat(yaml::MAX_NODES));
     check(&run("catalog lint in.yaml", many), 2, "more than 3000000 keys and values");
+    let mappings = format!("{PROFILE}  providerConfig: [{}]", "{},".repeat(350_000));
+    check(&run("catalog lint in.yaml", mappings), 2, "more than 350000 mappings");
     let object = format!("{PROFILE}  providerConfig: {}", "x".repeat(3 << 20));
     check(&run("catalog lint in.yaml", object), 1, "the API server accepts at most 3145728");
 }

@@ -50,7 +50,7 @@ pub(super) fn parse(file: &str, text: String, mut on_manifest: impl FnMut(Manife
     let (file, text) = (Arc::<str>::from(file), Arc::new(text));
     let (mut line_ends, mut line, mut offset) = (text.match_indices('\n'), 1, 0);
     for document in yaml::parse_each(&text) {
-        let document = document.map_err(|error| error.error)?;
+        let document = document.map_err(|error| with_hint(error.error, &text))?;
         for (end, _) in line_ends.by_ref().take(document.line.saturating_sub(line)) {
             (line, offset) = (line + 1, end + 1);
         }
@@ -65,6 +65,15 @@ pub(super) fn parse(file: &str, text: String, mut on_manifest: impl FnMut(Manife
         }
     }
     Ok(())
+}
+
+/// Mentions a no-break space up to the error's line. Text from web pages has them, and editors show them as spaces.
+fn with_hint(mut error: YamlError, text: &str) -> YamlError {
+    if let Some(index) = text.lines().take(error.line).position(|line| line.contains('\u{a0}')) {
+        error.problem +=
+            &format!("; line {} has a no-break space (U+00A0), which is not whitespace in YAML", index + 1);
+    }
+    error
 }
 
 impl Origin {
