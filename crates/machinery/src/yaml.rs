@@ -24,7 +24,7 @@ use crate::json::Value;
 /// Maximum input size in bytes. It is far above any real manifest and still limits memory use.
 pub const MAX_LENGTH: usize = 32 * 1024 * 1024;
 /// Maximum number of keys, scalars and collections in one input. A node can take two bytes of text but a hundred of
-/// memory, so the size limit alone is not enough. Real manifests of [`MAX_LENGTH`] have about two million.
+/// memory, so the size limit alone is not enough. Dense manifests reach this limit at about 20 MB.
 pub const MAX_NODES: usize = 3_000_000;
 /// Maximum total of nodes and string bytes that the anchors of a document store and its aliases add. Real manifests
 /// alias a few values, but nested aliases grow exponentially.
