@@ -85,6 +85,7 @@ pub(crate) async fn run_expiry_timer(cache: Arc<CatalogCache>, env: Env) {
                     biased;
                     () = earlier => {}
                     () = tokio::time::sleep(env.until(date)) => {}
+                    () = env.clock_jump() => {}
                 }
             }
         }

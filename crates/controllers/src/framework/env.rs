@@ -5,9 +5,14 @@ use std::time::Duration;
 
 use allotment_machinery::env::{Clock, Entropy};
 use jiff::Timestamp;
+use tokio::time::Instant;
 
 /// Maximum sleep before the clock is read again, because the wall clock can be adjusted at any time.
 const MAX_SLEEP: Duration = Duration::from_secs(15 * 60);
+/// Interval between comparisons of the wall clock with the timers' clock.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The smallest difference between the clocks that counts as a jump. Time synchronization stays far below it.
+const MIN_CLOCK_JUMP: Duration = Duration::from_secs(10);
 
 /// An injected clock and random source.
 #[derive(Clone, Debug)]
@@ -31,6 +36,18 @@ impl Env {
         Duration::try_from(remaining)
             .map_or(Duration::ZERO, |remaining| remaining + Duration::from_millis(1))
             .min(MAX_SLEEP)
+    }
+
+    /// Waits until the wall clock jumps ahead of the timers, which stop while the machine is suspended.
+    pub(crate) async fn clock_jump(&self) {
+        loop {
+            let (wall, monotonic) = (self.now(), Instant::now());
+            tokio::time::sleep(CLOCK_CHECK_INTERVAL).await;
+            let passed = Duration::try_from(self.now().duration_since(wall)).unwrap_or_default();
+            if passed >= monotonic.elapsed() + MIN_CLOCK_JUMP {
+                return;
+            }
+        }
     }
 }
 

@@ -100,6 +100,16 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         self.changed.notify_one();
     }
 
+    /// Enqueues all delayed keys now.
+    pub(crate) fn end_delays(&self) {
+        let mut state = self.lock();
+        if let Some(last) = state.deadlines.last().map(|(at, _)| *at) {
+            state.promote(last);
+        }
+        drop(state);
+        self.changed.notify_one();
+    }
+
     /// Requeues `key` with exponential backoff after a failure. Returns the delay.
     pub fn retry(&self, key: K) -> Duration {
         self.back_off(key, INITIAL_BACKOFF, MAX_BACKOFF)

@@ -118,7 +118,19 @@ impl Registry {
         for worker in self.workers {
             self.tasks.spawn(worker);
         }
+        if let Some(env) = self.env {
+            self.tasks.spawn(requeue_after_clock_jumps(env, self.handle.queues.clone()));
+        }
         self.handle
+    }
+}
+
+/// Ends all delays after each clock jump, because their deadlines, such as a token's renewal, may have passed.
+async fn requeue_after_clock_jumps(env: Env, queues: Vec<Arc<dyn AnyQueue>>) {
+    loop {
+        env.clock_jump().await;
+        tracing::info!("the clock jumped ahead, reconciling all objects that have a deadline");
+        queues.iter().for_each(|queue| queue.end_delays());
     }
 }
 
@@ -173,6 +185,7 @@ impl<S: CacheState> AnyCache for Cache<S> {
 trait AnyQueue: Debug + Send + Sync + RefUnwindSafe {
     fn is_empty(&self) -> bool;
     fn panics(&self) -> u64;
+    fn end_delays(&self);
 }
 
 impl<R: Clone + Debug + Default + Ord + Send> AnyQueue for Queue<ObjectKey, R> {
@@ -182,6 +195,10 @@ impl<R: Clone + Debug + Default + Ord + Send> AnyQueue for Queue<ObjectKey, R> {
 
     fn panics(&self) -> u64 {
         Queue::panics(self)
+    }
+
+    fn end_delays(&self) {
+        Queue::end_delays(self);
     }
 }
 

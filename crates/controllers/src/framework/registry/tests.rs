@@ -141,3 +141,30 @@ async fn finds_caches_by_state_type() {
     let controllers = registry.start();
     assert!(controllers.cache::<State<0>>().is_some() && controllers.cache::<State<1>>().is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn ends_delays_when_the_wall_clock_jumps() {
+    #[derive(Debug)]
+    struct SettableClock(Mutex<jiff::Timestamp>);
+
+    impl allotment_machinery::env::Clock for SettableClock {
+        fn now(&self) -> jiff::Timestamp {
+            *self.0.lock().unwrap()
+        }
+    }
+
+    let (mut registry, _) = registry();
+    let clock = Arc::new(SettableClock(Mutex::new(jiff::Timestamp::UNIX_EPOCH)));
+    registry.env = Some(Env { clock: clock.clone(), ..fixed_env() });
+    let cache = registry.add_cache(State::<0>::default());
+    let (sender, mut reconciles) = tokio::sync::mpsc::unbounded_channel();
+    registry.watch::<Secret, _>(&cache);
+    registry.controller(&cache, &cache.queues, FnController(move || sender.send(()).unwrap()));
+    cache.queues.add_after(ObjectKey::new("team", "a"), Duration::from_secs(3600));
+    let _controllers = registry.start();
+
+    let minute = Duration::from_secs(60);
+    assert!(tokio::time::timeout(minute, reconciles.recv()).await.is_err(), "the delay ended without a jump");
+    *clock.0.lock().unwrap() += Duration::from_secs(8 * 3600);
+    assert_eq!(tokio::time::timeout(minute, reconciles.recv()).await, Ok(Some(())));
+}
