@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Stands where the kind command (https://kind.sigs.k8s.io) would, and speaks its command line: each cluster is an etcd and a
-kube-apiserver of this machine, without nodes, whose programs lie in $ALLOTMENT_KUBERNETES. Clusters are kept in `../clusters`."""
+kube-apiserver of this machine, with Node objects only, whose programs lie in $ALLOTMENT_KUBERNETES. Clusters are kept in `../clusters`."""
 import base64, json, os, pathlib, random, secrets, shutil, signal, socket, ssl, subprocess, sys, time, urllib.request
 
 CLUSTERS = pathlib.Path(__file__).absolute().parent.parent / "clusters"
@@ -45,6 +45,14 @@ def answers(port, authority, token):
         return False
 
 
+def register_node(port, authority, token, name):
+    node = {"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    headers = {"Authorization": "Bearer " + token, "Content-Type": "application/json"}
+    request = urllib.request.Request(f"https://127.0.0.1:{port}/api/v1/nodes", json.dumps(node).encode(), headers)
+    tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=authority))
+    urllib.request.build_opener(urllib.request.ProxyHandler({}), tls).open(request, timeout=60)
+
+
 def create(name, image, kubeconfig, definition):
     folder = CLUSTERS / name
     if folder.exists():
@@ -76,6 +84,8 @@ def create(name, image, kubeconfig, definition):
             tail = (folder / "kube-apiserver.log").read_text()[-300:]
             fail(f"failed to create cluster: the API server is not ready: {tail}")
         time.sleep(0.1)
+    for index, node in enumerate(json.loads(definition)["nodes"]):
+        register_node(port, authority, token, f"{name}-{node['role']}{index}")
     cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority-data": base64.b64encode(authority.read_bytes()).decode()}
     file = {"apiVersion": "v1", "kind": "Config", "current-context": "kind", "users": [{"name": "kind", "user": {"token": token}}],
             "clusters": [{"name": "kind", "cluster": cluster}],

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, KindConfig, Purpose};
 use allotment_machinery::yaml;
 use k8s_openapi::api::authentication::v1::TokenRequest;
-use k8s_openapi::api::core::v1::{Event, Namespace, Secret, ServiceAccount};
+use k8s_openapi::api::core::v1::{Event, Namespace, Node, Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::config::Kubeconfig;
@@ -119,7 +119,7 @@ async fn apply_example(admin: &Client) {
 }
 
 /// Requests full access for a ClusterRequest in namespace `team`, and returns the kubeconfig.
-async fn grant_access(admin: &Client, name: &str, request: &str) -> String {
+pub(crate) async fn grant_access(admin: &Client, name: &str, request: &str) -> String {
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
     let all = json!([{"rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}]);
     let object = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
@@ -133,7 +133,7 @@ async fn grant_access(admin: &Client, name: &str, request: &str) -> String {
 
 /// Returns an admin kubeconfig that does not depend on an AccessRequest. The kind Cluster's cleanup would delete
 /// another Cluster's access ServiceAccount.
-async fn standalone_admin(kubeconfig: &str) -> String {
+pub(crate) async fn standalone_admin(kubeconfig: &str) -> String {
     let target = client_from(kubeconfig).await;
     let accounts = Api::<ServiceAccount>::namespaced(target.clone(), "kube-system");
     create(&accounts, json!({"metadata": {"name": "kind"}})).await;
@@ -196,7 +196,12 @@ async fn cluster_lifecycle_survives_failures_and_restarts() {
             "metadata": {"name": "logical"}, "spec": {"purposes": ["mcp"]}}),
     )
     .await;
-    fake.set("kubeconfig", &standalone_admin(&grant_access(&admin, "logical", "logical").await).await);
+    let kubeconfig = standalone_admin(&grant_access(&admin, "logical", "logical").await).await;
+    fake.set("kubeconfig", &kubeconfig);
+    let nodes = Api::<Node>::all(client_from(&kubeconfig).await);
+    let ready = |status: &str| json!({"conditions": [{"type": "Ready", "status": status}]});
+    create(&nodes, json!({"metadata": {"name": "control-plane"}, "status": ready("True")})).await;
+    create(&nodes, json!({"metadata": {"name": "worker"}, "status": ready("False")})).await;
 
     // The status reports a missing `kind`, and then a missing Docker.
     apply_example(&admin).await;
@@ -241,6 +246,15 @@ async fn cluster_lifecycle_survives_failures_and_restarts() {
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
+    // The cluster is not ready before all its nodes are.
+    wait_for(&Api::<Cluster>::namespaced(admin.clone(), "team"), &name, |found| {
+        health(found).is_some_and(|(_, message)| message.contains("1 of 2 nodes are ready (not ready: worker)"))
+    })
+    .await;
+    assert!(!is_ready(&requests.get("r").await.expect("the request")));
+    let nodes = Api::<Node>::all(client_from(&kubeconfig).await);
+    let patch = Patch::Merge(json!({"status": ready("True")}));
+    nodes.patch_status("worker", &PatchParams::default(), &patch).await.expect("patch succeeds");
     wait_for(&requests, "r", is_ready).await;
     assert_eq!(fake.clusters(), std::slice::from_ref(&created));
     assert_eq!(fake.calls()[1], format!("delete cluster --name {created} --kubeconfig kubeconfig"));

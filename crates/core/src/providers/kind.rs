@@ -26,7 +26,11 @@ const MAX_BACKOFF: Duration = Duration::from_secs(160);
 /// How long a forced deletion waits for a queued or running `kind delete cluster`.
 pub const FORCE_DELETE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum length of a command's error output in a message.
-const MAX_ERROR_BYTES: usize = 300;
+const MAX_ERROR_BYTES: usize = 600;
+/// Maximum length of the failed step, which leaves room for its cause.
+const MAX_STEP_BYTES: usize = 250;
+/// The number of lines that are quoted from a failed subcommand's output.
+const MAX_OUTPUT_LINES: usize = 3;
 
 /// Returns a ProviderConfig's valid versions, oldest first, and an error message for the first invalid one.
 pub fn kind_versions(spec: &KindConfigSpec) -> (Vec<KindVersion>, Option<String>) {
@@ -116,17 +120,35 @@ pub fn parse_cluster_names(stdout: &str) -> BTreeSet<String> {
     stdout.lines().map(str::trim).filter(|name| !name.is_empty() && !name.contains(' ')).map(str::to_owned).collect()
 }
 
-/// Summarizes a command's stderr: the last line that starts with `ERROR:`, or else the last line.
+/// Summarizes a command's stderr: the last line that starts with `ERROR:`, or else the last line. If a subcommand such
+/// as `docker run` failed, the end of its output follows, because only that has the cause.
 pub fn error_summary(stderr: &str) -> String {
     let plain = strip_colors(stderr);
-    let lines = plain.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>();
+    let (own, output) = plain.split_once("Command Output:").unwrap_or((&plain, ""));
+    let lines = own.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>();
     let error = lines.iter().rev().find_map(|line| line.strip_prefix("ERROR:"));
-    let text = error.or(lines.last().copied()).unwrap_or("no error output").trim();
-    let mut end = text.len().min(MAX_ERROR_BYTES);
-    while !text.is_char_boundary(end) {
-        end -= 1;
+    let step = without_flags(error.or(lines.last().copied()).unwrap_or("no error output").trim());
+    // kubeadm ends with a Go stack trace, whose lines are indented or a single word.
+    let is_message = |line: &&str| !line.starts_with('\t') && line.trim().contains(' ');
+    let messages: Vec<&str> = output.lines().filter(is_message).map(str::trim).collect();
+    let cause = messages[messages.len().saturating_sub(MAX_OUTPUT_LINES)..].join("; ");
+    if cause.is_empty() {
+        return step[..step.floor_char_boundary(MAX_ERROR_BYTES)].to_owned();
     }
-    text[..end].to_owned()
+    let step = format!("{}: ", &step[..step.floor_char_boundary(MAX_STEP_BYTES)]);
+    let start = cause.ceil_char_boundary(cause.len().saturating_sub(MAX_ERROR_BYTES - step.len()));
+    step + &cause[start..]
+}
+
+/// Shortens `command "docker run FLAGS" failed` to `command "docker run" failed`.
+fn without_flags(error: &str) -> String {
+    let shortened = || {
+        let (before, rest) = error.split_once("command \"")?;
+        let (command, after) = rest.rsplit_once("\" failed")?;
+        let name = command.split(' ').take(2).collect::<Vec<_>>().join(" ");
+        Some(format!("{before}command \"{name}\" failed{after}"))
+    };
+    shortened().unwrap_or_else(|| error.to_owned())
 }
 
 /// Removes ANSI color escape sequences.
@@ -379,7 +401,18 @@ mod tests {
                 "Creating cluster \"x\" ...\n \u{1b}[31m✗\u{1b}[0m Preparing\nERROR: failed to create cluster: no disk\n",
                 "failed to create cluster: no disk",
             ),
-            ("ERROR: first\nCommand Output: docker is not there\n", "first"),
+            ("ERROR: first\nCommand Output: docker is not there\n", "first: docker is not there"),
+            (
+                "ERROR: failed to create cluster: command \"docker run --name a --label \"b\" c\" failed with error: exit \
+                 status 125\nCommand Output: Unable to find image\ndocker: Error: manifest unknown.\n\nSee --help.\n",
+                "failed to create cluster: command \"docker run\" failed with error: exit status 125: Unable to find \
+                 image; docker: Error: manifest unknown.; See --help.",
+            ),
+            (
+                "ERROR: failed to init node\nCommand Output: step 1\nstep 2\nstep 3\nerror: no space left\n\
+                 k8s.io/cmd.(*Runner).Run\n\tk8s.io/cmd/runner.go:262 +0x1a\nruntime.main\n",
+                "failed to init node: step 2; step 3; error: no space left",
+            ),
             ("one\ntwo\n\n", "two"),
         ] {
             assert_eq!(error_summary(stderr), expect);

@@ -13,6 +13,7 @@
 
 mod command;
 mod jobs;
+mod nodes;
 mod programs;
 mod record;
 
@@ -43,6 +44,7 @@ pub use crate::deprecated::kind::*;
 use crate::framework::{Env, emit_warning, error_chain};
 use command::{Command, CommandError};
 use jobs::Jobs;
+use nodes::{Nodes, observe_nodes};
 pub use programs::{MAX_OUTPUT_BYTES, NoPrograms, ProgramError, ProgramOutput, Programs};
 use record::{Record, Records, kubeconfig_ref};
 
@@ -80,8 +82,10 @@ pub struct Kind {
 struct TrackedCluster {
     config: String,
     connection: Arc<ClusterConnection>,
+    /// The number of workers and the last check of the nodes, once the API server has responded.
+    nodes: Option<(i32, Nodes)>,
     /// The state at the last probe of its ProviderConfig.
-    reported: Option<(ProbeResult, Job)>,
+    reported: Option<(ProbeResult, Job, Option<Nodes>)>,
 }
 
 /// The cached readiness of the `kind` command.
@@ -129,9 +133,22 @@ impl Kind {
         let tracked = clusters.entry(context.uid.clone()).or_insert_with(|| TrackedCluster {
             config: context.profile.clone(),
             connection: Arc::default(),
+            nodes: None,
             reported: None,
         });
         tracked.connection.clone()
+    }
+
+    fn last_node_check(&self, uid: &str) -> Option<(i32, Nodes)> {
+        self.clusters().get(uid)?.nodes.clone()
+    }
+
+    async fn check_nodes(&self, uid: &str, connection: &ClusterConnection, workers: i32) -> Nodes {
+        let nodes = observe_nodes(connection, workers).await;
+        if let Some(tracked) = self.clusters().get_mut(uid) {
+            tracked.nodes = Some((workers, nodes.clone()));
+        }
+        nodes
     }
 
     fn is_listed(&self, name: &str) -> Option<bool> {
@@ -194,6 +211,17 @@ impl Kind {
                 listed,
             });
             match (plan, &desired, &record) {
+                (KindPlan::Say(health @ Health::Healthy { .. }), _, Some(record)) => {
+                    let checked = self.last_node_check(&context.uid).filter(|_| !needs_probe);
+                    let nodes = match checked {
+                        Some((_, nodes)) => nodes,
+                        None => self.check_nodes(&context.uid, &connection, record.workers).await,
+                    };
+                    return Ok(match nodes {
+                        Nodes::Ready => health,
+                        Nodes::NotReady(message) => Health::Progressing { message },
+                    });
+                }
                 (KindPlan::Say(health), ..) => return Ok(health),
                 _ if !may_act => break,
                 (KindPlan::Record, Ok((offer, workers)), _) => {
@@ -317,15 +345,19 @@ impl Provider for Kind {
         };
         let probes = matching.iter().map(|(uid, connection)| async move {
             // A cluster that is still being created has no kubeconfig to probe with.
-            match connection.last_probe() {
-                ProbeResult::NotLooked => Ok(()),
-                _ => connection.probe(&self.secrets, &kubeconfig_ref(uid)).await.map(drop),
+            if connection.last_probe() != ProbeResult::NotLooked {
+                connection.probe(&self.secrets, &kubeconfig_ref(uid)).await?;
             }
+            if let Some((workers, _)) = self.last_node_check(uid) {
+                self.check_nodes(uid, connection, workers).await;
+            }
+            Ok::<_, kube::Error>(())
         });
         futures::future::try_join_all(probes).await?;
         let mut changed = false;
         for (uid, connection) in matching {
-            let now = Some((connection.last_probe(), self.jobs().status(&uid)));
+            let nodes = self.last_node_check(&uid).map(|(_, nodes)| nodes);
+            let now = Some((connection.last_probe(), self.jobs().status(&uid), nodes));
             if let Some(tracked) = self.clusters().get_mut(&uid)
                 && tracked.reported != now
             {
