@@ -153,8 +153,13 @@ async fn webhook_rules_cover_only_allotment_groups() {
     let admin = client(&env.kubeconfig()).await;
     let mutating = Api::<MutatingWebhookConfiguration>::all(admin.clone()).list(&ListParams::default()).await;
     let validating = Api::<ValidatingWebhookConfiguration>::all(admin).list(&ListParams::default()).await;
-    let mutating = mutating.expect("list succeeds").items.into_iter().flat_map(|found| found.webhooks);
-    let validating = validating.expect("list succeeds").items.into_iter().flat_map(|found| found.webhooks);
+    let (mutating, validating) = (mutating.expect("list succeeds").items, validating.expect("list succeeds").items);
+    for metadata in [&mutating[0].metadata, &validating[0].metadata] {
+        let label = metadata.labels.as_ref().and_then(|labels| labels.get("admissions.enforcer/disabled"));
+        assert_eq!(label.map(String::as_str), Some("true"), "AKS would add its own selectors");
+    }
+    let mutating = mutating.into_iter().flat_map(|found| found.webhooks);
+    let validating = validating.into_iter().flat_map(|found| found.webhooks);
     let mutating = mutating
         .flatten()
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));

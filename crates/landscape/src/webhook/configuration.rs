@@ -33,6 +33,8 @@ pub const VALIDATE_PATH: &str = "/validate";
 const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
 /// Annotation with the [`digest`] of the webhooks that the leader wrote. Version 0.1 did not set it.
 const DIGEST_ANNOTATION: &str = "cluster.openmcp.cloud/webhooks-digest";
+/// Label that keeps AKS from adding its own namespace selectors, which the platform would remove again and again.
+const AKS_OPT_OUT_LABEL: &str = "admissions.enforcer/disabled";
 /// Name of both configurations.
 pub(crate) const NAME: &str = "allotment";
 const CLIENT_CONFIG: &str = "clientConfig";
@@ -195,7 +197,13 @@ impl Configurations<'_> {
 
     fn metadata(&self) -> ObjectMeta {
         let term = BTreeMap::from([(LEADER_ANNOTATION.to_owned(), self.term.to_owned())]);
-        ObjectMeta { name: Some(NAME.to_owned()), annotations: Some(term), ..ObjectMeta::default() }
+        let labels = BTreeMap::from([(AKS_OPT_OUT_LABEL.to_owned(), "true".to_owned())]);
+        ObjectMeta {
+            name: Some(NAME.to_owned()),
+            labels: Some(labels),
+            annotations: Some(term),
+            ..ObjectMeta::default()
+        }
     }
 
     /// Matches all writes by other users, and the platform's own writes that satisfy `else_if`. This skips the
