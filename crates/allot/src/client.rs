@@ -1,20 +1,24 @@
 //! Builds API clients from the user's kubeconfig and turns client errors into readable messages.
-//!
-//! The platform client never uses a proxy.
 
 mod discovery;
 mod inline;
+mod rejections;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use tower::util::MapResponseLayer;
+use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry};
+use anyhow::anyhow;
+use http::response::Parts;
 
 use crate::cli::Target;
 use crate::{output, paths};
 pub(crate) use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, selected_daemon};
 pub(crate) use inline::INLINE_KUBECONFIG;
+pub(crate) use rejections::Rejections;
+
+/// Timeout for the first request, which costs a working server nothing.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A connection to the platform's API server.
 #[derive(Clone)]
@@ -22,12 +26,25 @@ pub(crate) struct Platform {
     pub(crate) client: kube::Client,
     /// The context's namespace, or `default`.
     pub(crate) namespace: String,
-    /// The kubeconfig path, for use in hints and exec plugins.
+    /// The kubeconfig file that has the server's address.
     pub(crate) kubeconfig: PathBuf,
+    /// The files that the context needs, in order of precedence.
+    pub(crate) files: Vec<PathBuf>,
     /// The name of the selected context.
     pub(crate) context: String,
     /// The URL of the API server.
     pub(crate) server: String,
+    config: ClientConfig,
+}
+
+/// The context that the flags and the environment select.
+struct Selection {
+    config: ClientConfig,
+    context: String,
+    /// See [`Platform::kubeconfig`].
+    kubeconfig: PathBuf,
+    /// See [`Platform::files`].
+    files: Vec<PathBuf>,
 }
 
 impl Platform {
@@ -42,37 +59,40 @@ impl Platform {
         target: &Target,
         on_warning: impl Fn(&str) + Clone + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
-        let platform = Platform::open(&discovery::follow(target), on_warning).await?;
-        match platform.client.apiserver_version().await {
-            // The server is reachable. The next request reports any problem with the credentials.
-            Ok(_) | Err(kube::Error::Api(_)) => Ok(platform),
-            Err(error) => {
-                let hint = "start it with `allot up`";
-                Err(unreachable(&platform.server, Some(&platform.kubeconfig), &root_cause(&error), hint))
-            }
-        }
+        let platform = Platform::open(&discovery::follow(target), on_warning)?;
+        check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), "start it with `allot up`")
+            .await?;
+        Ok(platform)
     }
 
     /// Builds the client without contacting the server.
-    async fn open(target: &Target, on_warning: impl Fn(&str) + Clone + Send + Sync + 'static) -> anyhow::Result<Self> {
-        let path = locate(target)?;
-        let (config, context) = read(&path, target.context.as_deref()).await?;
-        Platform::from_config(config, path, context, on_warning)
+    fn open(target: &Target, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+        Platform::new(select(target)?, on_warning)
     }
 
-    fn from_config(
-        mut config: kube::Config,
-        kubeconfig: PathBuf,
-        context: String,
-        on_warning: impl Fn(&str) + Clone + Send + Sync + 'static,
-    ) -> anyhow::Result<Self> {
-        config.proxy_url = None;
-        let namespace = config.default_namespace.clone();
-        let server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
-        let builder = kube::client::ClientBuilder::try_from(config).context("cannot create the API client")?;
-        let warning_layer = MapResponseLayer::new(move |response| forward_warnings(response, &on_warning));
-        let client = builder.with_layer(&warning_layer).build();
-        Ok(Platform { client, namespace, kubeconfig, context, server })
+    fn new(selection: Selection, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+        let client =
+            selection.client(Retry::ReadsAndWrites, move |response| forward_warnings(response, &on_warning))?;
+        let Selection { config, context, kubeconfig, files } = selection;
+        let (namespace, server) = (config.namespace().to_owned(), config.server());
+        Ok(Platform { client, namespace, kubeconfig, files, context, server, config })
+    }
+}
+
+impl Selection {
+    fn new(kubeconfig: &Kubeconfig, context: Option<&str>) -> Result<Self, ConfigError> {
+        let context = kubeconfig.context(context)?;
+        Ok(Selection {
+            config: ClientConfig::new(&context)?,
+            context: context.name.to_owned(),
+            kubeconfig: context.cluster.file().map(Path::to_owned).unwrap_or_default(),
+            files: context.files.iter().map(|path| path.to_path_buf()).collect(),
+        })
+    }
+
+    fn client(&self, retry: Retry, observe: impl Fn(&Parts) + Send + Sync + 'static) -> anyhow::Result<kube::Client> {
+        let client = self.config.clone().with_retry(retry).client_with_observer(observe);
+        client.map_err(|error| unusable(&self.files, &error))
     }
 }
 
@@ -83,54 +103,69 @@ fn print_warning(text: &str) {
 /// Connects to the external API server, using `--kubeconfig`, `$KUBECONFIG` or the in-cluster configuration.
 ///
 /// Default kubeconfig files are ignored, because the caller installs CRDs and webhooks on that server.
-pub(crate) async fn connect_external(target: &Target) -> anyhow::Result<kube::Client> {
-    let is_explicit =
-        target.kubeconfig.is_some() || std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty());
-    let (mut config, path) = if is_explicit {
-        let path = locate(target)?;
-        (read(&path, target.context.as_deref()).await?.0, Some(path))
-    } else {
-        let in_cluster = kube::Config::incluster().map_err(|error| {
-            anyhow!("no API server configured; pass --kubeconfig (in-cluster configuration is unavailable: {error})")
-        })?;
-        (in_cluster, None)
-    };
-    if is_loopback(&config.cluster_url) {
-        config.proxy_url = None;
-    }
-    let server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
-    let client = kube::Client::try_from(config).context("cannot create the API client")?;
-    match client.apiserver_version().await {
-        Ok(_) | Err(kube::Error::Api(_)) => Ok(client),
-        Err(error) => {
-            Err(unreachable(&server, path.as_deref(), &root_cause(&error), "check that the API server is running"))
-        }
-    }
+pub(crate) async fn connect_external(target: &Target, rejections: Rejections) -> anyhow::Result<kube::Client> {
+    connect_explicit(target, Retry::Reads, move |response| rejections.record(response.status)).await
 }
 
 /// Connects to the cluster that kubectl would use, and never to the platform that granted it.
 pub(crate) async fn connect_cluster(target: &Target) -> anyhow::Result<kube::Client> {
     let mut target = target.clone();
-    if target.kubeconfig.is_none() && std::env::var_os("KUBECONFIG").is_none_or(|list| list.is_empty()) {
+    if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
         target.kubeconfig = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
     }
-    connect_external(&target).await
+    connect_explicit(&target, Retry::ReadsAndWrites, |_| {}).await
 }
 
-/// Builds a client for a granted cluster from the text of its kubeconfig.
-pub(crate) async fn connect_granted(kubeconfig: &str) -> anyhow::Result<kube::Client> {
-    let options = KubeConfigOptions::default();
-    let mut config = kube::Config::from_custom_kubeconfig(Kubeconfig::from_yaml(kubeconfig)?, &options).await?;
-    config.proxy_url = None;
-    kube::Client::try_from(config).context("cannot create the API client")
+async fn connect_explicit(
+    target: &Target,
+    retry: Retry,
+    observe: impl Fn(&Parts) + Send + Sync + 'static,
+) -> anyhow::Result<kube::Client> {
+    let (client, server, path) = if target.kubeconfig.is_some() || has_kubeconfig_variable() {
+        let selection = select(target)?;
+        (selection.client(retry, observe)?, selection.config.server(), Some(selection.kubeconfig))
+    } else {
+        let unavailable = |cause: &dyn std::fmt::Display| {
+            anyhow!("no API server configured; pass --kubeconfig (in-cluster configuration is unavailable: {cause})")
+        };
+        let config = ClientConfig::in_cluster().map_err(|error| unavailable(&error))?;
+        let config = config.ok_or_else(|| unavailable(&"KUBERNETES_SERVICE_HOST is not set"))?.with_retry(retry);
+        (config.client_with_observer(observe).map_err(|error| unavailable(&error))?, config.server(), None)
+    };
+    check_reachable(&client, &server, path.as_deref(), "check that the API server is running").await?;
+    Ok(client)
+}
+
+/// Builds a client from the text of a kubeconfig that Allotment wrote.
+pub(crate) fn from_text(kubeconfig: &str) -> anyhow::Result<kube::Client> {
+    let selection = Kubeconfig::parse(kubeconfig.as_bytes()).and_then(|parsed| Selection::new(&parsed, None));
+    selection.map_err(|error| unusable(&[], &error))?.client(Retry::ReadsAndWrites, |_| {})
 }
 
 /// Returns a client for the selected API server if it is on this machine. The server may not be running.
-pub(crate) async fn connect_loopback(target: &Target) -> Option<kube::Client> {
-    let target = &discovery::follow(target);
-    let (mut config, _) = read(&locate(target).ok()?, target.context.as_deref()).await.ok()?;
-    config.proxy_url = None;
-    is_loopback(&config.cluster_url).then(|| kube::Client::try_from(config).ok())?
+pub(crate) fn connect_loopback(target: &Target) -> Option<kube::Client> {
+    let selection = select(&discovery::follow(target)).ok()?;
+    is_loopback(&selection.config.server().parse().ok()?).then(|| selection.client(Retry::Reads, |_| {}).ok())?
+}
+
+/// Requests the server's version. Any response will do, because the next request reports rejected credentials.
+async fn check_reachable(client: &kube::Client, server: &str, path: Option<&Path>, hint: &str) -> anyhow::Result<()> {
+    let request = http::Request::get("/version").extension(RequestTimeout(VERSION_TIMEOUT)).body(Vec::new())?;
+    match client.request_text(request).await {
+        Ok(_) | Err(kube::Error::Api(_)) => Ok(()),
+        Err(error) => Err(match request_error(&error) {
+            Some(cause @ (RequestError::Plugin { .. } | RequestError::Config(_))) => anyhow!("{cause}"),
+            Some(cause @ RequestError::Proxy { .. }) => {
+                unreachable(server, path, &cause.to_string(), "check proxy-url, HTTPS_PROXY and NO_PROXY")
+            }
+            Some(_) | None => unreachable(server, path, &root_cause(&error), hint),
+        }),
+    }
+}
+
+fn request_error(error: &kube::Error) -> Option<&RequestError> {
+    let first: &(dyn std::error::Error + 'static) = error;
+    std::iter::successors(Some(first), |cause| cause.source()).find_map(|cause| cause.downcast_ref())
 }
 
 /// Returns whether a URL points to this machine.
@@ -150,48 +185,29 @@ fn unreachable(server: &str, kubeconfig: Option<&Path>, cause: &str, hint: &str)
     anyhow!("cannot reach {server}{source}: {cause}; {hint}{alternative}")
 }
 
-/// Loads the given or current context of a kubeconfig. Returns its configuration and name.
-async fn read(path: &Path, context: Option<&str>) -> anyhow::Result<(kube::Config, String)> {
-    let file = path.display();
-    // Read the file first to get a short I/O error message.
-    std::fs::read(path).map_err(|error| {
-        anyhow!("cannot read the kubeconfig {file}: {error}; select another file with --kubeconfig")
-    })?;
-    let kubeconfig = Kubeconfig::read_from(path).map_err(|error| {
-        // Drop the source excerpt that the parser adds after the first line.
-        let text = chain(&error);
-        anyhow!("cannot read the kubeconfig {file}: {}", text.lines().next().unwrap_or_default())
-    })?;
-    let names: Vec<&str> = kubeconfig.contexts.iter().map(|context| context.name.as_str()).collect();
-    let current = kubeconfig.current_context.as_deref().filter(|name| !name.is_empty());
-    let Some(name) = context.or(current).map(str::to_owned) else {
-        let hint = match names.is_empty() {
-            true => "it has no contexts; select another file with --kubeconfig".to_owned(),
-            false => format!("it has no current context; select one with --context: {}", names.join(", ")),
-        };
-        return Err(anyhow!("the kubeconfig {file} cannot be used: {hint}"));
-    };
-    if !names.contains(&name.as_str()) {
-        let available = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-        return Err(anyhow!(
-            "the kubeconfig {file} cannot be used: it has no context {name:?}; available contexts: {available}"
-        ));
-    }
-    let options = KubeConfigOptions { context: Some(name.clone()), ..KubeConfigOptions::default() };
-    let config = kube::Config::from_custom_kubeconfig(kubeconfig, &options).await;
-    let config = config
-        .map_err(|error| anyhow!("context {name:?} of the kubeconfig {file} cannot be used: {}", chain(&error)))?;
-    Ok((config, name))
+/// Loads the given or current context.
+fn select(target: &Target) -> anyhow::Result<Selection> {
+    let files = locate(target)?;
+    Selection::new(&Kubeconfig::load(&files)?, target.context.as_deref()).map_err(|error| unusable(&files, &error))
+}
+
+fn unusable(files: &[PathBuf], error: &ConfigError) -> anyhow::Error {
+    let subject = format!("the kubeconfig {}", file_list(files));
+    anyhow!("{} cannot be used: {error}", subject.trim_end())
+}
+
+/// Joins paths as in `KUBECONFIG`.
+pub(crate) fn file_list(files: &[PathBuf]) -> String {
+    files.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(":")
 }
 
 /// Passes each `Warning` header to `on_warning`.
-fn forward_warnings<B>(response: http::Response<B>, on_warning: &impl Fn(&str)) -> http::Response<B> {
-    for header in response.headers().get_all(http::header::WARNING) {
+fn forward_warnings(response: &Parts, on_warning: &impl Fn(&str)) {
+    for header in response.headers.get_all(http::header::WARNING) {
         if let Some(text) = std::str::from_utf8(header.as_bytes()).ok().and_then(warning) {
             on_warning(&text);
         }
     }
-    response
 }
 
 /// Extracts the text from a `Warning: 299 - "text"` header (RFC 7234, section 5.5).
@@ -208,24 +224,30 @@ fn warning(header: &str) -> Option<String> {
     }
 }
 
-/// Finds the kubeconfig. Tries `--kubeconfig`, `$KUBECONFIG`, the one from `allot up` and `~/.kube/config`, in order.
-fn locate(target: &Target) -> anyhow::Result<PathBuf> {
+fn has_kubeconfig_variable() -> bool {
+    std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty())
+}
+
+/// Finds the kubeconfig files to merge. Tries `--kubeconfig`, `$KUBECONFIG`, the one from `allot up` and
+/// `~/.kube/config`, in order.
+fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
     if let Some(path) = &target.kubeconfig {
-        return Ok(path.clone());
+        // The flag also takes a list, which credential plugins need for a context that spans files.
+        return Ok(if path.exists() { vec![path.clone()] } else { std::env::split_paths(path).collect() });
     }
     if let Some(list) = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
-        let mut paths = std::env::split_paths(&list);
-        return paths.find(|path| path.exists()).ok_or_else(|| {
-            anyhow!("none of the files in KUBECONFIG={} exists; correct or unset the variable", list.to_string_lossy())
-        });
+        let files: Vec<PathBuf> = std::env::split_paths(&list).filter(|path| path.exists()).collect();
+        let list = list.to_string_lossy();
+        anyhow::ensure!(
+            !files.is_empty(),
+            "none of the files in KUBECONFIG={list} exists; correct or unset the variable"
+        );
+        return Ok(files);
     }
     let from_up = paths::default_data_dir().map(|dir| paths::kubeconfig(&dir));
     let from_kubectl = std::env::home_dir().map(|home| home.join(".kube/config"));
-    [from_up, from_kubectl]
-        .into_iter()
-        .flatten()
-        .find(|path| path.exists())
-        .ok_or_else(|| anyhow!("no platform found; start one with `allot up`, or pass --kubeconfig"))
+    let found = [from_up, from_kubectl].into_iter().flatten().find(|path| path.exists());
+    Ok(vec![found.ok_or_else(|| anyhow!("no platform found; start one with `allot up`, or pass --kubeconfig"))?])
 }
 
 /// Formats a client error for the user, with a hint for common causes.
@@ -247,10 +269,15 @@ pub(crate) fn explain(error: &kube::Error) -> String {
         kube::Error::Api(status) if status.code == 404 && is_about(status, "namespaces") => {
             format!("{}; create it first, or select another namespace with -n", status.message)
         }
-        kube::Error::Api(status) => status.message.clone(),
-        kube::Error::Service(_) | kube::Error::HyperError(_) => {
-            format!("lost the connection to the server: {}", root_cause(error))
+        // A proxy or load balancer can respond without any text.
+        kube::Error::Api(status) if status.message.trim().is_empty() => {
+            format!("the server responded with status {}; check that the API server is running", status.code)
         }
+        kube::Error::Api(status) => status.message.clone(),
+        kube::Error::Service(_) | kube::Error::HyperError(_) => match request_error(error) {
+            Some(cause @ (RequestError::Plugin { .. } | RequestError::Config(_))) => cause.to_string(),
+            Some(_) | None => format!("lost the connection to the server: {}", root_cause(error)),
+        },
         other => chain(other),
     }
 }

@@ -7,6 +7,7 @@ mod access;
 mod agent;
 mod cache;
 mod catalog;
+pub mod client;
 mod clusters;
 mod contract;
 pub mod controlplanes;

@@ -1,13 +1,13 @@
 //! Finds the platform when the user's current context may be a granted or an unrelated cluster.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::names::API_VERSION;
+use allotment_controllers::client::Kubeconfig;
 use anyhow::{anyhow, bail};
-use kube::config::Kubeconfig;
 
-use super::{Platform, explain, locate, print_warning, root_cause};
+use super::{Platform, explain, file_list, has_kubeconfig_variable, locate, print_warning, root_cause, select};
 use crate::cli::Target;
 use crate::output::note;
 use crate::platform::Daemon;
@@ -50,8 +50,8 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
         (false, false) => "run `allot up --detach`",
     };
     let local = || Daemon::new(None).map(Discovered::Local);
-    let path = match locate(target) {
-        Ok(path) if is_explicit || !has_no_context(&path) => path,
+    let files = match locate(target) {
+        Ok(files) if is_explicit || !has_no_context(&files) => files,
         Err(error) if is_explicit => return Err(error),
         Ok(_) | Err(_) if from_env && is_strict => {
             bail!("KUBECONFIG selects no cluster; unset it to use the local platform")
@@ -63,12 +63,12 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
             return local();
         }
     };
-    if is_local(&path, target.context.as_deref()) {
+    if is_local(&files, target.context.as_deref()) {
         return local();
     }
     let timeout = if is_explicit || from_env { SELECTED_TIMEOUT } else { DEFAULT_CONTEXT_TIMEOUT };
     let context = target.context.as_ref().map_or("the current context".to_owned(), |name| format!("context {name:?}"));
-    let source = format!("{context} of {}", path.display());
+    let source = format!("{context} of {}", file_list(&files));
     match probe(target, timeout).await {
         Ok(Some(platform)) => return Ok(Discovered::Configured(platform)),
         Ok(None) if is_explicit => {
@@ -89,7 +89,9 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
 
 /// Returns the platform on this machine that the user's kubeconfig belongs to, if any.
 pub(crate) fn selected_daemon(target: &Target) -> Option<Daemon> {
-    Daemon::of_kubeconfig(&locate(&follow(target)).ok()?)
+    let target = follow(target);
+    let file = select(&target).map(|selection| selection.kubeconfig).ok().or_else(|| locate(&target).ok()?.pop())?;
+    Daemon::of_kubeconfig(&file)
 }
 
 impl Discovered {
@@ -104,7 +106,7 @@ impl Discovered {
                 bail!("the local platform is stopped; start it with `allot up --detach`")
             }
             Discovered::Local(daemon) => {
-                Platform::open(&Target { kubeconfig: Some(daemon.kubeconfig()), context: None }, print_warning).await
+                Platform::open(&Target { kubeconfig: Some(daemon.kubeconfig()), context: None }, print_warning)
             }
         }
     }
@@ -114,8 +116,8 @@ impl Discovered {
 /// `allot` working after `export KUBECONFIG=…`. Otherwise, and if flags select a server, returns `target`.
 pub(super) fn follow(target: &Target) -> Target {
     let is_implicit = target.kubeconfig.is_none() && target.context.is_none();
-    let path = locate(target).ok().filter(|_| is_implicit);
-    let Some(granting) = path.and_then(|path| granting_platform(&Kubeconfig::read_from(path).ok()?)) else {
+    let files = locate(target).ok().filter(|_| is_implicit);
+    let Some(granting) = files.and_then(|files| granting_platform(&Kubeconfig::load(&files).ok()?)) else {
         return target.clone();
     };
     // All jobs of a user share `~/.kube/config`, so `XDG_DATA_HOME` decides between their local platforms.
@@ -128,30 +130,33 @@ pub(super) fn follow(target: &Target) -> Target {
     }
 }
 
-fn has_kubeconfig_variable() -> bool {
-    std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty())
-}
-
 fn granting_platform(kubeconfig: &Kubeconfig) -> Option<Target> {
-    let name = kubeconfig.current_context.as_ref().filter(|name| name.starts_with(CONTEXT_PREFIX))?;
-    let user = kubeconfig.auth_infos.iter().find(|user| user.name == *name)?;
-    let arguments = user.auth_info.as_ref()?.exec.as_ref()?.args.as_ref()?;
-    let value = |flag: &str| arguments.iter().skip_while(|argument| *argument != flag).nth(1).cloned();
-    Some(Target { kubeconfig: Some(PathBuf::from(value("--kubeconfig")?)), context: value("--context") })
+    let context = kubeconfig.context(None).ok().filter(|context| context.name.starts_with(CONTEXT_PREFIX))?;
+    let arguments = context.user.value("exec")["args"].as_array()?;
+    let value = |flag: &str| arguments.iter().skip_while(|argument| *argument != flag).nth(1)?.as_str();
+    Some(Target {
+        kubeconfig: Some(PathBuf::from(value("--kubeconfig")?)),
+        context: value("--context").map(str::to_owned),
+    })
 }
 
-fn is_local(path: &Path, context: Option<&str>) -> bool {
-    context.is_none_or(|name| name == crate::platform::CLUSTER_NAME)
-        && Daemon::new(None).is_ok_and(|daemon| daemon.kubeconfig() == path)
+/// Returns whether the context comes from the kubeconfig of the default data directory, which may not exist yet.
+fn is_local(files: &[PathBuf], context: Option<&str>) -> bool {
+    let Ok(daemon) = Daemon::new(None) else { return false };
+    let (local, merged) = (daemon.kubeconfig(), Kubeconfig::load(files).unwrap_or_default());
+    match merged.context(context) {
+        Ok(selected) => selected.name == crate::platform::CLUSTER_NAME && selected.files == [local.as_path()],
+        Err(_) => context.is_none_or(|name| name == crate::platform::CLUSTER_NAME) && files == [local],
+    }
 }
 
-fn has_no_context(path: &Path) -> bool {
-    Kubeconfig::read_from(path).is_ok_and(|kubeconfig| kubeconfig.current_context.unwrap_or_default().is_empty())
+fn has_no_context(files: &[PathBuf]) -> bool {
+    Kubeconfig::load(files).is_ok_and(|kubeconfig| kubeconfig.current_context().is_none())
 }
 
 /// Returns a connection to the server, or `None` if it does not serve the Allotment API.
 async fn probe(target: &Target, timeout: Duration) -> anyhow::Result<Option<Platform>> {
-    let platform = Platform::open(target, print_warning).await?;
+    let platform = Platform::open(target, print_warning)?;
     let server = &platform.server;
     let response = tokio::time::timeout(timeout, platform.client.list_api_group_resources(API_VERSION)).await;
     match response.map_err(|_| anyhow!("{server} did not respond within {}s", timeout.as_secs()))? {

@@ -119,15 +119,17 @@ fn kubeconfig(
 
 /// Builds a kubeconfig for the cluster that an access Secret describes.
 pub(super) fn cluster_kubeconfig(name: String, secret: &Secret, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
-    // The server name has no key of its own.
-    let issued =
-        text(secret, access_secret::KUBECONFIG).ok().and_then(|text| kube::config::Kubeconfig::from_yaml(&text).ok());
+    // The server name and the namespace have no keys of their own.
+    let issued = text(secret, access_secret::KUBECONFIG).unwrap_or_default();
+    let issued = allotment_controllers::client::Kubeconfig::parse(issued.as_bytes()).unwrap_or_default();
+    let context = issued.context(None).ok();
+    let tls_server_name = context.as_ref().and_then(|context| context.cluster.text("tls-server-name").ok()?);
     Ok(Kubeconfig {
         name,
         server: text(secret, access_secret::HOST)?,
         ca_pem: Some(text(secret, access_secret::CA_CRT)?),
-        tls_server_name: issued.and_then(|issued| issued.clusters.into_iter().next()?.cluster?.tls_server_name),
-        namespace: None,
+        tls_server_name: tls_server_name.map(str::to_owned),
+        namespace: context.and_then(|context| context.namespace).map(str::to_owned),
         user,
     })
 }
@@ -135,8 +137,8 @@ pub(super) fn cluster_kubeconfig(name: String, secret: &Secret, user: Kubeconfig
 /// Builds a kubeconfig user that runs `allot credential` to fetch the current token.
 pub(super) fn plugin(platform: &Platform, namespace: &str, name: &str) -> anyhow::Result<KubeconfigUser> {
     let mut args = vec!["credential".to_owned(), name.to_owned(), "-n".to_owned(), namespace.to_owned()];
-    let kubeconfig = std::path::absolute(&platform.kubeconfig).unwrap_or_else(|_| platform.kubeconfig.clone());
-    args.extend(["--kubeconfig".to_owned(), kubeconfig.to_string_lossy().into_owned()]);
+    let files: Vec<_> = platform.files.iter().map(|path| std::path::absolute(path).unwrap_or(path.clone())).collect();
+    args.extend(["--kubeconfig".to_owned(), client::file_list(&files)]);
     // Pin the context. The current context can change later, even to the one being generated.
     args.extend(["--context".to_owned(), platform.context.clone()]);
     let program = std::env::current_exe().context("cannot find the path of the allot executable")?;

@@ -94,7 +94,7 @@ fn resolve(project: Project, request: &VersionRequest, source: &Source) -> Resul
 
 /// Waits until a platform on this machine offers `version`, so that the user's next command can request it.
 async fn wait_until_offered(target: &Target, version: &str) {
-    let Some(client) = client::connect_loopback(target).await else { return };
+    let Some(client) = client::connect_loopback(target) else { return };
     let is_settled = |provider: Option<&ClusterProvider>| {
         let profiles =
             provider.and_then(|provider| provider.status.as_ref()).into_iter().flat_map(|status| &status.profiles);

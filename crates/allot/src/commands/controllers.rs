@@ -24,7 +24,8 @@ const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     check(&arguments)?;
     let pid_file = arguments.pid_file.clone();
-    let options = options(client::connect_external(target).await?, arguments);
+    let rejections = client::Rejections::default();
+    let options = options(client::connect_external(target, rejections.clone()).await?, rejections, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
         biased;
@@ -82,7 +83,7 @@ pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
+fn options(client: Client, rejections: client::Rejections, arguments: Controllers) -> ReplicaOptions {
     let (service, url) = (arguments.webhook_service, arguments.webhook_url);
     let service = service.map(|service| WebhookAddress::Service {
         namespace: service.namespace,
@@ -91,6 +92,7 @@ fn options(client: Client, arguments: Controllers) -> ReplicaOptions {
     });
     ReplicaOptions {
         client,
+        rejections,
         data_dir: arguments.data_dir,
         listen: arguments.listen,
         control_planes: arguments.control_planes,

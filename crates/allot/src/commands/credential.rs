@@ -1,10 +1,15 @@
 //! `allot credential`: the `client.authentication.k8s.io/v1` exec plugin used by kubeconfigs from `allot access`.
 
+use std::time::Duration;
+
 use allotment_api::names::access_secret;
 use allotment_api::requests::AccessRequest;
 use anyhow::anyhow;
-use kube::Api;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, ResourceExt as _};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::access::{fetch_secret, is_oidc, text};
 use crate::cli::{Credential, Target};
@@ -12,11 +17,15 @@ use crate::client::{self, Platform};
 use crate::exit::Outcome;
 use crate::output;
 
+/// How long to wait for a new token. The controller notices within seconds that its machine has woken up.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Prints an ExecCredential with the current token.
 pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
     let inline = std::env::var(client::INLINE_KUBECONFIG).ok().filter(|_| target.kubeconfig.is_none());
     let platform = match &inline {
-        Some(encoded) => Platform::from_inline(encoded).await?,
+        Some(encoded) => Platform::from_inline(encoded)?,
         None => Platform::connect(target).await?,
     };
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
@@ -29,7 +38,7 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         }
         _ => anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)),
     })?;
-    let secret = fetch_secret(&platform, &request, &namespace).await?;
+    let secret = fetch_unexpired(&platform, request, &namespace).await?;
     if is_oidc(&secret) {
         return Err(anyhow!(
             "AccessRequest {namespace}/{name} uses OIDC and has no token; to get a kubeconfig that logs in at \
@@ -47,4 +56,23 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         }
     });
     output::data(&credential.to_string())
+}
+
+/// Fetches the Secret, and waits briefly for the controller if its token has expired.
+async fn fetch_unexpired(platform: &Platform, mut request: AccessRequest, namespace: &str) -> anyhow::Result<Secret> {
+    let (name, deadline) = (request.name_any(), Instant::now() + RENEWAL_TIMEOUT);
+    loop {
+        let secret = fetch_secret(platform, &request, namespace).await?;
+        let expires = text(&secret, access_secret::EXPIRATION).ok().and_then(|text| text.parse::<Timestamp>().ok());
+        let Some(expired) = expires.filter(|expires| *expires <= Timestamp::now()) else { return Ok(secret) };
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "the token of AccessRequest {namespace}/{name} expired at {expired} and was not renewed; check this \
+             machine's clock, and that the platform and the cluster are running"
+        );
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // The request itself may have expired instead.
+        let latest = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace).get(&name).await;
+        request = latest.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)))?;
+    }
 }

@@ -13,7 +13,6 @@ use allotment_controllers::framework::FailureSignal;
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::api::{ListParams, ObjectMeta, PostParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::Instant;
@@ -21,6 +20,7 @@ use tokio::time::Instant;
 use super::up::stop_signal;
 use super::wait::{self, WaitStatus};
 use crate::cli::Demo;
+use crate::client;
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{data, note};
 use crate::platform::{Options, Platform, private_temp_dir, run_supervised};
@@ -119,7 +119,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
 }
 
 async fn run_scenario(platform: &Platform, dir: &Path, arguments: &Demo, steps: &mut Steps) -> Outcome {
-    let client = client_from_kubeconfig(&std::fs::read_to_string(platform.kubeconfig())?).await?;
+    let client = client::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
     create_namespace(&client).await?;
     if arguments.garden {
         return garden::run(&client, &release::prepare(dir)?, steps).await;
@@ -161,7 +161,7 @@ async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
     steps.done("granted: a Secret holds a kubeconfig with exactly those permissions");
 
     let text = super::access::text(&secret, access_secret::KUBECONFIG)?;
-    let cluster_client = client_from_kubeconfig(&text).await?;
+    let cluster_client = client::from_text(&text)?;
     let namespaces = Api::<Namespace>::all(cluster_client.clone()).list(&ListParams::default()).await?;
     steps.done("listed the namespaces of the new cluster with that kubeconfig:");
     for namespace in &namespaces.items {
@@ -180,7 +180,7 @@ async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
 }
 
 async fn delete_requests(platform: &Platform, steps: &mut Steps) -> Outcome {
-    let client = client_from_kubeconfig(&std::fs::read_to_string(platform.kubeconfig())?).await?;
+    let client = client::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
     let params = kube::api::DeleteParams::default();
     let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
     access.delete("build", &params).await?;
@@ -220,11 +220,4 @@ async fn create_namespace(client: &Client) -> Outcome {
     };
     Api::<Namespace>::all(client.clone()).create(&PostParams::default(), &namespace).await?;
     Ok(())
-}
-
-async fn client_from_kubeconfig(kubeconfig: &str) -> anyhow::Result<Client> {
-    let kubeconfig = Kubeconfig::from_yaml(kubeconfig)?;
-    let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
-    config.proxy_url = None;
-    Ok(Client::try_from(config)?)
 }

@@ -2,11 +2,13 @@
 //!
 //! # Guarantees
 //! - Other content is preserved. Comments are lost, as with `kubectl config`.
+//! - An update keeps the user's edits, such as the context's namespace.
 //! - An entry with the same name is replaced only if it belongs to the same AccessRequest, or the user confirms the
 //!   replacement at a terminal.
 //! - The file is replaced atomically, with mode 0600, under kubectl's lock. Symlinks are preserved.
 //! - A file owned by another user is never replaced, because that would change its owner.
 
+mod edits;
 pub(super) mod file;
 
 use std::fs;
@@ -56,10 +58,7 @@ pub(super) fn run(entry: &Entry<'_>, confirmed: bool) -> Outcome {
 
 /// Removes the entries that [`apply`] wrote for this name and platform.
 pub(super) fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
-    let is_merged = |entry: &Value| {
-        let marked = |field: &str| marker(entry)?.get(field)?.as_str();
-        (marked("accessRequest"), marked("platform")) == (Some(name), Some(platform))
-    };
+    let is_merged = |entry: &Value| owner(entry) == Some((name, platform));
     for path in candidates()? {
         let Some(before) = read_optional(&path)?.filter(|text| text.contains(name)) else { continue };
         let original = parse_kubeconfig(&path, &before)?;
@@ -347,6 +346,10 @@ fn entries(entry: &Entry<'_>) -> anyhow::Result<[Value; 3]> {
             (content["cluster"], content["user"]) = (json!(entry.name), json!(entry.name));
         }
         content["extensions"] = mark.clone();
+        if let Some(namespace) = content.get("namespace").cloned() {
+            // The next merge compares this with the context's namespace, to recognize the user's choice.
+            content["extensions"][0]["extension"]["namespace"] = namespace;
+        }
         let mut named = serde_json::Map::from_iter([("name".to_owned(), json!(entry.name))]);
         named.insert((*kind).to_owned(), content);
         *slot = value::parse(&serde_json::to_vec(&named)?)?;
@@ -360,7 +363,7 @@ fn find<'a>(content: &'a Map, list: &str, name: &str) -> Option<&'a Value> {
 }
 
 /// Inserts or replaces the named entry in a list. Returns the state of the previous entry.
-fn upsert(content: &mut Map, list: &str, name: &str, new: Value) -> anyhow::Result<ExistingEntry> {
+fn upsert(content: &mut Map, list: &str, name: &str, mut new: Value) -> anyhow::Result<ExistingEntry> {
     if content.get(list).is_none_or(Value::is_null) {
         content.insert(list, Value::from(Vec::new()));
     }
@@ -372,13 +375,23 @@ fn upsert(content: &mut Map, list: &str, name: &str, new: Value) -> anyhow::Resu
         entries.push(new);
         return Ok(ExistingEntry::Absent);
     };
-    let found = match marker(existing) {
+    let is_own = owner(existing).is_some() && owner(existing) == owner(&new);
+    if is_own {
+        edits::keep(existing, &mut new);
+    }
+    let found = match is_own {
         _ if *existing == new => ExistingEntry::Same,
-        Some(mark) if Some(mark) == marker(&new) => ExistingEntry::Outdated,
-        Some(_) | None => ExistingEntry::Foreign,
+        true => ExistingEntry::Outdated,
+        false => ExistingEntry::Foreign,
     };
     *existing = new;
     Ok(found)
+}
+
+/// Returns the AccessRequest and the platform for which this command wrote an entry.
+fn owner(entry: &Value) -> Option<(&str, &str)> {
+    let marked = |field: &str| marker(entry)?.get(field)?.as_str();
+    marked("accessRequest").zip(marked("platform"))
 }
 
 /// Returns the extension that marks an entry as written by this command.

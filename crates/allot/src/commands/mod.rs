@@ -42,13 +42,14 @@ use crate::cli::{
     Share, ShootCommand, Store,
 };
 use crate::exit::Outcome;
+use wait::with_timeout;
 
 /// Runs the selected command.
 pub(crate) async fn run(cli: Cli) -> Outcome {
     let target = &cli.target;
     match cli.command {
         Command::Create(Create::Cluster(arguments)) => {
-            clusters::with_timeout(arguments.timeout, clusters::create::run(target, *arguments)).await
+            with_timeout(arguments.timeout, clusters::create::run(target, *arguments)).await
         }
         Command::Create(Create::Manifests(arguments)) => release::create_manifests(&arguments).await,
         Command::Release(command) => release::run(target, command).await,
@@ -56,10 +57,10 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
             clusters::get::run(target, arguments).await
         }
         Command::Delete(Delete::Cluster(arguments)) => {
-            clusters::with_timeout(arguments.timeout, clusters::delete::run(target, arguments)).await
+            with_timeout(arguments.timeout, clusters::delete::run(target, arguments)).await
         }
         Command::Share(Share::Cluster(arguments)) => {
-            clusters::with_timeout(arguments.timeout, clusters::share::run(target, arguments)).await
+            with_timeout(arguments.timeout, clusters::share::run(target, arguments)).await
         }
         Command::Up(arguments) => up::run(target, arguments).await,
         Command::Status(arguments) => local::status(target, arguments).await,
@@ -67,8 +68,8 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Down(arguments) => local::down(target, arguments).await,
         Command::Controllers(arguments) => controllers::run(target, arguments).await,
         Command::Demo(arguments) => demo::run(arguments).await,
-        Command::Request(arguments) => request::run(target, arguments).await,
-        Command::Access(arguments) => access::run(target, arguments).await,
+        Command::Request(arguments) => with_timeout(arguments.waiting.timeout, request::run(target, arguments)).await,
+        Command::Access(arguments) => with_timeout(arguments.waiting.timeout, access::run(target, arguments)).await,
         Command::Credential(arguments) => credential::run(target, arguments).await,
         Command::Explain(Explain::Request(arguments)) => explain::run(target, arguments).await,
         Command::Explain(Explain::Ncp(arguments)) => explain::control_plane::run(target, arguments).await,
@@ -91,8 +92,10 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Assets(AssetsCommand::Install(arguments)) => assets::install(target, arguments).await,
         Command::Assets(AssetsCommand::List(arguments)) => assets::list(arguments),
         Command::Channels(ChannelsCommand::Export(arguments)) => channels::export(&arguments),
-        Command::Certs(arguments) => certs::run(target, arguments).await,
-        Command::Cp(CpCommand::Kubeconfig(arguments)) => cp::kubeconfig::run(target, arguments).await,
+        Command::Certs(arguments) => with_timeout(arguments.timeout, certs::run(target, arguments)).await,
+        Command::Cp(CpCommand::Kubeconfig(arguments)) => {
+            with_timeout(arguments.timeout, cp::kubeconfig::run(target, arguments)).await
+        }
         Command::Cp(CpCommand::Backup(arguments)) => Ok(cp::backup::run(target, arguments).await?),
         Command::Cp(CpCommand::Restore(arguments)) => Ok(cp::restore::run(target, arguments).await?),
         Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),

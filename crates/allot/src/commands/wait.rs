@@ -16,6 +16,10 @@ use crate::progress::Progress;
 
 /// The interval between status updates. A shorter wait prints nothing.
 const STATUS_INTERVAL: Duration = Duration::from_millis(300);
+/// The time that a step has after `--timeout` to report what it was waiting for.
+const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
+/// The time that a command has to connect and make its first requests, however short `--timeout` is.
+pub(crate) const STARTUP_TIMEOUT: Duration = Duration::from_secs(4);
 const UNREACHABLE: &str = "cannot reach the server; retrying";
 
 /// The result of checking an object.
@@ -23,6 +27,18 @@ pub(crate) enum WaitStatus {
     Done,
     /// Keep waiting, and show this message.
     Pending(String),
+}
+
+/// Runs a command, and ends it if a step without its own deadline outlasts `--timeout`.
+pub(crate) async fn with_timeout<T>(
+    timeout: Duration,
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let limit = timeout.max(STARTUP_TIMEOUT).saturating_add(TIMEOUT_GRACE);
+    tokio::time::timeout(limit, command).await.unwrap_or_else(|_| {
+        let timeout = crate::duration::human(timeout);
+        Err(anyhow!("timed out after {timeout}; check the platform with `allot status`, or raise --timeout").into())
+    })
 }
 
 /// Waits until `check` returns [`WaitStatus::Done`], and returns that version of the object.

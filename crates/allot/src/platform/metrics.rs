@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use crate::client::Rejections;
+
 /// A shared handle to a replica's metrics.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Metrics(Arc<Counts>);
@@ -17,9 +19,19 @@ struct Counts {
     decoded: AtomicU64,
     undecodable: AtomicU64,
     panics: AtomicU64,
+    rejections: Rejections,
 }
 
 impl Metrics {
+    pub(super) fn new(rejections: Rejections) -> Self {
+        Metrics(Arc::new(Counts { rejections, ..Counts::default() }))
+    }
+
+    /// Returns whether the API server keeps rejecting this replica's credential.
+    pub(super) fn is_locked_out(&self) -> bool {
+        self.0.rejections.are_lasting()
+    }
+
     /// Records whether this replica is the leader.
     pub(super) fn set_leader(&self, leader: bool) {
         if leader && !self.0.leader.load(Ordering::Relaxed) {
@@ -51,7 +63,7 @@ impl Metrics {
 
     /// Renders the metrics in the Prometheus text format.
     pub(super) fn render(&self) -> String {
-        let Counts { leader, serving, terms, decoded, undecodable, panics } = &*self.0;
+        let Counts { leader, serving, terms, decoded, undecodable, panics, .. } = &*self.0;
         let gauge = |value: &AtomicBool| u8::from(value.load(Ordering::Relaxed));
         let count = |value: &AtomicU64| value.load(Ordering::Relaxed);
         format!(

@@ -4,8 +4,8 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use allotment_controllers::client::{Context, Entry, Kubeconfig, Section};
 use allotment_pki::Certificate;
-use kube::config::Kubeconfig;
 
 use super::CLUSTER_NAME;
 use crate::exit::{Code, Failure};
@@ -37,13 +37,10 @@ pub(crate) fn check_kubeconfig(path: &Path) -> Result<(), Failure> {
             return Err(Failure::new(Code::Failed, message));
         }
     };
-    let content = match Kubeconfig::from_yaml(&text) {
+    let content = match Kubeconfig::parse(text.as_bytes()).as_ref().map(|existing| existing.names(Section::Clusters)) {
         Err(_) => Some("data that is not a kubeconfig".to_owned()),
-        Ok(existing) if existing.clusters.is_empty() => Some("a kubeconfig without clusters".to_owned()),
-        Ok(existing) => {
-            let foreign = existing.clusters.into_iter().find(|cluster| cluster.name != CLUSTER_NAME);
-            foreign.map(|cluster| format!("cluster {:?}", cluster.name))
-        }
+        Ok(clusters) if clusters.is_empty() => Some("a kubeconfig without clusters".to_owned()),
+        Ok(clusters) => clusters.iter().find(|name| **name != CLUSTER_NAME).map(|name| format!("cluster {name:?}")),
     };
     match content {
         None => Ok(()),
@@ -60,8 +57,9 @@ pub(crate) fn check_kubeconfig(path: &Path) -> Result<(), Failure> {
 
 /// Returns whether `text` is a platform kubeconfig, which `allot up` overwrites at each start.
 pub(crate) fn is_written_by_up(text: &str) -> bool {
-    Kubeconfig::from_yaml(text).is_ok_and(|existing| {
-        !existing.clusters.is_empty() && existing.clusters.iter().all(|cluster| cluster.name == CLUSTER_NAME)
+    Kubeconfig::parse(text.as_bytes()).is_ok_and(|existing| {
+        let clusters = existing.names(Section::Clusters);
+        !clusters.is_empty() && clusters.iter().all(|name| *name == CLUSTER_NAME)
     })
 }
 
@@ -74,19 +72,14 @@ pub(crate) fn can_reuse_kubeconfig(path: &Path, error: &io::Error, url: &str, ro
     if !matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
         return false;
     }
-    let Ok(existing) = Kubeconfig::read_from(path) else { return false };
-    let cluster = existing.clusters.first().and_then(|cluster| cluster.cluster.as_ref());
-    let user = existing.auth_infos.first().and_then(|user| user.auth_info.as_ref());
-    let (Some(cluster), Some(user)) = (cluster, user) else { return false };
-    let decoded = |data: &Option<String>| {
-        let data: Option<k8s_openapi::ByteString> = serde_json::from_value(data.clone()?.into()).ok();
-        String::from_utf8(data?.0).ok()
-    };
-    let is_valid = decoded(&user.client_certificate_data)
+    let Ok(existing) = Kubeconfig::load(&[path.to_owned()]) else { return false };
+    let Ok(Context { cluster, user, .. }) = existing.context(None) else { return false };
+    let decoded = |entry: Entry<'_>, field: &str| String::from_utf8(entry.data(field).ok()??).ok();
+    let is_valid = decoded(user, "client-certificate-data")
         .and_then(|pem| Certificate::from_pem(&pem).ok())
         .is_some_and(|certificate| certificate.not_after() > now + MIN_VALIDITY_SECS);
-    let same_server = cluster.server.as_deref() == Some(url);
-    same_server && is_valid && decoded(&cluster.certificate_authority_data).as_deref() == Some(root_ca_pem)
+    let same_server = cluster.value("server") == url;
+    same_server && is_valid && decoded(cluster, "certificate-authority-data").as_deref() == Some(root_ca_pem)
 }
 
 #[cfg(test)]

@@ -60,6 +60,7 @@ const FIRST_RECONCILE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(crate) struct ReplicaOptions {
     /// A client for the external API server.
     pub(crate) client: Client,
+    pub(crate) rejections: crate::client::Rejections,
     /// The directory that stores logical clusters.
     pub(crate) data_dir: PathBuf,
     /// The listen address for logical clusters. If unset, the previous address or the default is used.
@@ -178,7 +179,7 @@ impl Replica {
         let data_dir = options.data_dir.clone();
         let elector =
             external.leader_elector(LeaseTiming::new(options.lease_duration), Arc::new(move || data_dir_id(&data_dir)));
-        let (tasks, metrics) = (Tasks::default(), Metrics::default());
+        let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
         let webhooks =
             Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
         Ok(Replica {

@@ -10,12 +10,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use http::{Request, Response, Uri};
+use http::{Request, Response};
 use http_body_util::BodyExt as _;
 use kube::client::Body;
 use kube::{Client, Error};
 use tokio::time::{Instant, timeout};
 use tower::BoxError;
+
+use crate::client::is_watch;
 
 /// Timeout for one request. Listing a few thousand objects takes about a second.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -99,11 +101,6 @@ pub(crate) fn with_circuit_breaker(client: Client, breaker: Arc<CircuitBreaker>)
         }
     });
     Client::new(service, "default")
-}
-
-fn is_watch(uri: &Uri) -> bool {
-    let mut parameters = uri.query().unwrap_or_default().split('&');
-    parameters.any(|parameter| matches!(parameter, "watch=true" | "watch=1" | "watch"))
 }
 
 /// Sends a request and buffers the response body. A successful watch is streamed instead.

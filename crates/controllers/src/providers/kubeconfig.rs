@@ -4,27 +4,23 @@
 //! - No command is run and no file is read: `exec`, `auth-provider`, `certificate-authority`, `client-certificate`,
 //!   `client-key` and `tokenFile` are rejected. Proxies, including the environment's, and impersonation are never used.
 //! - The server is always verified: `https` with an explicit CA, and never `insecure-skip-tls-verify`.
-//! - Responses are limited in size. The caller must add a timeout.
+//! - Responses are limited in size. The caller should shorten the default timeout.
 
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use allotment_machinery::yaml;
-use allotment_pki::Certificate;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use http_body_util::Limited;
-use kube::client::ClientBuilder;
-use kube::config::AuthInfo;
-use serde_json::{Value, json};
-use tower::util::MapResponseLayer;
+use tokio::time::timeout;
 
 use super::Endpoint;
+use crate::client::{ClientConfig, ConfigError, Entry, Kubeconfig};
 use crate::error::{KubeconfigFault, MAX_KUBECONFIG_BYTES};
 
 /// Maximum response size, far above one page of RBAC objects.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
+/// Timeout for trying a new token. A slow cluster should not delay the access for long.
+const TOKEN_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A validated kubeconfig from an untrusted source.
 pub(crate) struct UntrustedKubeconfig {
@@ -34,8 +30,7 @@ pub(crate) struct UntrustedKubeconfig {
     pub(crate) certificate_authority: String,
     /// The TLS server name, if it differs from the URL's host.
     pub(crate) tls_server_name: Option<String>,
-    ca_certificates: Vec<Certificate>,
-    auth: AuthInfo,
+    config: ClientConfig,
 }
 
 impl fmt::Debug for UntrustedKubeconfig {
@@ -44,6 +39,8 @@ impl fmt::Debug for UntrustedKubeconfig {
     }
 }
 
+/// The alternative to a plugin, whose own tokens expire too soon to be copied.
+const LASTING_TOKEN: &str = "token of a ServiceAccount (see docs/concepts/providers.md#import-with-a-serviceaccount)";
 /// Forbidden fields, each with its supported alternative.
 const FORBIDDEN_CLUSTER_FIELDS: [(&str, &str); 3] = [
     ("certificate-authority", "certificate-authority-data"),
@@ -51,8 +48,8 @@ const FORBIDDEN_CLUSTER_FIELDS: [(&str, &str); 3] = [
     ("insecure-skip-tls-verify", "certificate-authority-data"),
 ];
 const FORBIDDEN_USER_FIELDS: [(&str, &str); 11] = [
-    ("exec", "token"),
-    ("auth-provider", "token"),
+    ("exec", LASTING_TOKEN),
+    ("auth-provider", LASTING_TOKEN),
     ("tokenFile", "token"),
     ("client-certificate", "client-certificate-data"),
     ("client-key", "client-key-data"),
@@ -73,31 +70,33 @@ impl UntrustedKubeconfig {
         if text.len() > MAX_KUBECONFIG_BYTES {
             return Err(KubeconfigFault::TooLong);
         }
-        let document = yaml::parse(text).map_err(|_| KubeconfigFault::Unreadable)?;
-        let document: Value = serde_json::from_slice(&document.to_vec()).map_err(|_| KubeconfigFault::Unreadable)?;
-        let context = document["current-context"].as_str().ok_or_else(|| invalid("has no current-context"))?;
-        let context = entry(&document, "contexts", "context", context)?;
-        let name = |field: &str| {
-            context[field].as_str().ok_or_else(|| invalid(format!("names no {field} in its current context")))
-        };
-        let cluster = entry(&document, "clusters", "cluster", name("cluster")?)?;
-        let user = entry(&document, "users", "user", name("user")?)?;
-        reject_fields(cluster, "clusters[].cluster", &FORBIDDEN_CLUSTER_FIELDS)?;
-        reject_fields(user, "users[].user", &FORBIDDEN_USER_FIELDS)?;
-        let server = cluster["server"].as_str().unwrap_or_default().trim_end_matches('/').to_owned();
-        let plain =
-            server.strip_prefix("https://").is_some_and(|rest| !rest.is_empty() && !rest.contains(['@', '?', '#']));
-        if !plain || server.parse::<http::Uri>().is_err() {
+        let kubeconfig = Kubeconfig::parse(text.as_bytes()).map_err(fault)?;
+        let context = kubeconfig.context(None).map_err(fault)?;
+        let (cluster, user) = (&context.cluster, &context.user);
+        reject_fields(cluster, &FORBIDDEN_CLUSTER_FIELDS)?;
+        reject_fields(user, &FORBIDDEN_USER_FIELDS)?;
+        let server = cluster.text("server").map_err(fault)?.unwrap_or_default().trim_end_matches('/').to_owned();
+        if server.strip_prefix("https://").is_none_or(|rest| rest.contains(['@', '?', '#', ' ', '\t', '\r', '\n'])) {
             return Err(invalid("has no clusters[].cluster.server of the form https://HOST[:PORT][/PATH]"));
         }
-        let certificate_authority = decoded(cluster, "certificate-authority-data")?
-            .ok_or_else(|| invalid("has no clusters[].cluster.certificate-authority-data"))?;
-        let ca_certificates = Certificate::all_from_pem(&certificate_authority).unwrap_or_default();
-        if ca_certificates.is_empty() {
-            return Err(invalid("has no certificate in clusters[].cluster.certificate-authority-data"));
+        let has_token = user.text("token").map_err(fault)?.is_some_and(|token| !token.trim().is_empty());
+        if !(has_token || user.is_set("client-certificate-data") && user.is_set("client-key-data")) {
+            return Err(invalid("has neither a token nor client-certificate-data with client-key-data"));
         }
-        let tls_server_name = cluster["tls-server-name"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
-        Ok(UntrustedKubeconfig { server, certificate_authority, tls_server_name, ca_certificates, auth: auth(user)? })
+        // The server is untrusted, so an endless response must not exhaust memory.
+        let config = ClientConfig::without_proxy(&context).map_err(fault)?.with_max_response_bytes(MAX_RESPONSE_BYTES);
+        let authority = cluster.data("certificate-authority-data").map_err(fault)?;
+        let authority = authority.ok_or_else(|| invalid("has no clusters[].cluster.certificate-authority-data"))?;
+        let certificates = config.certificate_authority().map_err(fault)?.unwrap_or_default();
+        // Users receive the bundle, so it must hold no key. Otherwise its text is kept, because Secrets record a digest.
+        let original = String::from_utf8(authority).ok().filter(|pem| !pem.contains("PRIVATE KEY"));
+        let tls_server_name = config.tls_server_name().map(str::to_owned);
+        Ok(UntrustedKubeconfig {
+            server,
+            certificate_authority: original.unwrap_or(certificates),
+            tls_server_name,
+            config,
+        })
     }
 
     /// Builds a client that uses no proxy.
@@ -113,21 +112,12 @@ impl UntrustedKubeconfig {
         &self,
         rejected: Arc<AtomicBool>,
     ) -> Result<kube::Client, KubeconfigFault> {
-        let url = self.server.parse().map_err(|_| invalid("has no usable server"))?;
-        let mut config = kube::Config::new(url);
-        config.root_cert = Some(self.ca_certificates.iter().map(|authority| authority.der().to_vec()).collect());
-        config.tls_server_name = self.tls_server_name.clone();
-        config.auth_info = self.auth.clone();
-        config.proxy_url = None;
-        let builder = ClientBuilder::try_from(config).map_err(|_| KubeconfigFault::NoClient)?;
-        let bounded = MapResponseLayer::new(move |response: http::Response<_>| {
-            if response.status() == http::StatusCode::UNAUTHORIZED {
+        let observe = move |response: &http::response::Parts| {
+            if response.status == http::StatusCode::UNAUTHORIZED {
                 rejected.store(true, Ordering::Relaxed);
             }
-            // The server is untrusted, so an endless response must not exhaust memory.
-            response.map(|body| Limited::new(body, MAX_RESPONSE_BYTES))
-        });
-        Ok(builder.with_layer(&bounded).build())
+        };
+        self.config.client_with_observer(observe).map_err(fault)
     }
 
     /// Returns the server's endpoint.
@@ -144,56 +134,48 @@ fn invalid(what: impl Into<String>) -> KubeconfigFault {
     KubeconfigFault::Wrong { what: what.into() }
 }
 
-/// Returns `field` of the named entry in `clusters`, `users` or `contexts`.
-fn entry<'a>(document: &'a Value, list: &str, field: &str, name: &str) -> Result<&'a Value, KubeconfigFault> {
-    let entries = document[list].as_array().into_iter().flatten();
-    let found = entries.into_iter().find(|entry| entry["name"].as_str() == Some(name));
-    let found = found.and_then(|entry| entry.get(field)).filter(|value| value.is_object());
-    found.ok_or_else(|| invalid(format!("lacks the entry in {list} that its current context names")))
+/// Converts an error of the loader, and drops the parts that quote the kubeconfig.
+fn fault(error: ConfigError) -> KubeconfigFault {
+    match error {
+        ConfigError::File { .. } | ConfigError::Syntax(_) => KubeconfigFault::Unreadable,
+        ConfigError::NoContexts | ConfigError::NoCurrentContext(_) => invalid("has no current-context"),
+        ConfigError::UnknownContext { .. } => invalid("lacks the entry in contexts that its current context names"),
+        ConfigError::Invalid(what) => invalid(what),
+    }
 }
 
-fn reject_fields(value: &Value, path: &str, fields: &[(&str, &'static str)]) -> Result<(), KubeconfigFault> {
-    let is_set = |value: &Value| match value {
-        Value::Null | Value::Bool(false) => false,
-        Value::String(text) => !text.is_empty(),
-        Value::Array(items) => !items.is_empty(),
-        Value::Object(fields) => !fields.is_empty(),
-        Value::Bool(true) | Value::Number(_) => true,
-    };
-    match fields.iter().find(|(field, _)| is_set(&value[*field])) {
-        Some((field, instead)) => Err(KubeconfigFault::NotInline { member: format!("{path}.{field}"), instead }),
+fn reject_fields(entry: &Entry<'_>, fields: &[(&str, &'static str)]) -> Result<(), KubeconfigFault> {
+    match fields.iter().find(|(field, _)| entry.is_set(field)) {
+        Some((field, instead)) => Err(KubeconfigFault::NotInline { member: entry.field_path(field), instead }),
         None => Ok(()),
     }
 }
 
-/// Decodes a base64 field as UTF-8.
-fn decoded(value: &Value, field: &str) -> Result<Option<String>, KubeconfigFault> {
-    let Some(text) = value[field].as_str().filter(|text| !text.is_empty()) else { return Ok(None) };
-    let bytes = STANDARD.decode(text.trim()).ok();
-    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    text.map(Some).ok_or_else(|| invalid(format!("has a {field} that is not base64-encoded text")))
-}
-
-fn auth(user: &Value) -> Result<AuthInfo, KubeconfigFault> {
-    let token = user["token"].as_str().map(str::trim).filter(|token| !token.is_empty());
-    // The token becomes a header value (RFC 6750), and the client panics on an invalid one.
-    if token.is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
-        return Err(invalid("has a users[].user.token with whitespace, control or non-ASCII characters"));
+impl Endpoint {
+    /// Returns whether the endpoint rejects a token. A proxy with its own authentication, such as Rancher's, does not
+    /// know the tokens of the cluster behind it. Any other failure says nothing about the token.
+    pub(crate) async fn rejects_token(&self, token: &str) -> bool {
+        let Endpoint { server, certificate_authority, tls_server_name } = self;
+        let config = ClientConfig::with_token(server, certificate_authority, tls_server_name.clone(), token);
+        let Ok(client) = config.and_then(|config| config.with_max_response_bytes(MAX_RESPONSE_BYTES).client()) else {
+            return false;
+        };
+        let Ok(Err(kube::Error::Api(status))) = timeout(TOKEN_CHECK_TIMEOUT, client.list_core_api_versions()).await
+        else {
+            return false;
+        };
+        let is_anonymous =
+            ["system:anonymous", "system:unauthenticated"].iter().any(|user| status.message.contains(user));
+        status.code == 401 || status.code == 403 && is_anonymous
     }
-    let certificate = decoded(user, "client-certificate-data")?;
-    let key = decoded(user, "client-key-data")?;
-    let auth = match (token, certificate, key) {
-        (Some(token), _, _) => json!({ "token": token }),
-        (None, Some(_), Some(_)) => json!({ "client-certificate-data": user["client-certificate-data"],
-            "client-key-data": user["client-key-data"] }),
-        _ => return Err(invalid("has neither a token nor client-certificate-data with client-key-data")),
-    };
-    serde_json::from_value(auth).map_err(|_| invalid("has a malformed credential"))
 }
 
 #[cfg(test)]
 mod tests {
     use allotment_pki::{CertificateAuthority, KeySource, RandomKeys};
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -220,6 +202,18 @@ mod tests {
             UntrustedKubeconfig::read(&kubeconfig(&json!({}), &json!({"token": "t"}))).expect("valid kubeconfig");
         assert_eq!(read.server, "https://127.0.0.1:6443/x");
         assert!(!format!("{read:?}").contains("token"));
+    }
+
+    #[test]
+    fn ignores_unused_entries_and_drops_a_key_from_the_bundle() {
+        let ca = CertificateAuthority::new("test", RandomKeys.generate().unwrap(), 1_800_000_000, 3600).unwrap();
+        let bundle = STANDARD.encode(format!("{}{}", ca.certificate().to_pem(), *ca.pair().key_pem()));
+        let wrapped = format!("{}\n{}\n", &bundle[..76], &bundle[76..]);
+        let text = kubeconfig(&json!({"certificate-authority-data": wrapped}), &json!({"token": "t", "exec": null}));
+        let mut document: Value = serde_json::from_str(&text).unwrap();
+        document["users"].as_array_mut().unwrap().push(json!({"name": "x", "user": {"exec": {"command": "x"}}}));
+        let read = UntrustedKubeconfig::read(&document.to_string()).unwrap();
+        assert_eq!(read.certificate_authority, ca.certificate().to_pem());
     }
 
     #[tokio::test]

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::yaml;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 
 use super::circuit_breaker::with_circuit_breaker;
 use super::kubeconfig::UntrustedKubeconfig;
 use super::{Endpoint, KubeconfigFault};
-use crate::contract::records;
 use crate::framework::with_timeout;
 
 /// A client with timeouts and a circuit breaker. Reusing it saves a TLS handshake per call.
@@ -56,11 +56,12 @@ impl KubeconfigSecret<'_> {
         }
         let secret = with_timeout(Api::<Secret>::namespaced(platform.clone(), namespace).get_opt(name)).await?;
         let key = self.key.unwrap_or("kubeconfig");
-        Ok(match secret.as_ref().map(|secret| records::entry(secret, key)) {
+        Ok(match secret.as_ref().map(|secret| Some(yaml::decode(&secret.data.as_ref()?.get(key)?.0))) {
             None => Err(format!("Secret {namespace}/{name} does not exist; create it with the key {key:?}")),
             Some(None) => Err(format!("Secret {namespace}/{name} has no kubeconfig in the key {key:?}; add it")),
-            Some(Some(text)) => {
-                RemoteClient::new(text, cached).map_err(|fault| format!("Secret {namespace}/{name}: {fault}"))
+            Some(Some(Err(error))) => Err(format!("Secret {namespace}/{name}, key {key:?}: {error}")),
+            Some(Some(Ok(text))) => {
+                RemoteClient::new(&text, cached).map_err(|fault| format!("Secret {namespace}/{name}: {fault}"))
             }
         })
     }

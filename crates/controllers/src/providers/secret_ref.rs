@@ -1,8 +1,11 @@
 //! References to admin kubeconfigs in Secrets.
 
+use std::borrow::Cow;
+
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::KubeconfigRef;
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::yaml;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 
@@ -48,9 +51,8 @@ impl SecretKeyRef {
                 "Secret {PLANES_NAMESPACE}/{name} has no key {key:?}; set kubeconfigRef.key to the kubeconfig's key"
             )));
         };
-        let text = String::from_utf8(bytes.0.clone());
-        Ok(text
-            .map_err(|_| format!("Secret {PLANES_NAMESPACE}/{name}, key {key:?}: the kubeconfig is not valid UTF-8")))
+        let text = yaml::decode(&bytes.0).map(Cow::into_owned);
+        Ok(text.map_err(|error| format!("Secret {PLANES_NAMESPACE}/{name}, key {key:?}: {error}")))
     }
 }
 

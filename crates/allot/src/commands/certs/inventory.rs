@@ -1,15 +1,13 @@
 //! Summarizes the public parts of a control plane's Secrets.
 
 use allotment_api::controlplanes::NestedControlPlane;
+use allotment_controllers::client::Kubeconfig;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_pki::{Certificate, PublicKey};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::config::Kubeconfig;
 use kube::{Client, ResourceExt};
 use serde::Serialize;
 
@@ -82,7 +80,6 @@ impl CertificateSummary {
 }
 
 fn client_certificate(secret: &Secret) -> Option<String> {
-    let users = Kubeconfig::from_yaml(entry(secret, "value")?).ok()?.auth_infos;
-    let encoded = users.into_iter().next()?.auth_info?.client_certificate_data?;
-    String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
+    let kubeconfig = Kubeconfig::parse(entry(secret, "value")?.as_bytes()).ok()?;
+    String::from_utf8(kubeconfig.context(None).ok()?.user.data("client-certificate-data").ok()??).ok()
 }

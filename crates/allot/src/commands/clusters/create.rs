@@ -81,7 +81,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         note(&format!("Your role applies only in {namespace}. To get more namespaces, list them in an AccessRequest."));
     }
     let release = match installation {
-        Some(installation) => Some(installation.apply(&connect(&scope, &granted).await?, scope.remaining()).await?),
+        Some(installation) => Some(installation.apply(&connect(&scope, &granted)?, scope.remaining()).await?),
         None => None,
     };
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
@@ -186,12 +186,12 @@ fn is_lost(request: &ClusterRequest) -> bool {
 }
 
 /// Connects to the new cluster with the user's access, to apply a release.
-async fn connect(scope: &Scope, granted: &Granted) -> anyhow::Result<kube::Client> {
+fn connect(scope: &Scope, granted: &Granted) -> anyhow::Result<kube::Client> {
     if granted.namespace().is_some() {
         bail!("cannot apply --payload, because the cluster is shared; request a dedicated one");
     }
     let user = KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into());
-    client::connect_granted(&granted.kubeconfig(scope, user)?.to_yaml()).await
+    client::from_text(&granted.kubeconfig(scope, user)?.to_yaml())
 }
 
 /// Writes or merges the kubeconfig. Returns the file, unless it was only merged.

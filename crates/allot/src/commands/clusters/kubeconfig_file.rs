@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use allotment_controllers::client::{Kubeconfig, Section};
 use allotment_pki::token_digest;
 use anyhow::{Context as _, bail};
-use kube::config::Kubeconfig;
 
 use super::scope::Scope;
 use crate::client::{CONTEXT_PREFIX, Platform};
@@ -92,8 +92,8 @@ pub(super) fn remove(path: &Path) -> anyhow::Result<()> {
 
 fn is_replaceable(text: &str) -> bool {
     text.trim().is_empty()
-        || Kubeconfig::from_yaml(text).is_ok_and(|file| {
-            matches!((&file.clusters[..], &file.contexts[..], &file.auth_infos[..]),
-                ([_], [context], [_]) if context.name.starts_with(CONTEXT_PREFIX))
+        || Kubeconfig::parse(text.as_bytes()).is_ok_and(|file| {
+            let [clusters, contexts, users] = [Section::Clusters, Section::Contexts, Section::Users].map(|it| file.names(it));
+            matches!((&clusters[..], &contexts[..], &users[..]), ([_], [context], [_]) if context.starts_with(CONTEXT_PREFIX))
         })
 }

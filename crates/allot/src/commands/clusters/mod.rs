@@ -8,5 +8,3 @@ mod role_access;
 mod roles;
 mod scope;
 pub(super) mod share;
-
-pub(super) use scope::with_timeout;

@@ -14,13 +14,10 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::client::{self, CONTEXT_PREFIX, Platform};
-use crate::exit::Outcome;
 use crate::progress::Progress;
 
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The time that a step has after `--timeout` to report what it was waiting for.
-const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 
 /// A namespaced API type.
 pub(super) trait Object:
@@ -131,14 +128,6 @@ impl Scope {
         progress.end();
         Ok(())
     }
-}
-
-/// Runs a command, and ends it if a step without its own deadline outlasts `--timeout`.
-pub(crate) async fn with_timeout(timeout: Duration, command: impl Future<Output = Outcome>) -> Outcome {
-    tokio::time::timeout(timeout.saturating_add(TIMEOUT_GRACE), command).await.unwrap_or_else(|_| {
-        let timeout = crate::duration::human(timeout);
-        Err(anyhow!("timed out after {timeout}; check the platform with `allot status`, or raise --timeout").into())
-    })
 }
 
 pub(super) fn post_params() -> PostParams {

@@ -130,6 +130,6 @@ async fn kubeconfig(scope: &Scope, granted: &Granted, token: &str) -> anyhow::Re
     let mut file: Value = serde_json::from_slice(&yaml::parse(&text)?.to_vec())?;
     let exec = file.pointer_mut("/users/0/user/exec").ok_or_else(|| anyhow!("the kubeconfig has no plugin"))?;
     // Unlike arguments, the environment is hidden from other users of the machine.
-    exec["env"] = json!([{"name": INLINE_KUBECONFIG, "value": *scope.platform.inline_kubeconfig(token).await?}]);
+    exec["env"] = json!([{"name": INLINE_KUBECONFIG, "value": *scope.platform.inline_kubeconfig(token)?}]);
     Ok(output::yaml(&file)?.into())
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use allotment_machinery::yaml;
 use anyhow::{Context as _, bail};
 
 use crate::platform::write_private;
@@ -35,12 +36,13 @@ fn resolve_symlinks(path: &Path) -> PathBuf {
     path
 }
 
-/// Reads a file, or returns `None` if it does not exist.
+/// Reads a file in any encoding that kubectl reads, or returns `None` if it does not exist.
 pub(crate) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
-    match fs::read_to_string(path) {
-        Ok(text) => Ok(Some(text)),
+    let context = || format!("cannot read the kubeconfig {}", path.display());
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(yaml::decode(&bytes).with_context(context)?.into_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot read the kubeconfig {}", path.display())),
+        Err(error) => Err(error).with_context(context),
     }
 }
 

@@ -13,6 +13,7 @@ use super::load;
 use crate::cli::{ExplainFormat, InstallArgs, ReleaseApply, SelectorArgs, Target};
 use crate::client;
 use crate::commands::up::stop_signal;
+use crate::commands::wait::{STARTUP_TIMEOUT, with_timeout};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, counted, note};
 use crate::platform::system_env;
@@ -21,6 +22,9 @@ use crate::progress::Progress;
 /// Applies a payload to the selected cluster.
 pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
     let (selector, profile) = arguments.selector.resolve()?;
+    let (timeout, started) = (arguments.timeout, tokio::time::Instant::now());
+    let prepare = async { Ok((load(arguments.payload.reference()).await?, client::connect_cluster(target).await?)) };
+    let (payload, client) = with_timeout(timeout, prepare).await?;
     let options = ApplyOptions {
         selector,
         origin: Some(profile.origin),
@@ -29,10 +33,10 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
         allow_missing: arguments.allow_missing,
         force: arguments.force,
         is_fleet: false,
-        timeout: Some(arguments.timeout),
+        // The pass ends itself, so that it can record its status.
+        timeout: Some(timeout.saturating_sub(started.elapsed()).max(timeout.min(STARTUP_TIMEOUT))),
     };
-    let payload = load(arguments.payload.reference()).await?;
-    let report = apply(&client::connect_cluster(target).await?, &payload, &options).await?;
+    let report = apply(&client, &payload, &options).await?;
     output::data(&match arguments.output {
         ExplainFormat::Text => describe(&report),
         ExplainFormat::Json => output::json(&report)?,

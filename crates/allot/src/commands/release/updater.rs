@@ -28,7 +28,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseRun) -> Outcome {
         Some(reference) => Some(load(reference).await?),
         None => None,
     };
-    let (client, env) = (client::connect_external(target).await?, system_env());
+    let (client, env) = (client::connect_external(target, client::Rejections::default()).await?, system_env());
     let (tasks, metrics, stop) = (Tasks::default(), Metrics::default(), CancellationToken::new());
     if let Some(address) = arguments.metrics_listen {
         let listener =

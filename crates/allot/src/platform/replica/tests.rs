@@ -49,6 +49,7 @@ impl TestReplica {
     async fn start(kubernetes: &Kubernetes, data_dir: &Path, listen: SocketAddr) -> TestReplica {
         let (armed, stop) = (Arc::<AtomicBool>::default(), CancellationToken::new());
         let options = ReplicaOptions {
+            rejections: crate::client::Rejections::default(),
             client: panicking_client(admin(kubernetes).await, armed.clone()),
             data_dir: data_dir.to_owned(),
             listen: Some(listen),

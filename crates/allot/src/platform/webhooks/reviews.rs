@@ -100,6 +100,10 @@ impl RequestHandler for Reviews {
             (&Method::GET, "/readyz") if self.shutdown.is_cancelled() => {
                 plain(StatusCode::SERVICE_UNAVAILABLE, "shutting down")
             }
+            // A restart reads the kubeconfig again.
+            (&Method::GET, "/livez" | "/readyz" | "/healthz") if self.metrics.is_locked_out() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "the API server rejects this replica's credential")
+            }
             // Load balancers use this probe to find the one replica that serves clusters.
             (&Method::GET, "/readyz/clusters") if !self.metrics.serving() => {
                 plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is not serving clusters")

@@ -9,8 +9,6 @@ use allotment_pki::{
     CaBundle, CertificateAuthority, CertificatePair, ChainError, Kubeconfig, KubeconfigUser, Leaf, LeafUsage,
     SubjectName,
 };
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::CertificateInput;
@@ -166,9 +164,10 @@ impl<'a> DesiredLeaf<'a> {
         if self.kind != SecretKind::Kubeconfig {
             return Ok(CertificatePair::from_pem(text(CERTIFICATE), text(KEY))?);
         }
-        let kubeconfig = serde_json::to_value(kube::config::Kubeconfig::from_yaml(text(KUBECONFIG))?)?;
+        let kubeconfig = crate::client::Kubeconfig::parse(text(KUBECONFIG).as_bytes())?;
+        let user = kubeconfig.context(None)?.user;
         let field = |name: &str| -> Result<String, Box<dyn Error>> {
-            Ok(String::from_utf8(STANDARD.decode(kubeconfig["users"][0]["user"][name].as_str().unwrap_or_default())?)?)
+            Ok(String::from_utf8(user.data(name)?.unwrap_or_default())?)
         };
         Ok(CertificatePair::from_pem(&field("client-certificate-data")?, &field("client-key-data")?)?)
     }
