@@ -168,7 +168,7 @@ spec:
                           maxLength: 253
                           type: string
                         usernamePrefix:
-                          description: Username prefix in the target cluster. Must match `--oidc-username-prefix` of its API server.
+                          description: Prefix that the target API server adds to user names, or `-` for none. Without `--oidc-username-prefix`, the server adds the issuer URL and `#`, unless the claim is `email`. If unset, names are bound without a prefix.
                           maxLength: 253
                           type: string
                       required:

@@ -117,3 +117,15 @@ fn warns_about_unsupported_cluster_config() {
     assert_eq!(warnings("local", Value::Null), Vec::<String>::new());
     assert_eq!(warnings("far", config), Vec::<String>::new());
 }
+
+#[test]
+fn warns_about_an_unset_oidc_username_prefix() {
+    let warnings = |prefix: &str| {
+        let oidc = json!({"issuer": "https://login.example.com", "clientID": "c", "usernamePrefix": prefix});
+        let spec = json!({"providerRef": "p", "kubeconfigRef": {"name": "k"}, "oidc": oidc});
+        write("existing.cluster.openmcp.cloud", "ProviderConfig", spec, None).expect("admitted").warnings.concat()
+    };
+    assert!(warnings("").starts_with("spec.oidc.usernamePrefix: unset"), "{}", warnings(""));
+    assert!(warnings("").contains("\"https://login.example.com#\""), "{}", warnings(""));
+    assert_eq!((warnings("-"), warnings("oidc:")), (String::new(), String::new()));
+}

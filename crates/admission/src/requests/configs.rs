@@ -74,6 +74,14 @@ fn oidc(issuer: &OidcIssuer, at: &Path, report: &mut Report) {
         let detail = "must match the --oidc-client-id of the cluster's API server and contain no white space";
         report.errors.push(FieldError::invalid(&at.child("clientID"), issuer.client_id.as_str(), detail));
     }
+    if issuer.username_prefix.is_empty() {
+        report.warnings.push(format!(
+            "{}: unset, so permissions go to the bare user name; by default, kube-apiserver adds the prefix \"{}#\" \
+             unless the claim is email; set the prefix, or \"-\" for none",
+            at.child("usernamePrefix"),
+            issuer.issuer
+        ));
+    }
     let prefixes = [("usernamePrefix", &issuer.username_prefix), ("requesterPrefix", &issuer.requester_prefix)];
     for (field, prefix) in prefixes {
         if prefix.starts_with(SYSTEM_PREFIX) {

@@ -114,6 +114,9 @@ string_enums! {
         PrefixTaken,
         /// Pending: the request is approved, but the provider has not created the identity yet.
         NotProvided,
+        /// Pending: the Cluster's address rejects the cluster's own ServiceAccount tokens, as an authenticating proxy
+        /// does. The platform retries.
+        TokenRejected,
     }
 
     /// Reasons for the `Ready` condition of a ClusterRequest.
@@ -265,6 +268,7 @@ impl AccessReason {
             | AccessReason::ClusterLost
             | AccessReason::NamespaceNotFound
             | AccessReason::NoAdminAccess
+            | AccessReason::TokenRejected
             | AccessReason::PrefixNotEnforced
             | AccessReason::PrefixTableFull
             | AccessReason::PrefixNotKnown

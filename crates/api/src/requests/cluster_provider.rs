@@ -119,7 +119,8 @@ pub struct OidcIssuer {
     #[serde(rename = "clientID")]
     #[schemars(length(min = 1, max = 253))]
     pub client_id: String,
-    /// Username prefix in the target cluster. Must match `--oidc-username-prefix` of its API server.
+    /// Prefix that the target API server adds to user names, or `-` for none. Without `--oidc-username-prefix`, the
+    /// server adds the issuer URL and `#`, unless the claim is `email`. If unset, names are bound without a prefix.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 253))]
     pub username_prefix: String,

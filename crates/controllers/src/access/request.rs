@@ -420,9 +420,10 @@ impl AccessController {
                     observation = self.change(&cluster, &admin, &access_uid, (&takes, &gives)).await?;
                 }
                 AccessPlan::Mint { cluster, service_account, lifetime_secs, secret } => {
-                    let written =
-                        self.write_token(&request, &cluster, &service_account, lifetime_secs, &secret).await?;
-                    observation.set_endpoint(written);
+                    match self.write_token(&request, &cluster, &service_account, lifetime_secs, &secret).await? {
+                        Ok(written) => observation.set_endpoint(written),
+                        Err(server) => observation = Observation::NotEnforced(AccessReason::TokenRejected, server),
+                    }
                 }
                 AccessPlan::Describe { cluster, issuer, secret } => {
                     let written = self.write_issuer(&request, &cluster, &issuer, &secret).await?;

@@ -150,6 +150,14 @@ impl ProviderRegistry {
         }
     }
 
+    /// Returns whether someone else chose a Cluster's address, so that it can be a proxy in front of the API server.
+    pub(crate) fn may_be_proxied(&self, cache: &RequestsCache, key: &ObjectKey) -> bool {
+        let cluster = cache.read().clusters.get(key).cloned();
+        cluster.is_some_and(|cluster| {
+            self.of_cluster(cache, &cluster).is_none_or(|provider| provider.package() == crate::cache::EXISTING)
+        })
+    }
+
     /// Returns the concurrency key for a Cluster whose provider may be slow.
     pub(crate) fn concurrency_key(&self, cache: &RequestsCache, key: &ObjectKey) -> Option<ConcurrencyKey> {
         let cluster = cache.read().clusters.get(key).cloned()?;

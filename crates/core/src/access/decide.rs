@@ -98,6 +98,14 @@ fn decide_platform_access(
         RemoteObservation::NotRead | RemoteObservation::Gone => {
             AccessPlan::Observe { cluster: allowed.target.clone(), namespaces: remote_objects::namespaces(request) }
         }
+        RemoteObservation::Unguarded(reason @ AccessReason::TokenRejected, server) => {
+            let message = format!(
+                "{server} rejects the ServiceAccount tokens of Cluster {}; if it is a proxy such as Rancher's, ask an \
+                 operator to enable JWT authentication there, or to import the cluster by its API server's own address",
+                allowed.target.key
+            );
+            report(observed, &Outcome::Refused(&Refused::new(reason, message)), None)
+        }
         RemoteObservation::Unreachable(_) | RemoteObservation::Unguarded(..) if is_granted(request) => {
             AccessPlan::Done { again: None }
         }
@@ -208,7 +216,11 @@ fn grant(
         (Some(secret), _) => {
             let again = secret_deadline(secret, ttl_end(request))
                 .map_or(next_drift_check(observed.now), |at| at.min(next_drift_check(observed.now)));
-            report(observed, &Outcome::Granted(access_info(request, secret, &allowed.target)), Some(again))
+            let user = match subject {
+                Subject::User(user) if !request.spec.permissions.is_empty() => Some(user.name.as_str()),
+                Subject::User(_) | Subject::ServiceAccount => None,
+            };
+            report(observed, &Outcome::Granted(access_info(request, secret, &allowed.target), user), Some(again))
         }
         (None, Subject::ServiceAccount) => AccessPlan::Mint {
             cluster: allowed.target.clone(),

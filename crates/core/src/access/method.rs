@@ -114,7 +114,9 @@ fn oidc_user(request: &AccessRequest, profile: &Profile, prefix: &str) -> Result
     else {
         return refused(&format!("the requester {username:?} is not a user of issuer {}", issuer.issuer));
     };
-    let name = format!("{}{subject}", issuer.username_prefix);
+    // kube-apiserver reads `--oidc-username-prefix=-` as no prefix.
+    let username_prefix = if issuer.username_prefix == "-" { "" } else { issuer.username_prefix.as_str() };
+    let name = format!("{username_prefix}{subject}");
     if subject.starts_with(SYSTEM_USER_PREFIX) || name.starts_with(SYSTEM_USER_PREFIX) {
         return refused(&format!(
             "the requester {username:?} maps to a Kubernetes system user, not a user of issuer {}; set spec.type \

@@ -46,7 +46,7 @@ pub enum RemoteObservation<'a> {
     /// Admin access is unavailable or the cluster did not respond. Holds the cause, if a new one is known.
     Unreachable(Option<&'a str>),
     /// The Cluster is shared and prefix enforcement is not confirmed, so no permissions can be granted. Holds the
-    /// reason and cause.
+    /// reason and cause. With the reason `TokenRejected`, it holds the URL that rejected a new token instead.
     Unguarded(AccessReason, &'a str),
     /// The Cluster no longer exists.
     Gone,

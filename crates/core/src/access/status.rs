@@ -22,8 +22,8 @@ const ALLOWED: &str = "Allowed";
 
 /// The outcome to report.
 pub(crate) enum Outcome<'a> {
-    /// The platform granted the access.
-    Granted(AccessInfo),
+    /// The platform granted the access. Holds the bound user name for OIDC access.
+    Granted(AccessInfo, Option<&'a str>),
     /// The request is approved and delegated. Holds the result of checking the provider's response.
     Approved(Result<(), Refused>),
     /// The request is denied or pending.
@@ -72,8 +72,13 @@ fn desired(
     now: Timestamp,
 ) -> AccessRequestStatus {
     let generation = request.metadata.generation;
+    let with_user;
     let (reason, message) = match outcome {
-        Outcome::Granted(_) | Outcome::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
+        Outcome::Granted(_, Some(user)) => {
+            with_user = format!("Cluster is ready; the permissions are bound to user {user:?}");
+            (AccessReason::Success, with_user.as_str())
+        }
+        Outcome::Granted(_, None) | Outcome::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
         Outcome::Approved(Err(refused)) => (refused.reason, refused.message.as_str()),
         Outcome::Refused(refused) => (refused.reason, refused.message.as_str()),
     };
@@ -81,7 +86,7 @@ fn desired(
     let mut desired_conditions = vec![DesiredCondition::new(ConditionType::Ready, granted, reason.as_str(), message)];
     let was_approved = ConditionType::Approved.is_true(&old.conditions);
     let (provided, access) = match outcome {
-        Outcome::Granted(access) => (false, Some(access.clone())),
+        Outcome::Granted(access, _) => (false, Some(access.clone())),
         Outcome::Approved(_) => {
             let provider = delegated_provider(request).unwrap_or_default();
             let message =

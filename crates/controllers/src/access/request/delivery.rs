@@ -15,7 +15,8 @@ use crate::providers::external::objects;
 use crate::remote::rbac::{self, MANAGER};
 
 impl AccessController {
-    /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret.
+    /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret, or as
+    /// the inner error the endpoint's URL if it rejects the token.
     pub(super) async fn write_token(
         &self,
         request: &AccessRequest,
@@ -23,7 +24,7 @@ impl AccessController {
         account: &ObjectKey,
         lifetime_secs: i64,
         name: &str,
-    ) -> Result<Option<String>, ReconcileError> {
+    ) -> Result<Result<Option<String>, String>, ReconcileError> {
         let issued = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
             let lifetime_secs = lifetime_secs.max(admin.shortest_token_secs);
@@ -32,10 +33,13 @@ impl AccessController {
         };
         let issued = tokio::time::timeout(CLUSTER_TIMEOUT, issued).await;
         let issued = issued.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
-        let Some((admin, token)) = issued else { return Ok(None) };
+        let Some((admin, token)) = issued else { return Ok(Ok(None)) };
+        if self.providers.may_be_proxied(&self.cache, &target.key) && admin.endpoint.rejects_token(&token.token).await {
+            return Ok(Err(admin.endpoint.server));
+        }
         let credential = Credential::Token(&token.token, token.expires);
         self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(Some(secret::digest(&admin.endpoint)))
+        Ok(Ok(Some(secret::digest(&admin.endpoint))))
     }
 
     /// Writes the OIDC issuer to the Secret. Returns the digest of the endpoint in the Secret.

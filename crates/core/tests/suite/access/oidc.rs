@@ -89,6 +89,21 @@ fn binds_the_requester_but_no_groups() {
 }
 
 #[test]
+fn reports_the_bound_user_and_reads_a_hyphen_as_no_prefix() {
+    for (prefix, user) in [("-", "jane"), ("https://issuer.example.com#", "https://issuer.example.com#jane")] {
+        let mut issuer = issuer();
+        issuer["usernamePrefix"] = json!(prefix);
+        let mut fixture = fixture_with_issuer(issuer, json!(["OIDC"]));
+        request_access(&mut fixture, "OIDC", "jane");
+        let status = fixture.expect("team", "a", ("Granted", "Success"));
+        assert_eq!(status["message"], format!("Cluster is ready; the permissions are bound to user {user:?}"));
+        let objects = fixture.remote.values().flat_map(|objects| objects.values());
+        let bound: Vec<&Value> = objects.filter_map(|object| object.pointer("/subjects/0/name")).collect();
+        assert_eq!(bound, [user]);
+    }
+}
+
+#[test]
 fn changing_type_replaces_identity_and_secret() {
     let mut fixture = fixture_with_issuer(issuer(), json!(["Token", "OIDC"]));
     request_access(&mut fixture, "Token", "jane");
