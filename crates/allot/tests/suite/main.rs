@@ -29,6 +29,7 @@ mod garden;
 mod harness;
 mod kind;
 mod kube_rs;
+mod kubeconfigs;
 mod local_platform;
 mod merge;
 mod oidc;
