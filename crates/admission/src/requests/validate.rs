@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::requests::{
     AccessPolicySpec, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
-    ClusterRequestSpec, ClusterSpec, Permission, PurposeSpec, TraitEquivalenceSpec,
+    ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::{Forecast, Snapshot, Version, forecast, is_well_formed};
@@ -12,6 +12,7 @@ use allotment_machinery::duration::Duration;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use allotment_machinery::quantity::Quantity;
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -28,7 +29,10 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
         }
     }
     match request.kind {
-        "ClusterProvider" => with_spec(object, report, provider),
+        "ClusterProvider" => {
+            let published = Vec::<Profile>::deserialize(&request.old_object["status"]["profiles"]).unwrap_or_default();
+            with_spec(object, report, |spec, report| provider(spec, &published, report));
+        }
         "Cluster" => {
             let (new, old) = (&object["spec"]["clusterProviderRef"], &request.old_object["spec"]["clusterProviderRef"]);
             // The previous provider would never see the Cluster's deletion and would leak its resources.
@@ -67,7 +71,7 @@ pub(crate) fn with_spec<T: DeserializeOwned>(object: &Value, report: &mut Report
     }
 }
 
-fn provider(provider: &ClusterProviderSpec, report: &mut Report) {
+fn provider(provider: &ClusterProviderSpec, published: &[Profile], report: &mut Report) {
     let path = spec().child("package");
     if provider.package.trim().is_empty() {
         report.errors.push(FieldError::required(&path, "builtin:<name>, an image, or a path"));
@@ -77,6 +81,17 @@ fn provider(provider: &ClusterProviderSpec, report: &mut Report) {
     }
     for (index, secret) in provider.package_pull_secret.iter().enumerate() {
         name(&secret.name, &spec().child("packagePullSecret").index(index).child("name"), report);
+    }
+    for (index, restriction) in provider.restrictions.iter().enumerate() {
+        let path = spec().child("restrictions").index(index);
+        unique_names(&restriction.profiles, &path.child("profiles"), report);
+        selectors::check(&restriction.allowed_namespaces, &path.child("allowedNamespaces"), report);
+        for name in restriction.profiles.iter().filter(|name| !published.iter().any(|it| it.is_named(name))) {
+            report.warnings.push(format!(
+                "{}: the provider publishes no profile or ProviderConfig {name:?}, so this name restricts nothing yet",
+                path.child("profiles")
+            ));
+        }
     }
 }
 

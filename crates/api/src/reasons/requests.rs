@@ -17,8 +17,8 @@ string_enums! {
         Success,
         /// Denied: a requested Purpose does not exist. List the Purposes with `kubectl get purposes`.
         UnknownPurpose,
-        /// Denied: a Purpose's `allowedNamespaces` does not select the request's namespace. Ask an operator to label
-        /// the namespace.
+        /// Denied: the `allowedNamespaces` of a Purpose, or of the matching profiles, does not select the request's
+        /// namespace. Ask an operator to label the namespace.
         NamespaceNotAllowed,
         /// Denied: with TraitEquivalences applied, the request both requires and excludes a trait. Fix `spec.traits`.
         ConflictingTraits,
@@ -44,7 +44,7 @@ string_enums! {
     FindingReason {
         /// The Purpose does not exist.
         UnknownPurpose,
-        /// The Purpose does not allow the request's namespace.
+        /// The Purpose or the profile does not allow the request's namespace.
         NamespaceNotAllowed,
         /// The provider is not ready.
         NoReadyProvider,

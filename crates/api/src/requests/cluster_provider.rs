@@ -1,6 +1,6 @@
 //! ClusterProvider: a provisioner of clusters and the profiles that it publishes.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,38 @@ pub struct ClusterProviderSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub package_pull_secret: Vec<NameRef>,
+    /// Limits profiles to the requests of some namespaces. A namespace must match every entry that applies to a
+    /// profile. Profiles without an entry serve all namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub restrictions: Vec<ProfileRestriction>,
+}
+
+/// The namespaces that can use some or all of a provider's profiles.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProfileRestriction {
+    /// Names of profiles, or of ProviderConfigs to restrict all of their profiles. If empty, the entry applies to all
+    /// profiles of the provider.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 253)))]
+    pub profiles: Vec<String>,
+    /// Selects the namespaces whose requests can get a new, spare or shared Cluster of these profiles.
+    pub allowed_namespaces: LabelSelector,
+}
+
+impl ProfileRestriction {
+    /// Returns whether the restriction applies to `profile`.
+    pub fn applies_to(&self, profile: &Profile) -> bool {
+        self.profiles.is_empty() || self.profiles.iter().any(|name| profile.is_named(name))
+    }
+}
+
+impl Profile {
+    /// Returns whether the profile or its ProviderConfig has this name.
+    pub fn is_named(&self, name: &str) -> bool {
+        self.name == name || self.provider_config_ref.as_ref().is_some_and(|config| config.name == name)
+    }
 }
 
 /// Readiness and profiles of the provider.

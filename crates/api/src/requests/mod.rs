@@ -31,8 +31,8 @@ pub use cluster::{
     Tenant,
 };
 pub use cluster_provider::{
-    AccessBy, ClusterProvider, ClusterProviderSpec, ClusterProviderStatus, OidcIssuer, Profile, SupportedTrait,
-    SupportedVersion,
+    AccessBy, ClusterProvider, ClusterProviderSpec, ClusterProviderStatus, OidcIssuer, Profile, ProfileRestriction,
+    SupportedTrait, SupportedVersion,
 };
 pub use cluster_request::{ClusterRequest, ClusterRequestSpec, ClusterRequestStatus, Finding};
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};

@@ -11,6 +11,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::aggregate::{DEFAULT_IDLE_GRACE, retention};
+use super::displacement::gives_way;
 use super::new_cluster::ceilings;
 use super::plan::{ClusterPlan, ConfirmAbsent};
 use super::request::{mark_lost, patch_tenants, release_write, tenant_of, to_value};
@@ -45,6 +46,9 @@ pub fn decide_cluster(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> C
     }
     if let Some(write) = inherit_from_purposes(snapshot, cluster) {
         return ClusterPlan::FollowPurposes(write);
+    }
+    if gives_way(snapshot, cluster, now) {
+        return delete(cluster);
     }
     match decide_idle(snapshot, cluster, !is_used(snapshot, cluster), now) {
         // The status lists dependents only while the Cluster is terminating.
@@ -110,7 +114,7 @@ fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Op
 }
 
 /// Returns whether the Cluster has an active tenant or AccessRequest.
-fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+pub(super) fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     snapshot.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
@@ -275,6 +279,12 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
     if annotation(metadata, names::DRAINING).is_none() {
         return ClusterPlan::MarkDraining(mark(names::DRAINING));
     }
+    delete(cluster)
+}
+
+/// Plans a conditional deletion, which fails if a request has joined the Cluster meanwhile.
+fn delete(cluster: &Cluster) -> ClusterPlan {
+    let metadata = &cluster.metadata;
     ClusterPlan::Delete(Write::Delete {
         kind: Kind::Cluster,
         key: ObjectKey::of(metadata),

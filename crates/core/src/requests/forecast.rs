@@ -11,6 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::Aggregated;
 use super::binding::Binding;
+use super::displacement::Room;
 use super::prefixes;
 use super::select::{Placement, Refusal};
 use super::snapshot::Snapshot;
@@ -36,7 +37,7 @@ pub enum Forecast {
         /// The reason why the proposed prefix would not be honored, if any.
         prefix: Option<PrefixReason>,
     },
-    /// A Cluster would be created for the request.
+    /// A Cluster would be created for the request, possibly in place of a spare.
     NewCluster {
         /// The selected ClusterProvider.
         provider: String,
@@ -87,7 +88,12 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
         Binding::Blocked { message } => return Forecast::Waiting { message },
     }
     match destination(snapshot, request, now) {
-        Destination::Refused(refusal) => Forecast::Refused(refusal),
+        Destination::Refused(refusal) => match Room::for_request(snapshot, request, now) {
+            Some(Room { provider, profile, version, requirements, .. }) => {
+                Forecast::NewCluster { provider, profile, version, prefix: not_honored(request, &requirements, &[]) }
+            }
+            None => Forecast::Refused(refusal),
+        },
         Destination::NoNamespace { message } => Forecast::Waiting { message },
         Destination::Existing { cluster, requirements } => {
             let tenants = snapshot.clusters.get(&cluster).map_or(&[][..], |cluster| &cluster.spec.tenants);

@@ -16,6 +16,7 @@ mod batch;
 mod binding;
 mod cluster;
 mod deprecated;
+mod displacement;
 mod expressions;
 mod findings;
 mod forecast;

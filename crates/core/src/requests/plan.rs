@@ -157,7 +157,7 @@ pub enum ClusterPlan {
     MarkUsed(Write),
     /// Stop accepting requests. The write is conditional, so it cannot race with a new tenant.
     MarkDraining(Write),
-    /// Delete the idle Cluster.
+    /// Delete the idle Cluster, or a spare that gives way to a request.
     Delete(Write),
     /// Mark a tenant's request as having lost the Cluster, before a forced deletion completes.
     NoteLost(Write),

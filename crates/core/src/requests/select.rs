@@ -74,6 +74,15 @@ pub(crate) struct Search<'a> {
     pub(crate) now: Timestamp,
 }
 
+/// The user of a new Cluster.
+#[derive(Clone, Copy)]
+pub(crate) enum Consumer<'a> {
+    /// A request in this namespace.
+    Request(&'a str),
+    /// The pool of spares of a Purpose.
+    Pool,
+}
+
 /// Returns whether a Cluster that lists the Purpose counts against its `maxClusters`.
 ///
 /// A manually created Cluster counts only in the Purpose's Cluster namespace or in one of its allowed namespaces.
@@ -139,12 +148,11 @@ impl Snapshot {
         let purposes: BTreeSet<String> = request.spec.purposes.iter().cloned().collect();
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
         let search = Search { purposes: &purposes, requirements, from, now };
-        let existing = if requirements.dedicated { self.best_spare(&search) } else { self.best_shared(&search) };
-        if let Some(cluster) = existing {
+        if let Some(cluster) = self.best_existing(&search) {
             return Placement::Existing { cluster };
         }
         let full = purposes.iter().find_map(|name| self.purpose_is_full(name));
-        match (self.best_profile(requirements), full) {
+        match (self.best_profile(requirements, Consumer::Request(from), &[]), full) {
             (Some((provider, profile, chosen)), None) => Placement::New { provider, profile, version: chosen.text },
             (Some(_), Some((purpose, count))) => {
                 let message = format!(
@@ -156,14 +164,14 @@ impl Snapshot {
                 let reason = RequestReason::MaxClustersReached;
                 Placement::None(self.refusal(&search, reason, message, detail))
             }
-            (None, _) if self.waits_for_profile(requirements) => {
+            (None, _) if self.full_profiles(requirements, from).next().is_some() => {
                 let reason = RequestReason::MaxClustersReached;
                 let message = "no existing Cluster can accept the request, and every matching profile has reached its \
                  maxClusters limit; waiting for a Cluster to be deleted";
                 Placement::None(self.refusal(&search, reason, message.to_owned(), None))
             }
             (None, _) => {
-                let (reason, message) = self.closest_mismatch(requirements);
+                let (reason, message) = self.closest_mismatch(requirements, from);
                 Placement::None(self.refusal(&search, reason, message, None))
             }
         }
@@ -197,6 +205,11 @@ impl Snapshot {
         Some(Timestamp::from_second(deadline).unwrap_or(Timestamp::MAX))
     }
 
+    /// Selects the existing Cluster that a request would join.
+    pub(crate) fn best_existing(&self, search: &Search<'_>) -> Option<ObjectKey> {
+        if search.requirements.dedicated { self.best_spare(search) } else { self.best_shared(search) }
+    }
+
     fn best_shared(&self, search: &Search<'_>) -> Option<ObjectKey> {
         let eligible = self.shared.iter().filter_map(|(shape, members)| {
             let rank = self.rank_shape(shape, search)?;
@@ -216,6 +229,9 @@ impl Snapshot {
             return None;
         }
         let profile = self.profiles.get(&shape.provider)?.get(&shape.profile)?;
+        if !self.profile_allows(profile, from) {
+            return None;
+        }
         let version = matching_version(&shape.version, requirements)?;
         let required = requirements.demands.iter().filter(|demand| !demand.optional);
         required.clone().all(|demand| demand.expression.holds(&profile.traits)).then(|| Rank {
@@ -282,14 +298,40 @@ impl Snapshot {
         })
     }
 
-    pub(crate) fn best_profile(&self, requirements: &Aggregated) -> Option<(String, String, ChosenVersion)> {
+    /// Returns whether `consumer` may get a new Cluster of a profile. A spare has no namespace to check, so it uses a
+    /// restricted profile only if its Purpose lists the profile.
+    pub(crate) fn may_use(
+        &self,
+        consumer: Consumer<'_>,
+        requirements: &Aggregated,
+        provider: &str,
+        profile: &ProfileEntry,
+    ) -> bool {
+        match consumer {
+            Consumer::Request(namespace) => self.profile_allows(profile, namespace),
+            Consumer::Pool => {
+                profile.allowed_namespaces.is_empty()
+                    || position(requirements, provider, &profile.profile.name) != usize::MAX
+            }
+        }
+    }
+
+    /// Selects the provider, profile and version for a new Cluster, as if the Clusters in `freed` did not exist.
+    pub(crate) fn best_profile(
+        &self,
+        requirements: &Aggregated,
+        consumer: Consumer<'_>,
+        freed: &[&Cluster],
+    ) -> Option<(String, String, ChosenVersion)> {
         let eligible = self.candidate_profiles(requirements).filter_map(|(provider, name, profile)| {
             let required = requirements.demands.iter().filter(|demand| !demand.optional);
             if !profile.ready || !required.clone().all(|demand| demand.expression.holds(&profile.traits)) {
                 return None;
             }
             let chosen = profile.versions.choose(requirements.version.as_ref()).ok()?;
-            if self.profile_is_full(provider, name, profile) {
+            if !self.may_use(consumer, requirements, provider, profile)
+                || self.profile_is_full(provider, name, profile, freed)
+            {
                 return None;
             }
             let rank = Rank {
@@ -328,12 +370,26 @@ impl Snapshot {
     }
 
     /// Returns whether a profile has reached `maxClusters`. Terminating Clusters count, as they still use resources.
-    fn profile_is_full(&self, provider: &str, name: &str, profile: &ProfileEntry) -> bool {
+    /// Those in `freed` do not.
+    pub(crate) fn profile_is_full(
+        &self,
+        provider: &str,
+        name: &str,
+        profile: &ProfileEntry,
+        freed: &[&Cluster],
+    ) -> bool {
         let Some(limit) = profile.profile.max_clusters.map(|limit| usize::try_from(limit).unwrap_or(0)) else {
             return false;
         };
-        self.clusters_of_profile(provider, name) >= limit
+        let freed = freed.iter().filter(|cluster| has_profile(cluster, provider, name)).count();
+        self.clusters_of_profile(provider, name).saturating_sub(freed) >= limit
     }
+}
+
+/// Returns whether a Cluster was created from the given profile.
+pub(crate) fn has_profile(cluster: &Cluster, provider: &str, profile: &str) -> bool {
+    let reference = &cluster.spec.cluster_provider_ref;
+    reference.name == provider && reference.profile == profile
 }
 
 /// Returns the namespace of a manually created Cluster.

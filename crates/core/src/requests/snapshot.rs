@@ -20,6 +20,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Profile, Purpose,
     PurposeSpec, Tenant,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::expressions::Equivalences;
 use super::findings::Members;
@@ -72,6 +73,8 @@ pub(crate) struct ProfileEntry {
     /// The traits without `optInTrait`, if the profile has one.
     pub(crate) traits_without_opt_in: Option<BTreeSet<String>>,
     pub(crate) versions: SupportedVersions,
+    /// The selectors that a request's namespace must match, from the ClusterProvider's `spec.restrictions`.
+    pub(crate) allowed_namespaces: Vec<LabelSelector>,
     pub(crate) profile: Profile,
 }
 
@@ -100,6 +103,8 @@ pub struct Snapshot {
     class_of: KeyMap<ObjectKey, (Origin, ClusterClass)>,
     /// Spare Clusters without a tenant, by Purpose.
     pub(crate) unused_spares: BTreeMap<String, BTreeSet<ObjectKey>>,
+    /// All spare Clusters without a tenant, including draining and terminating ones.
+    pub(crate) all_spares: BTreeSet<ObjectKey>,
     pub(crate) by_purpose: BTreeMap<String, BTreeSet<ObjectKey>>,
     pub(crate) by_provider: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Clusters by provider and profile, including terminating ones.
@@ -169,6 +174,7 @@ impl Snapshot {
             classes: BTreeMap::new(),
             class_of: KeyMap::new(),
             unused_spares: BTreeMap::new(),
+            all_spares: BTreeSet::new(),
             by_purpose: BTreeMap::new(),
             by_provider: BTreeMap::new(),
             by_profile: BTreeMap::new(),
@@ -277,6 +283,11 @@ impl Snapshot {
     /// Returns the ClusterRequests that are not a tenant of any Cluster.
     pub fn waiting(&self) -> impl Iterator<Item = &ObjectKey> {
         self.waiting.all()
+    }
+
+    /// Returns one request of each group that waits because of a `maxClusters` limit.
+    pub(crate) fn waiting_at_limit(&self) -> impl Iterator<Item = &ClusterRequest> {
+        self.waiting.first_at_limit().filter_map(|key| self.request(key))
     }
 
     /// Returns how long a waiting request's findings can stay stale. Findings are informational, so the period grows
@@ -389,6 +400,13 @@ impl Snapshot {
         let no_labels = BTreeMap::new();
         let labels = self.namespaces.get(namespace).unwrap_or(&no_labels);
         purpose.allowed_namespaces.as_ref().is_none_or(|selector| selects(selector, labels))
+    }
+
+    /// Returns whether the profile serves requests from the namespace. A restricted profile denies a namespace that is
+    /// not cached yet, because a selector such as `NotIn` would match its missing labels.
+    pub(crate) fn profile_allows(&self, profile: &ProfileEntry, namespace: &str) -> bool {
+        let is_selected = |selector| self.namespaces.get(namespace).is_some_and(|labels| selects(selector, labels));
+        profile.allowed_namespaces.iter().all(is_selected)
     }
 }
 

@@ -8,6 +8,7 @@
 //!   create duplicates.
 //! - Surplus spares are deleted after their grace period, least useful first.
 //! - If spares keep failing after they were provisioned, at most twice `warm` exist.
+//! - A spare never takes capacity that a waiting request can use. See the `displacement` module.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +19,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::{Aggregated, aggregate};
+use super::displacement::is_claimed;
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::PurposePlan;
 use super::request::{create, to_value};
-use super::select::unmet_traits;
+use super::select::{Consumer, unmet_traits};
 use super::snapshot::Snapshot;
 use crate::conditions::DesiredCondition;
 use crate::fleet;
@@ -98,7 +100,7 @@ pub fn decide_purpose(
     }
     let requirements = spare_requirements(snapshot, name);
     let ranked = rank(snapshot, name, requirements.as_ref(), now);
-    let (condition, again) = match pool_state(snapshot, name, purpose, requirements.as_ref(), &ranked, proposals) {
+    let (condition, again) = match pool_state(snapshot, name, purpose, requirements.as_ref(), &ranked, now, proposals) {
         PoolState::Next(plan) => return plan,
         PoolState::Full { again } => {
             let ready = ranked.count_ready(snapshot);
@@ -125,6 +127,7 @@ fn pool_state(
     purpose: &Purpose,
     requirements: Option<&Aggregated>,
     ranked: &Ranked<'_>,
+    now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> PoolState {
     if ranked.available().count() >= ranked.warm {
@@ -161,11 +164,20 @@ fn pool_state(
         );
         return PoolState::Missing(SparesReason::MaxClustersReached, message);
     }
-    let Some((provider, profile, version)) = snapshot.best_profile(requirements) else {
+    let Some((provider, profile, version)) = snapshot.best_profile(requirements, Consumer::Pool, &[]) else {
         let message = "cannot create a spare Cluster: no profile of a ready ClusterProvider both matches the Purpose and has \
          capacity";
-        return PoolState::Missing(SparesReason::NoProfileFits, message.to_owned());
+        let mut profiles = snapshot.profiles.values().flat_map(BTreeMap::values);
+        let hint = match profiles.any(|profile| !profile.allowed_namespaces.is_empty()) {
+            true => "; to use a profile that is limited to some namespaces, list it in spec.profiles",
+            false => "",
+        };
+        return PoolState::Missing(SparesReason::NoProfileFits, format!("{message}{hint}"));
     };
+    if is_claimed(snapshot, name, &provider, &profile, now) {
+        let message = "cannot create a spare Cluster yet: a waiting request needs the capacity under maxClusters";
+        return PoolState::Missing(SparesReason::MaxClustersReached, message.to_owned());
+    }
     let recorded = annotation(&purpose.metadata, names::SPARE_NAME).and_then(ObjectKey::parse);
     match recorded.filter(|key| key.namespace == namespace && !snapshot.clusters.contains_key(key)) {
         Some(key) => {
@@ -256,7 +268,11 @@ fn rank<'a>(snapshot: &'a Snapshot, name: &str, requirements: Option<&Aggregated
 }
 
 fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated, now: Timestamp) -> Usefulness {
-    let fits = snapshot.profile_of(cluster).is_none_or(|profile| unmet_traits(profile, requirements).is_empty());
+    let fits = snapshot.profile_of(cluster).is_none_or(|profile| {
+        let provider = &cluster.spec.cluster_provider_ref.name;
+        unmet_traits(profile, requirements).is_empty()
+            && snapshot.may_use(Consumer::Pool, requirements, provider, profile)
+    });
     if !fits || cluster.spec.dedicated != Some(requirements.dedicated) || snapshot.is_overdue(cluster, now) {
         return Usefulness::Useless;
     }

@@ -19,6 +19,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::displacement::displaced;
 use super::request::{decide_request, to_value};
 use super::snapshot::{Object, ObjectKind, Snapshot};
 use super::spares::decide_purpose;
@@ -227,6 +228,10 @@ impl WhatIf {
                     return Err(WhatIfError::Steps { kind, key: next.key().clone(), times: MAX_RECONCILES });
                 }
                 writes += self.decide(Subject::Request, next.key())?;
+            } else if let Some(spare) = displaced(&self.snapshot, self.now).pop_first() {
+                self.snapshot.delete(ObjectKind::Cluster, &spare);
+                self.created_clusters.retain(|created| *created != spare);
+                writes += 1;
             } else if let Some(next) = purposes.pop_first() {
                 writes += self.decide(Subject::Purpose, &next)?;
             } else {

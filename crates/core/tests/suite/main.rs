@@ -11,6 +11,7 @@ mod opt_in;
 mod payloads;
 mod placement;
 mod properties;
+mod restrictions;
 mod scheduling;
 mod spares;
 mod status;

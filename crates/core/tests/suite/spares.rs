@@ -272,3 +272,75 @@ fn dry_run_selects_the_spare() {
     let placement = fixture.scheduler.snapshot.place(&manifest, &aggregated, fixture.store.time());
     assert!(matches!(&placement, Placement::Existing { cluster } if fixture.clusters().1 == [cluster.to_string()]));
 }
+
+fn older() -> Value {
+    json!({"purposes": ["mcp"], "kubernetes": {"version": "1.30"}})
+}
+
+#[test]
+fn spare_gives_way_to_a_request_that_it_cannot_serve() {
+    for dedicated in [true, false] {
+        let mut fixture = fixture(json!({"dedicated": dedicated, "warm": 2, "maxClusters": 2, "idleGrace": "1h"}));
+        let (_, before) = fixture.clusters();
+        assert_eq!(fixture.create_request("old", older())["status"]["status"], "Granted");
+        let (used, spares) = fixture.clusters();
+        assert_eq!((used.len(), spares), (1, before[1..].to_vec()), "only one spare is deleted");
+    }
+}
+
+#[test]
+fn spare_of_another_purpose_gives_way_in_a_full_profile() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 2}));
+    let mut profiles = fixture.store.get("ClusterProvider", "", "local").expect("exists")["status"]["profiles"].clone();
+    profiles[0]["maxClusters"] = json!(2);
+    fixture.store.edit("ClusterProvider", "", "local", &json!({"status": {"profiles": profiles}}));
+    assert_eq!(fixture.create_request("r", json!({"purposes": ["workload"]}))["status"]["status"], "Granted");
+    assert_eq!((fixture.clusters().0.len(), fixture.clusters().1.len()), (1, 1));
+
+    fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "r")));
+    fixture.converge();
+    fixture.advance(300);
+    assert_eq!((fixture.clusters().0.len(), fixture.clusters().1.len()), (0, 2), "the pool refills");
+}
+
+#[test]
+fn spares_stay_if_deleting_them_would_not_help() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 1, "maxClusters": 1}));
+    let (_, before) = fixture.clusters();
+    fixture.create_request("fills-platform", json!({"purposes": ["platform"]}));
+    for (name, spec, reason) in [
+        ("unknown", json!({"purposes": ["mcp"], "kubernetes": {"version": "1.99"}}), "VersionNotOffered"),
+        ("both", json!({"purposes": ["mcp", "platform"]}), "MaxClustersReached"),
+    ] {
+        assert_eq!(fixture.create_request(name, spec)["status"]["reason"], reason);
+        assert_eq!(fixture.clusters().1, before, "{name}");
+    }
+}
+
+#[test]
+fn freed_capacity_is_kept_for_the_request_during_a_slow_deletion() {
+    let mut fixture = fixture(json!({"dedicated": true, "warm": 2, "maxClusters": 2}));
+    let spares: Vec<ObjectKey> = fixture.store.all("Cluster").map(|(key, _)| key.clone()).collect();
+    let set_finalizers = |store: &mut Store, key: &ObjectKey, finalizers: Value| {
+        store.edit("Cluster", &key.namespace, &key.name, &json!({"metadata": {"finalizers": finalizers}}));
+    };
+    for key in &spares {
+        set_finalizers(&mut fixture.store, key, json!(["example.com/slow"]));
+    }
+    assert_eq!(fixture.create_request("old", older())["status"]["reason"], "MaxClustersReached");
+    let terminating = fixture.store.all("Cluster").filter(|(_, it)| it["metadata"].get("deletionTimestamp").is_some());
+    assert_eq!(terminating.map(|(key, _)| key).collect::<Vec<_>>(), [&spares[0]]);
+
+    // The Purpose is reconciled before the request.
+    set_finalizers(&mut fixture.store, &spares[0], json!([]));
+    fixture.scheduler.observe(&fixture.store, usize::MAX);
+    while let Some(result) = fixture.scheduler.step_purpose(&mut fixture.store, "mcp", &mut fixture.names) {
+        result.expect("no concurrent writes");
+        fixture.scheduler.observe(&fixture.store, usize::MAX);
+    }
+    assert_eq!(fixture.clusters().1.len(), 1, "no spare takes the capacity");
+
+    fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "old")));
+    fixture.converge();
+    assert_eq!(fixture.clusters().1.len(), 2, "the pool refills once the request is withdrawn");
+}

@@ -266,7 +266,7 @@ proptest! {
         for key in &keys {
             store.put(manifest(&key.name, &params));
         }
-        let initial_clusters = store.all("Cluster").count();
+        let initial: Vec<ObjectKey> = store.all("Cluster").map(|(key, _)| key.clone()).collect();
         converge(&mut store, &mut scheduler, &mut names);
         let mut granted: BTreeMap<bool, usize> = BTreeMap::new();
         for key in &keys {
@@ -280,7 +280,10 @@ proptest! {
                 WhatIfOutcome::Undecided => prop_assert!(false, "{key} was not decided"),
             }
         }
-        prop_assert_eq!(store.all("Cluster").count(), initial_clusters + what_if.created_clusters().len());
+        // A spare can give way, and a new Cluster can get its name.
+        let created = what_if.created_clusters();
+        let remaining = initial.iter().filter(|key| what_if.snapshot().cluster(key).is_some() && !created.contains(key));
+        prop_assert_eq!(store.all("Cluster").count(), remaining.count() + created.len());
         prop_assert_eq!(what_if.run().expect("the simulation converges"), 0, "reconciling again must not write");
     }
 }

@@ -8,17 +8,22 @@ use allotment_api::reasons::{FindingReason, RequestReason};
 use super::{Refusal, Search, is_usable_from, matching_version, quoted, unmet_demands, unmet_traits};
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Candidates, Unmet};
+use crate::requests::namespaces::format_selector;
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
 
 /// Maximum number of alternative Purposes or versions that a message lists.
 const MAX_SUGGESTIONS: usize = 8;
 
 impl Snapshot {
-    /// Returns whether some profile is ruled out only by its `maxClusters` limit.
-    pub(super) fn waits_for_profile(&self, requirements: &Aggregated) -> bool {
-        self.candidate_profiles(requirements).any(|(provider, name, profile)| {
-            let unmet = self.unmet_by_profile(provider, name, profile, requirements);
-            matches!(unmet.as_slice(), [(FindingReason::MaxClustersReached, _)])
+    /// Returns the provider and name of each profile that is ruled out only by its `maxClusters` limit.
+    pub(crate) fn full_profiles(
+        &self,
+        requirements: &Aggregated,
+        from: &str,
+    ) -> impl Iterator<Item = (&String, &String)> {
+        self.candidate_profiles(requirements).filter_map(move |(provider, name, profile)| {
+            let unmet = self.unmet_by_profile(provider, name, profile, requirements, from);
+            matches!(unmet.as_slice(), [(FindingReason::MaxClustersReached, _)]).then_some((provider, name))
         })
     }
 
@@ -28,8 +33,12 @@ impl Snapshot {
         name: &str,
         profile: &ProfileEntry,
         requirements: &Aggregated,
+        from: &str,
     ) -> Vec<Unmet> {
         let mut unmet = Vec::new();
+        if !self.profile_allows(profile, from) {
+            unmet.push((FindingReason::NamespaceNotAllowed, from.to_owned()));
+        }
         if !profile.ready {
             unmet.push((FindingReason::NoReadyProvider, String::new()));
         }
@@ -37,16 +46,18 @@ impl Snapshot {
         if let Err(reason) = profile.versions.choose(requirements.version.as_ref()) {
             unmet.push((reason, requirements.version_text.clone()));
         }
-        if self.profile_is_full(provider, name, profile) {
+        if self.profile_is_full(provider, name, profile, &[]) {
             unmet.push((FindingReason::MaxClustersReached, format!("{provider}/{name}")));
         }
         unmet
     }
 
-    fn offered(&self, origin: &Origin, requirements: &Aggregated) -> Offered<'_> {
+    fn offered(&self, origin: &Origin, search: &Search<'_>) -> Offered<'_> {
+        let profile = self.profiles.get(&origin.provider).and_then(|profiles| profiles.get(&origin.profile));
         Offered {
-            profile: self.profiles.get(&origin.provider).and_then(|profiles| profiles.get(&origin.profile)),
-            fits: matching_version(&origin.version, requirements).is_some(),
+            profile,
+            allowed: profile.is_none_or(|profile| self.profile_allows(profile, search.from)),
+            fits: matching_version(&origin.version, search.requirements).is_some(),
         }
     }
 
@@ -63,8 +74,8 @@ impl Snapshot {
     }
 
     /// Returns a message suffix that lists the versions of otherwise eligible profiles.
-    fn offered_versions(&self, requirements: &Aggregated) -> String {
-        let profiles = self.candidate_profiles(requirements).map(|(.., profile)| profile);
+    fn offered_versions(&self, requirements: &Aggregated, from: &str) -> String {
+        let profiles = self.allowed_profiles(requirements, from);
         let eligible: Vec<_> =
             profiles.filter(|profile| profile.ready && unmet_traits(profile, requirements).is_empty()).collect();
         let versions: BTreeSet<_> =
@@ -81,10 +92,35 @@ impl Snapshot {
         }
     }
 
-    /// Returns the reason and message for the profile that passed the most filters.
-    pub(super) fn closest_mismatch(&self, requirements: &Aggregated) -> (RequestReason, String) {
+    fn allowed_profiles(&self, requirements: &Aggregated, from: &str) -> impl Iterator<Item = &ProfileEntry> {
         let profiles = self.candidate_profiles(requirements).map(|(.., profile)| profile);
-        let mismatches = profiles.map(|profile| {
+        profiles.filter(move |profile| self.profile_allows(profile, from))
+    }
+
+    /// Returns a message if a profile that does not allow the namespace matches better than all that do.
+    fn restriction_message(&self, requirements: &Aggregated, from: &str) -> Option<String> {
+        let fit = |profile: &ProfileEntry| {
+            let has_traits = unmet_demands(profile, requirements).next().is_none();
+            (has_traits, has_traits && profile.versions.choose(requirements.version.as_ref()).is_ok())
+        };
+        let denied = self.candidate_profiles(requirements).filter(|(.., profile)| !self.profile_allows(profile, from));
+        let (provider, name, profile) = denied.min_by_key(|(.., profile)| Reverse(fit(profile)))?;
+        (Some(fit(profile)) > self.allowed_profiles(requirements, from).map(fit).max()).then(|| {
+            let selectors: Vec<String> = profile.allowed_namespaces.iter().map(format_selector).collect();
+            format!(
+                "profile {provider}/{name} does not allow namespace {from:?}; use a namespace whose labels match {}, or \
+                 ask an operator to change spec.restrictions of ClusterProvider {provider:?}",
+                selectors.join(" and ")
+            )
+        })
+    }
+
+    /// Returns the reason and message for the profile that passed the most filters.
+    pub(super) fn closest_mismatch(&self, requirements: &Aggregated, from: &str) -> (RequestReason, String) {
+        if let Some(message) = self.restriction_message(requirements, from) {
+            return (RequestReason::NamespaceNotAllowed, message);
+        }
+        let mismatches = self.allowed_profiles(requirements, from).map(|profile| {
             if !profile.ready {
                 return (RequestReason::NoReadyProvider, Vec::new());
             }
@@ -112,7 +148,10 @@ impl Snapshot {
                 } else {
                     format!("version {:?}", requirements.version_text)
                 };
-                format!("no profile with the required traits offers {version}{}", self.offered_versions(requirements))
+                format!(
+                    "no profile with the required traits offers {version}{}",
+                    self.offered_versions(requirements, from)
+                )
             }
             RequestReason::OnlyDeprecatedVersions => match requirements.version_text.as_str() {
                 "" => {
@@ -139,14 +178,14 @@ impl Snapshot {
         let mut candidates =
             Candidates::with_capacity(self.profiles.len() + self.classes.values().map(BTreeMap::len).sum::<usize>());
         for (provider, name, profile) in self.candidate_profiles(search.requirements) {
-            let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements);
+            let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements, search.from);
             if unmet.is_empty() {
                 unmet.extend(purpose_limit.clone());
             }
             candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));
         }
         for (origin, groups) in &self.classes {
-            let (offered, Origin { provider, profile, .. }) = (self.offered(origin, search.requirements), origin);
+            let (offered, Origin { provider, profile, .. }) = (self.offered(origin, search), origin);
             for (class, members) in groups {
                 let count = |overdue| {
                     let mut count = 0;
@@ -184,6 +223,8 @@ impl Snapshot {
 struct Offered<'a> {
     /// The profile, if it is published.
     profile: Option<&'a ProfileEntry>,
+    /// Whether the profile allows the request's namespace.
+    allowed: bool,
     /// Whether the version matches the request.
     fits: bool,
 }
@@ -221,6 +262,9 @@ fn unmet_in(
     }
     for demand in offered.profile.into_iter().flat_map(|profile| unmet_demands(profile, requirements)) {
         report(FindingReason::NoProfileWithTrait, &demand.written);
+    }
+    if !offered.allowed {
+        report(FindingReason::NamespaceNotAllowed, from);
     }
     if !offered.fits {
         report(FindingReason::VersionNotOffered, &requirements.version_text);

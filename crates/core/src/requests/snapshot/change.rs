@@ -95,7 +95,8 @@ impl Snapshot {
             return;
         }
         put(&mut self.namespaces, name.clone(), labels);
-        // Namespace labels determine which requests a Purpose allows and which manually created Clusters it counts.
+        // Namespace labels determine which requests a Purpose or profile allows, and which manually created Clusters
+        // a Purpose counts.
         self.dirty_requests.extend(self.waiting.in_namespace(&name).cloned());
         let counts = |purpose: &str| {
             self.manually_created.get(purpose).is_some_and(|keys| in_namespace(keys, &name).next().is_some())
@@ -212,6 +213,7 @@ impl Snapshot {
 
     /// Updates the `waiting` index for a request.
     pub(super) fn update_waiting(&mut self, key: &ObjectKey) {
+        let group_before = self.waiting.group_at_limit(key);
         let request = self.requests.get(key);
         let unbound = request
             .filter(|request| request.metadata.uid.as_ref().is_some_and(|uid| !self.tenancies.contains_key(uid)));
@@ -223,6 +225,18 @@ impl Snapshot {
             None => self.waiting.remove(key),
         };
         self.dirty_requests.extend(next);
+        if self.waiting.group_at_limit(key) != group_before {
+            // A spare may have to give way, or a Purpose may create the spare that it held back.
+            self.enqueue_displaceable_spares();
+            self.dirty_purposes.extend(self.warm.iter().cloned());
+        }
+    }
+
+    /// Enqueues all spares if a request waits for the capacity that they might use.
+    fn enqueue_displaceable_spares(&mut self) {
+        if self.waiting.first_at_limit().next().is_some() {
+            self.dirty_clusters.extend(self.all_spares.iter().cloned());
+        }
     }
 
     /// Records that the API server rejects writes to this request. Until it changes, the request does not represent
@@ -237,12 +251,14 @@ impl Snapshot {
     /// Enqueues all waiting requests, and the Purposes that want or still have spares.
     pub(super) fn enqueue_waiting(&mut self) {
         self.all_waiting_dirty = true;
+        self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().chain(self.unused_spares.keys()).cloned());
     }
 
     /// Enqueues the requests that wait for any of these Purposes, and the Purposes that want spares.
     pub(super) fn enqueue_waiting_for(&mut self, purposes: Vec<String>) {
         self.dirty_waiting_for.extend(purposes);
+        self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().cloned());
     }
 
@@ -277,8 +293,10 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
         let traits = profile.supported_traits.iter().filter_map(|supported| supported.key());
         let traits: BTreeSet<String> = traits.map(|name| equivalences.canonical(name).to_owned()).collect();
         let without = |name| traits.iter().filter(|other| *other != equivalences.canonical(name)).cloned().collect();
+        let restrictions = provider.spec.restrictions.iter().filter(|restriction| restriction.applies_to(&profile));
         let entry = ProfileEntry {
             ready,
+            allowed_namespaces: restrictions.map(|restriction| restriction.allowed_namespaces.clone()).collect(),
             traits_without_opt_in: profile.opt_in_trait.as_deref().map(without),
             traits,
             versions: SupportedVersions::of(&profile.supported_versions),

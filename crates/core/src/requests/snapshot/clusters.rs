@@ -12,7 +12,7 @@ use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
 use crate::conditions::find;
 use crate::fleet;
 use crate::requests::request::tenant_of;
-use crate::requests::spares::counted_for;
+use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
 
 impl Snapshot {
@@ -101,6 +101,11 @@ impl Snapshot {
             self.count_tenants(cluster, tenants, present);
             if let Some(purpose) = counted_for(cluster) {
                 set_member(&mut self.unused_spares, purpose.clone(), key, present);
+            }
+            match (is_spare(cluster), present) {
+                (true, true) => _ = self.all_spares.insert(key.clone()),
+                (true, false) => _ = self.all_spares.remove(key),
+                (false, _) => {}
             }
             for tenant in tenants.iter().filter(|tenant| !tenant.released) {
                 self.tenancies.set_member(tenant.request_uid.clone(), key, present);

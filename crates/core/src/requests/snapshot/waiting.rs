@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_api::names;
+use allotment_api::reasons::RequestReason;
 use allotment_api::requests::{ClusterRequest, KubernetesVersion};
 use allotment_api::traits::TraitEntry;
 use serde::Serialize;
@@ -25,6 +26,8 @@ pub(super) struct Waiting {
     groups: BTreeMap<Arc<str>, Group>,
     /// The groups that request each Purpose.
     by_purpose: BTreeMap<String, BTreeSet<Arc<str>>>,
+    /// The groups whose status reports that a `maxClusters` limit is reached.
+    at_limit: BTreeSet<Arc<str>>,
 }
 
 #[derive(Clone, Debug)]
@@ -43,7 +46,13 @@ impl Waiting {
     /// Creates an empty index. Every group has at least one representative.
     pub(super) fn new(representatives: usize) -> Self {
         let representatives = representatives.max(1);
-        Waiting { representatives, positions: BTreeMap::new(), groups: BTreeMap::new(), by_purpose: BTreeMap::new() }
+        Waiting {
+            representatives,
+            positions: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            by_purpose: BTreeMap::new(),
+            at_limit: BTreeSet::new(),
+        }
     }
 
     /// Adds or updates a request. Returns the request that was promoted in its previous group, if any.
@@ -62,6 +71,10 @@ impl Waiting {
             None => {
                 for purpose in &request.spec.purposes {
                     self.by_purpose.entry(purpose.clone()).or_default().insert(position.group.clone());
+                }
+                let reason = request.status.as_ref().map(|status| status.reason.as_str());
+                if reason == Some(RequestReason::MaxClustersReached.as_str()) {
+                    self.at_limit.insert(position.group.clone());
                 }
                 let group = Group { purposes: request.spec.purposes.clone(), members: BTreeSet::new() };
                 self.groups.insert(position.group.clone(), group);
@@ -89,6 +102,7 @@ impl Waiting {
         if group.members.is_empty()
             && let Some(group) = self.groups.remove(&name)
         {
+            self.at_limit.remove(&name);
             for purpose in group.purposes {
                 super::set_member(&mut self.by_purpose, purpose, &name, false);
             }
@@ -108,6 +122,16 @@ impl Waiting {
     pub(super) fn in_namespace<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a ObjectKey> {
         let from = self.positions.range(ObjectKey::new(namespace, "")..);
         from.map(|(key, _)| key).take_while(move |key| key.namespace == namespace)
+    }
+
+    /// Returns the first request of each group that waits because of a `maxClusters` limit.
+    pub(super) fn first_at_limit(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.at_limit.iter().filter_map(|name| self.groups.get(name)?.members.first()).map(QueueOrder::key)
+    }
+
+    /// Returns the request's group if it waits because of a `maxClusters` limit.
+    pub(super) fn group_at_limit(&self, key: &ObjectKey) -> Option<Arc<str>> {
+        self.at_limit.get(&self.positions.get(key)?.group).cloned()
     }
 
     /// Returns the representatives of all groups.
