@@ -51,6 +51,20 @@ pub(crate) fn without_defaults(crd: CustomResourceDefinition) -> CustomResourceD
     map_schemas(crd, |schema| schema.default = None)
 }
 
+/// Allows unknown fields anywhere in the status, so that an object exported from Gardener passes strict field
+/// validation. The API server then drops the status, because the kind has a status subresource.
+pub(crate) fn accepting_exported_status(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    let roots = crd.spec.versions.iter_mut().filter_map(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
+    let mut stack: Vec<_> = roots.filter_map(|root| root.properties.as_mut()?.get_mut("status")).collect();
+    while let Some(schema) = stack.pop() {
+        if schema.properties.is_some() {
+            schema.x_kubernetes_preserve_unknown_fields = Some(true);
+        }
+        stack.extend(children(schema));
+    }
+    crd
+}
+
 /// Applies `update` to every schema node of every version.
 fn map_schemas(mut crd: CustomResourceDefinition, update: fn(&mut JSONSchemaProps)) -> CustomResourceDefinition {
     let versions = crd.spec.versions.iter_mut();

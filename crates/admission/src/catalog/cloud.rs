@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::catalog::{ACCEPT_CHILD_ERRORS, CachedProfile, CloudProfileSpec};
 use allotment_core::catalog::{
     CachedShoot, Effect, Parent, Part, ProfileKey, VersionKey, dropped_in_use, dropped_versions, effects,
-    errors_from_parent_change, is_self_contained, offers, size_limit_error, validate_cloud_profile,
+    errors_from_parent_change, is_self_contained, size_limit_error, validate_cloud_profile, withdraws,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
@@ -152,7 +152,7 @@ fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, n
     let live = || dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live());
     let used: BTreeSet<VersionKey<'_>> = live().flat_map(|(_, shoot)| shoot.versions()).collect();
     let lost: BTreeSet<VersionKey<'_>> =
-        used.into_iter().filter(|key| offers(old.spec(), key) && !offers(new.spec(), key)).collect();
+        used.into_iter().filter(|key| withdraws(old.spec(), new.spec(), key)).collect();
     let mut users: BTreeMap<VersionKey<'_>, Vec<&ObjectKey>> = BTreeMap::new();
     for (shoot, uses) in live().flat_map(|(key, shoot)| shoot.versions().map(move |uses| ((key, shoot), uses))) {
         let (key, shoot) = shoot;
@@ -160,16 +160,20 @@ fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, n
             users.entry(uses).or_default().push(key);
         }
     }
-    users.into_iter().take(MAX_ERRORS).map(|(key, users)| in_use(&key, users)).collect()
+    users.into_iter().take(MAX_ERRORS).map(|(key, users)| in_use(&key, old.date(&key).is_some(), users)).collect()
 }
 
-/// Builds the error for a version in use. `key` is partial if the Shoots specify a partial version or none.
-fn in_use(key: &VersionKey<'_>, users: Vec<&ObjectKey>) -> FieldError {
+/// Builds the error for a version in use. `is_exact` is false if the Shoots specify a partial version or none.
+fn in_use(key: &VersionKey<'_>, is_exact: bool, users: Vec<&ObjectKey>) -> FieldError {
     let (path, subject) = match key {
         VersionKey::Image(image, "") => {
             (Path::new("spec").child("machineImages").key(image), "is used, without a version, by Shoots".to_owned())
         }
-        VersionKey::Kubernetes(version) if !is_full_version(version) => (
+        VersionKey::Image(image, version) if !is_exact => (
+            Path::new("spec").child("machineImages").key(image).child("versions"),
+            format!("would no longer offer version {version}, which is used by Shoots"),
+        ),
+        VersionKey::Kubernetes(version) if !is_exact => (
             Path::new("spec").child("kubernetes").child("versions"),
             format!("would no longer offer version {version}, which is used by Shoots"),
         ),
@@ -181,10 +185,6 @@ fn in_use(key: &VersionKey<'_>, users: Vec<&ObjectKey>) -> FieldError {
         list(users)
     );
     FieldError::forbidden(&path, detail)
-}
-
-fn is_full_version(version: &str) -> bool {
-    version.split('.').count() > 2
 }
 
 /// Returns whether the Shoot's private profile defines an equivalent image version itself and will keep it.

@@ -5,14 +5,17 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec};
 use allotment_core::catalog::{
-    ProfileKind, Reference, TerminatingProfile, check_switch, check_switch_usage, check_usage, reference, render,
-    used_profile,
+    ProfileKind, Reference, TerminatingProfile, check_switch, check_switch_usage, check_usage, node_limit_warnings,
+    reference, render, used_profile,
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 
 use super::lookups::{Lookup, LookupResults};
 use super::request::{ParsedRequest, Specs};
-use crate::Denial;
+use crate::warnings::bounded;
+use crate::{Denial, Operation};
+
+const GARDENER_FINALIZER: &str = "gardener";
 
 pub(super) fn required_lookups(specs: &Specs<ShootSpec>, results: &LookupResults) -> Vec<Lookup> {
     let desired = reference(&specs.new, specs.old.as_ref()).ok();
@@ -87,12 +90,29 @@ pub(super) fn validate(
 ) -> Result<Vec<String>, Denial> {
     let desired = reference(&specs.new, specs.old.as_ref()).map_err(|error| Denial::Invalid(vec![error]))?;
     let previous = previous(specs);
+    let target = target(request, &desired, results);
     let errors = if previous.as_ref() == Some(&desired) {
-        check_same_profile(request, specs, &desired, results)
+        check_same_profile(request, specs, &desired, target.as_ref())
     } else {
-        check_new_profile(request, specs, previous.as_ref(), &desired, results)
+        check_new_profile(request, specs, previous.as_ref(), &desired, target.as_ref(), results)
     };
-    if errors.is_empty() { Ok(Vec::new()) } else { Err(Denial::Invalid(errors)) }
+    if !errors.is_empty() {
+        return Err(Denial::Invalid(errors));
+    }
+    let mut warnings = Vec::from_iter(finalizer_warning(request));
+    if let Ok(target) = &target {
+        warnings.extend(node_limit_warnings(&specs.new, specs.old.as_ref(), &target.spec, &desired));
+    }
+    Ok(bounded(warnings, 0, ""))
+}
+
+/// Warns if a new Shoot still has the finalizer of the Gardener that it was exported from.
+fn finalizer_warning(request: &ParsedRequest<'_>) -> Option<String> {
+    let finalizers = request.write.object.at(&["metadata", "finalizers"])?.as_array()?;
+    let is_exported = finalizers.iter().any(|finalizer| finalizer.as_str() == Some(GARDENER_FINALIZER));
+    (request.write.operation == Operation::Create && is_exported).then(|| {
+        format!("metadata.finalizers: only Gardener removes {GARDENER_FINALIZER:?}; remove it, or it will block the deletion")
+    })
 }
 
 fn path() -> Path {
@@ -104,10 +124,10 @@ fn check_same_profile(
     request: &ParsedRequest<'_>,
     specs: &Specs<ShootSpec>,
     desired: &Reference,
-    results: &LookupResults,
+    target: Result<&Target<'_>, &String>,
 ) -> Vec<FieldError> {
     let old = specs.old.as_ref();
-    match target(request, desired, results) {
+    match target {
         Ok(target) => check_usage(&specs.new, old, &target.spec, desired, request.write.now),
         // Unchanged fields stay valid without a profile.
         Err(reason) => {
@@ -125,10 +145,11 @@ fn check_new_profile(
     specs: &Specs<ShootSpec>,
     previous: Option<&Reference>,
     desired: &Reference,
+    target: Result<&Target<'_>, &String>,
     results: &LookupResults,
 ) -> Vec<FieldError> {
     let reject = |detail: String| vec![FieldError::invalid(&path(), &desired.name, detail)];
-    let target = match target(request, desired, results) {
+    let target = match target {
         Ok(target) => target,
         Err(reason) => return reject(format!("{reason}; create or repair the profile first, or choose another one")),
     };

@@ -34,8 +34,8 @@ Examples:
 Parents can be in any of the files. Use `-` to read stdin. If any profile is invalid, prints only the errors and \
 exits with 1.
 
-Unquoted versions and dates with a missing digit are corrected with a warning. A NamespacedCloudProfile is read as \
-a PrivateCloudProfile, without its providerConfig.")]
+Unquoted versions and dates with a missing digit are corrected with a warning. A NamespacedCloudProfile is merged by \
+Gardener's rules, without its providerConfig.")]
 pub(crate) struct CatalogRender {
     /// Files or directories with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]

@@ -458,3 +458,40 @@ fn examples_lint_and_render() {
     let parsed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(parsed["versions"][0]["shoots"][0], "team-green/shop", "{parsed}");
 }
+
+#[test]
+fn commands_follow_lifecycles_and_the_dates_of_a_namespaced_profile() {
+    embedded_only!("uses no server");
+    let central = "
+apiVersion: core.gardener.cloud/v1beta1
+kind: CloudProfile
+metadata: {name: central}
+spec:
+  type: aws
+  limits: {maxNodesTotal: 3}
+  kubernetes:
+    versions:
+    - {version: 1.31.0}
+    - {version: 1.30.2, expirationDate: '2098-01-01T00:00:00Z'}
+    - {version: 1.29.1, lifecycle: [{classification: supported}, {classification: expired, startTime: '2025-01-08T00:00:00Z'}]}
+";
+    let team = "
+apiVersion: core.gardener.cloud/v1beta1
+kind: NamespacedCloudProfile
+metadata: {name: own, namespace: team}
+spec:
+  parent: {kind: CloudProfile, name: central}
+  limits: {maxNodesTotal: 30}
+  kubernetes: {versions: [{version: 1.30.2, expirationDate: '2025-01-22T00:00:00Z'}]}
+";
+    let files = [("central.yaml", central), ("team.yaml", team)];
+    check(&files, &["lint", "--strict", "--at", AT], 0, "", &[]);
+    let expiring = "\
+VERSION             EXPIRES                IN    PROFILES   SHOOTS
+kubernetes 1.29.1   2025-01-08T00:00:00Z   7d    central    -
+kubernetes 1.30.2   2025-01-22T00:00:00Z   21d   team/own   -
+";
+    check(&files, &["expiring", "--within", "90d", "--at", AT], 0, expiring, &[]);
+    let (_env, output) = catalog(&files, &["render", "--at", AT]);
+    assert!(text(&output.stdout).contains("maxNodesTotal: 30"), "{}", text(&output.stderr));
+}

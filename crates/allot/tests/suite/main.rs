@@ -26,6 +26,7 @@ mod faults;
 mod files;
 mod fleets;
 mod garden;
+mod gardener_manifests;
 mod harness;
 mod kind;
 mod kube_rs;

@@ -8,7 +8,10 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Amount, Date, Other, Shared, limits, list, schemas};
+use super::{
+    AdditionalRuntime, Amount, Capabilities, CapabilityDefinition, Date, LifecycleStage, Other, Shared, Tolerant,
+    limits, list, schemas,
+};
 
 /// The versions and infrastructure that Shoots can use.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -67,9 +70,14 @@ pub struct CloudProfileSpec {
     /// Machine settings for bastion hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bastion: Option<Shared<Bastion>>,
-    /// Limits that apply to each Shoot.
+    /// Limits that apply to each Shoot, such as its number of nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
+    /// The capabilities that machine types and images can declare, with all of their values. It must include
+    /// `architecture`. A worker pool needs an image flavor that shares a value of each with its machine type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub machine_capabilities: Option<Tolerant<Vec<CapabilityDefinition>>>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
@@ -121,6 +129,11 @@ pub struct KubernetesVersion {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub classification: Option<String>,
+    /// Lifecycle stages in order, as an alternative to `expirationDate` and `classification`. Shoots cannot start using
+    /// the version before the first stage, or in the stages `unavailable` and `expired`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub lifecycle: Option<Tolerant<Vec<LifecycleStage>>>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
@@ -162,14 +175,24 @@ pub struct ImageVersion {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub classification: Option<String>,
+    /// Lifecycle stages in order, as an alternative to `expirationDate` and `classification`. Shoots cannot start using
+    /// the version before the first stage, or in the stages `unavailable` and `expired`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub lifecycle: Option<Tolerant<Vec<LifecycleStage>>>,
     /// Supported container runtimes. Defaults to `containerd`.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::MAX_ITEMS))]
     pub cri: Vec<ContainerRuntime>,
-    /// Supported CPU architectures. Defaults to `amd64`.
+    /// Supported CPU architectures. Defaults to those of `capabilityFlavors` or `machineCapabilities`, or to `amd64`.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::MAX_ITEMS), inner(length(max = limits::MAX_NAME_LENGTH)))]
     pub architectures: Vec<String>,
+    /// The variants of this version, each with the values that it supports per capability, such as
+    /// `architecture: [arm64]`. An omitted capability has all values in `machineCapabilities`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub capability_flavors: Option<Tolerant<Vec<Capabilities>>>,
     /// Constraint on compatible kubelet versions, such as `< 1.26`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
@@ -179,7 +202,7 @@ pub struct ImageVersion {
     pub other: Other,
 }
 
-/// A container runtime that an image supports.
+/// A container runtime that an image supports or a worker pool uses.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerRuntime {
@@ -187,6 +210,10 @@ pub struct ContainerRuntime {
     #[serde(default)]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
+    /// Additional runtimes, such as gVisor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::MAX_ITEMS))]
+    pub container_runtimes: Option<Tolerant<Vec<AdditionalRuntime>>>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
@@ -212,10 +239,14 @@ pub struct MachineType {
     /// Whether new machines can use this type. Defaults to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usable: Option<bool>,
-    /// CPU architecture. Defaults to `amd64`.
+    /// CPU architecture. Defaults to the one in `capabilities` or `machineCapabilities`, or to `amd64`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub architecture: Option<String>,
+    /// The values that the machine type supports per capability, such as `architecture: [arm64]`. An omitted
+    /// capability has all values in `machineCapabilities`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capabilities: Option<Tolerant<Capabilities>>,
     /// Root volume included with the machine type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
@@ -392,7 +423,8 @@ pub struct Named {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Limits {
-    /// Maximum number of nodes across all worker pools of a Shoot.
+    /// Maximum number of nodes across all worker pools of a Shoot. Admission rejects a Shoot if the sum of its pools'
+    /// `minimum` exceeds this limit, and warns if a pool's `maximum` does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_nodes_total: Option<i32>,
     /// Unknown fields, preserved unchanged.

@@ -7,24 +7,28 @@
 
 mod amount;
 mod cached;
+mod capabilities;
 mod cloud_profile;
 mod date;
 mod digest;
+mod lifecycle;
 pub(crate) mod limits;
 mod private_cloud_profile;
 mod schemas;
 mod shared;
 mod shoot;
 mod stored;
+mod tolerant;
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, without_defaults};
 
 pub use amount::Amount;
 pub use cached::{CachedProfile, CachedStatus};
+pub use capabilities::{AdditionalRuntime, Capabilities, CapabilityDefinition};
 pub use cloud_profile::{
     AccessRestriction, Bastion, BastionImage, CloudProfile, CloudProfileSpec, CloudProfileStatus, ContainerRuntime,
     ImageVersion, Kubernetes, KubernetesVersion, Limits, MachineImage, MachineType, Named, Region, SeedSelector,
@@ -32,6 +36,7 @@ pub use cloud_profile::{
 };
 pub use date::Date;
 pub use digest::Digest;
+pub use lifecycle::{Lifecycle, LifecycleStage};
 pub use private_cloud_profile::{
     Conflict, ExpiredInUse, ParentRef, PrivateCloudProfile, PrivateCloudProfileSpec, PrivateCloudProfileStatus,
     RemovedVersion, RenderedMetadata, RenderedProfile,
@@ -42,6 +47,7 @@ pub use shoot::{
 };
 pub(crate) use stored::lenient;
 pub use stored::{Lenient, Parts, Stored, Undecodable};
+pub use tolerant::Tolerant;
 
 pub use crate::deprecated::catalog::*;
 
@@ -68,7 +74,8 @@ pub type Other = BTreeMap<String, serde_json::Value>;
 
 /// Returns the CRDs of this area, in installation order. An external API server may already serve these kinds.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    [crd::<CloudProfile>(), crd::<PrivateCloudProfile>(), crd::<Shoot>()].map(without_defaults).into()
+    let [profile, shoot] = [crd::<CloudProfile>(), crd::<Shoot>()].map(accepting_exported_status);
+    [profile, crd::<PrivateCloudProfile>(), shoot].map(without_defaults).into()
 }
 
 /// Decodes a list, treating `null` as empty.

@@ -62,6 +62,10 @@ pub struct PrivateCloudProfileSpec {
     /// Limits that apply to each Shoot. They can only lower the parent's limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
+    /// Whether the spec was read from a file of Gardener's kind NamespacedCloudProfile, whose values replace the
+    /// parent's. It is not part of the API, so a stored profile never has it.
+    #[serde(skip)]
+    pub overrides_parent: bool,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,

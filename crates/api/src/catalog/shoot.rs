@@ -4,7 +4,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AccessRestriction, Amount, Other, SeedSelector, lenient, limits, list};
+use super::{AccessRestriction, Amount, ContainerRuntime, Other, SeedSelector, lenient, limits, list};
 use crate::placement::{ShootControlPlane, ShootStatus, Toleration};
 
 /// Desired state of the Shoot.
@@ -146,6 +146,16 @@ pub struct Worker {
     /// Kubernetes settings of the kubelets. The version defaults to the Shoot's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<ShootKubernetes>,
+    // Earlier releases stored the following fields without a schema, so a malformed value counts as unset.
+    /// Minimum number of nodes. The sum over all pools must not exceed the profile's `limits.maxNodesTotal`.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    pub minimum: Option<i32>,
+    /// Maximum number of nodes.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    pub maximum: Option<i32>,
+    /// The container runtime of the pool. The image version must support it.
+    #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
+    pub cri: Option<ContainerRuntime>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,
@@ -162,7 +172,7 @@ pub struct Machine {
     /// A machine image from the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ShootImage>,
-    /// CPU architecture. Defaults to `amd64`.
+    /// CPU architecture. Defaults to that of the machine type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub architecture: Option<String>,
@@ -179,7 +189,7 @@ pub struct ShootImage {
     #[serde(default)]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub name: String,
-    /// Version of the image.
+    /// Version of the image, or a prefix such as `12` or `12.1`. An exact match takes precedence over a prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub version: Option<String>,

@@ -7,7 +7,7 @@ mod shoot;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, without_defaults};
 
 pub use seed::{Seed, SeedProvider, SeedResources, SeedScheduling, SeedSettings, SeedSpec, SeedStatus, Taint};
 pub use shoot::{AdvertisedAddress, FailureTolerance, HighAvailability, LastOperation, ShootControlPlane, ShootStatus};
@@ -42,5 +42,5 @@ pub const SEED_FINALIZER: &str = "allotment.dev/placement";
 
 /// Returns the CRDs of this area. The catalog defines Shoot.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![without_defaults(crd::<Seed>())]
+    vec![without_defaults(accepting_exported_status(crd::<Seed>()))]
 }

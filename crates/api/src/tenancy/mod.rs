@@ -10,7 +10,7 @@ mod seed_binding;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, without_defaults};
 
 pub use member::{Member, Role, Subject};
 pub use project::{Project, ProjectSpec, ProjectStatus, ProjectTolerations, Toleration};
@@ -19,5 +19,7 @@ pub use seed_binding::{CopiedFrom, NameList, SeedBinding, SeedBindingSpec, SeedB
 
 /// Returns the CRDs of these kinds, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    [crd::<Project>(), crd::<ProjectGroup>(), seed_binding::definition()].map(without_defaults).into()
+    [accepting_exported_status(crd::<Project>()), crd::<ProjectGroup>(), seed_binding::definition()]
+        .map(without_defaults)
+        .into()
 }

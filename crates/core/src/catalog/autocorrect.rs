@@ -69,15 +69,21 @@ fn correct_versions(object: &mut Value, path: &Path, corrections: &mut Vec<Corre
         let entry_path =
             entry.get("version").and_then(Value::as_str).map_or_else(|| list.index(index), |key| list.key(key));
         corrections.extend(correction.map(|correction| Correction { path: entry_path.child("version"), ..correction }));
-        if let Some(Value::String(date)) = entry.get_mut("expirationDate") {
-            let corrected = if Date::new(date.as_str()).at().is_some() { None } else { dates::corrected(date) };
-            if let Some(corrected) = corrected {
-                let original = std::mem::replace(date, corrected.clone());
-                let (path, detail) = (entry_path.child("expirationDate"), dates::parse_error(&original));
-                corrections.push(Correction { path, original: format!("{original:?}"), corrected, detail });
-            }
+        let date = entry.get_mut("expirationDate");
+        corrections.extend(date.and_then(|date| correct_date(date, entry_path.child("expirationDate"))));
+        let stages = entry.get_mut("lifecycle").and_then(Value::as_array_mut);
+        for (index, stage) in stages.into_iter().flatten().enumerate() {
+            let path = entry_path.child("lifecycle").index(index).child("startTime");
+            corrections.extend(stage.get_mut("startTime").and_then(|date| correct_date(date, path)));
         }
     }
+}
+
+fn correct_date(date: &mut Value, path: Path) -> Option<Correction> {
+    let Value::String(date) = date else { return None };
+    let corrected = if Date::new(date.as_str()).at().is_some() { None } else { dates::corrected(date) }?;
+    let original = std::mem::replace(date, corrected.clone());
+    Some(Correction { path, original: format!("{original:?}"), corrected, detail: dates::parse_error(&original) })
 }
 
 fn quote_number(version: &mut Value, path: &Path) -> Option<Correction> {

@@ -5,14 +5,16 @@
 use std::collections::BTreeSet;
 
 use allotment_api::catalog::{
-    Amount, Conflict, ContainerRuntime, ImageVersion, KubernetesVersion, MachineImage, MachineType, Other, Region,
-    VolumeType, Zone,
+    Amount, Conflict, ContainerRuntime, ImageVersion, KubernetesVersion, Lifecycle, LifecycleStage, MachineImage,
+    MachineType, Other, Region, VolumeType, Zone,
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::capabilities::{declared_architecture, image_architectures};
+
 pub(super) const DEFAULT_ARCHITECTURE: &str = "amd64";
-const DEFAULT_RUNTIME: &str = "containerd";
+pub(super) const DEFAULT_RUNTIME: &str = "containerd";
 const DEFAULT_STRATEGY: &str = "major";
 
 /// Maximum size of a value in a conflict. Unknown fields can be arbitrarily large, and all conflicts share one status.
@@ -74,8 +76,9 @@ impl Differences {
     }
 }
 
-fn set<'a>(values: &'a [String], default: &'a str) -> BTreeSet<&'a str> {
-    if values.is_empty() { BTreeSet::from([default]) } else { values.iter().map(String::as_str).collect() }
+/// Returns the runtime of an image version that lists none.
+pub(super) fn default_runtime() -> ContainerRuntime {
+    ContainerRuntime { name: DEFAULT_RUNTIME.to_owned(), ..ContainerRuntime::default() }
 }
 
 /// Compares two quantities, treating an unset one as zero.
@@ -94,10 +97,18 @@ pub(super) fn machine_types(parent: &MachineType, private: &MachineType) -> Diff
     diff.field("memory", parent.memory == private.memory, &parent.memory, &private.memory);
     usable(&mut diff, parent.usable, private.usable);
     fn architecture(machine: &MachineType) -> &str {
-        machine.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE)
+        declared_architecture(machine).unwrap_or(DEFAULT_ARCHITECTURE)
     }
     let (inherited, declared) = (architecture(parent), architecture(private));
     diff.field("architecture", inherited == declared, inherited, declared);
+    // The architecture is compared above, in whichever field it is.
+    let other_capabilities = |machine: &MachineType| {
+        let mut all = machine.declared_capabilities().cloned().unwrap_or_default();
+        all.0.remove("architecture");
+        all
+    };
+    let same = other_capabilities(parent) == other_capabilities(private);
+    diff.field("capabilities", same, &parent.capabilities, &private.capabilities);
     diff.field("storage", parent.storage == private.storage, &parent.storage, &private.storage);
     diff.other(&parent.other, &private.other, true);
     diff
@@ -123,6 +134,8 @@ pub(super) fn kubernetes_versions(parent: &KubernetesVersion, private: &Kubernet
     let mut diff = Differences::default();
     let same = private.classification.is_none() || parent.classification == private.classification;
     diff.field("classification", same, &parent.classification, &private.classification);
+    let same = inherits_stages(parent.lifecycle(), private.lifecycle());
+    diff.field("lifecycle", same, &parent.lifecycle, &private.lifecycle);
     diff.other(&parent.other, &private.other, false);
     diff
 }
@@ -142,9 +155,12 @@ pub(super) fn image_versions(parent: &ImageVersion, private: &ImageVersion) -> D
     let mut diff = Differences::default();
     let same = private.classification.is_none() || parent.classification == private.classification;
     diff.field("classification", same, &parent.classification, &private.classification);
+    let same = inherits_stages(parent.lifecycle(), private.lifecycle());
+    diff.field("lifecycle", same, &parent.lifecycle, &private.lifecycle);
+    let same = private.flavors().is_empty() || same_set(parent.flavors(), private.flavors());
+    diff.field("capabilityFlavors", same, &parent.capability_flavors, &private.capability_flavors);
     if !private.architectures.is_empty() {
-        let inherited = set(&parent.architectures, DEFAULT_ARCHITECTURE);
-        let declared = set(&private.architectures, DEFAULT_ARCHITECTURE);
+        let (inherited, declared) = (image_architectures(&[], parent), image_architectures(&[], private));
         diff.field("architectures", inherited == declared, &inherited, &declared);
     }
     if !private.cri.is_empty() {
@@ -164,7 +180,9 @@ pub(super) fn image_versions(parent: &ImageVersion, private: &ImageVersion) -> D
 
 /// Returns whether the private entry is equivalent to the parent's without inheriting any field.
 pub(super) fn is_complete_image_version(parent: &ImageVersion, private: &ImageVersion) -> bool {
-    set(&parent.architectures, DEFAULT_ARCHITECTURE) == set(&private.architectures, DEFAULT_ARCHITECTURE)
+    image_architectures(&[], parent) == image_architectures(&[], private)
+        && same_set(parent.flavors(), private.flavors())
+        && stages_before_expiry(parent.lifecycle()) == stages_before_expiry(private.lifecycle())
         && parent.classification == private.classification
         && parent.kubelet_version_constraint == private.kubelet_version_constraint
         && parent.other == private.other
@@ -175,10 +193,20 @@ pub(super) fn is_complete_image_version(parent: &ImageVersion, private: &ImageVe
         }
 }
 
+fn stages_before_expiry(lifecycle: Lifecycle<'_>) -> Vec<&LifecycleStage> {
+    lifecycle.stages().iter().filter(|stage| stage.classification != LifecycleStage::EXPIRED).collect()
+}
+
+/// Returns whether a private entry omits or repeats the parent's stages. The stage `expired` is merged like a date.
+fn inherits_stages(parent: Lifecycle<'_>, private: Lifecycle<'_>) -> bool {
+    let declared = stages_before_expiry(private);
+    declared.is_empty() || declared == stages_before_expiry(parent)
+}
+
 /// Returns whether two image versions have the same runtimes, in any order.
 fn same_runtimes(parent: &ImageVersion, private: &ImageVersion) -> bool {
     if parent.cri.is_empty() {
-        return matches!(private.cri.as_slice(), [only] if only.name == DEFAULT_RUNTIME && only.other.is_empty());
+        return matches!(private.cri.as_slice(), [only] if same_runtime(only, &default_runtime()));
     }
     let is_subset = |inner: &[ContainerRuntime], outer: &[ContainerRuntime]| {
         inner.iter().all(|item| outer.iter().any(|other| same_runtime(item, other)))
@@ -188,13 +216,7 @@ fn same_runtimes(parent: &ImageVersion, private: &ImageVersion) -> bool {
 
 /// Returns whether two runtimes are equivalent, comparing `containerRuntimes` as a set.
 fn same_runtime(left: &ContainerRuntime, right: &ContainerRuntime) -> bool {
-    const SET_FIELD: &str = "containerRuntimes";
-    let same = |name: &str| match (left.other.get(name), right.other.get(name)) {
-        (Some(Value::Array(left)), Some(Value::Array(right))) if name == SET_FIELD => same_set(left, right),
-        (Some(Value::Array(only)), None) | (None, Some(Value::Array(only))) if name == SET_FIELD => only.is_empty(),
-        (left, right) => left == right,
-    };
-    left.name == right.name && left.other.keys().chain(right.other.keys()).all(|name| same(name))
+    left.name == right.name && same_set(left.additional(), right.additional()) && left.other == right.other
 }
 
 /// Returns whether two lists have the same entries, ignoring order and duplicates.

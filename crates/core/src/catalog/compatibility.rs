@@ -1,12 +1,12 @@
-//! Compatibility checks within a worker pool: image against kubelet version, and volume size against volume and machine
-//! type. The `usage` module decides when to run them.
+//! Compatibility checks within a worker pool: image against kubelet version and container runtime, and volume size
+//! against volume and machine type. The `usage` module decides when to run them.
 
-use allotment_api::catalog::{CloudProfileSpec, ImageVersion, KubernetesVersion, ShootSpec, Worker};
+use allotment_api::catalog::{CloudProfileSpec, ContainerRuntime, ImageVersion, KubernetesVersion, ShootSpec, Worker};
 use allotment_machinery::version::{Version, VersionRequest};
 
+use super::compare::{DEFAULT_RUNTIME, default_runtime};
 use super::constraint::Constraint;
 use super::render::kubernetes_of;
-use super::usage::{architecture, has_architecture, list_or_none};
 
 /// Returns the pool's kubelet version, which defaults to the Shoot's Kubernetes version.
 pub(super) fn kubelet_version<'a>(shoot: &'a ShootSpec, worker: &'a Worker) -> Option<&'a str> {
@@ -14,50 +14,48 @@ pub(super) fn kubelet_version<'a>(shoot: &'a ShootSpec, worker: &'a Worker) -> O
     all.filter_map(|entry| entry.version.as_deref()).find(|version| !version.is_empty())
 }
 
-/// Returns the pool's image version and an error message if the image does not support the pool's kubelet version.
-///
-/// For a partial version such as `1.30`, the image must support at least one `usable` match. `offered` selects the
-/// image versions to suggest instead.
-pub(super) fn kubelets(
+/// Returns the versions that the kubelet version `requested` stands for: itself, or the `usable` matches of a partial
+/// version such as `1.30`.
+pub(super) fn kubelet_candidates(
     profile: &CloudProfileSpec,
-    (shoot, worker): (&ShootSpec, &Worker),
+    requested: &str,
     usable: impl Fn(&KubernetesVersion) -> bool,
-    offered: impl Fn(&ImageVersion) -> bool,
-) -> Option<(String, String)> {
-    let (image, requested) = (worker.machine.image.as_ref()?, kubelet_version(shoot, worker)?);
-    let profile_image = profile.machine_images.iter().find(|entry| entry.name == image.name)?;
-    let entry = profile_image.versions.iter().find(|entry| Some(&entry.version) == image.version.as_ref())?;
-    let text = entry.kubelet_version_constraint.as_ref()?;
-    let request = requested.parse::<VersionRequest>().ok()?;
-    let candidates: Vec<Version> = match requested.parse() {
-        Ok(version) => vec![version],
-        Err(_) => {
-            let usable = kubernetes_of(profile).iter().filter(|entry| usable(entry));
-            let versions = usable.filter_map(|entry| entry.version.parse().ok());
-            versions.filter(|version| request.matches(version)).collect()
-        }
-    };
-    let is_compatible = |entry: &ImageVersion| {
-        let constraint = entry.kubelet_version_constraint.as_ref().and_then(|text| Constraint::parse(text));
-        constraint.is_none_or(|constraint| candidates.iter().any(|version| constraint.allows(version)))
-    };
-    if candidates.is_empty() || is_compatible(entry) {
-        return None;
+) -> Vec<Version> {
+    let Ok(request) = requested.parse::<VersionRequest>() else { return Vec::new() };
+    if let Ok(version) = requested.parse() {
+        return vec![version];
     }
-    let is_alternative = |version: &&str| {
-        let entry = profile_image.versions.iter().find(|entry| entry.version == **version);
-        entry.is_some_and(|entry| {
-            offered(entry) && has_architecture(entry, architecture(worker)) && is_compatible(entry)
-        })
+    let usable = kubernetes_of(profile).iter().filter(|entry| usable(entry));
+    usable.filter_map(|entry| entry.version.parse().ok()).filter(|version| request.matches(version)).collect()
+}
+
+/// Returns whether an image version supports one of the `kubelets`, or there are none to check.
+pub(super) fn supports_kubelet(entry: &ImageVersion, kubelets: &[Version]) -> bool {
+    let constraint = entry.kubelet_version_constraint.as_ref().and_then(|text| Constraint::parse(text));
+    kubelets.is_empty() || constraint.is_none_or(|constraint| kubelets.iter().any(|version| constraint.allows(version)))
+}
+
+/// A runtime of a worker pool that an image version lacks.
+pub(super) struct MissingRuntime<'a> {
+    /// The position in `containerRuntimes`, or `None` for the runtime in `name`.
+    pub(super) index: Option<usize>,
+    pub(super) name: &'a str,
+    /// The runtimes that the image version has in its place.
+    pub(super) supported: Vec<String>,
+}
+
+/// Returns the first runtime of a pool's `cri` that the image version does not support.
+pub(super) fn missing_runtime<'a>(entry: &ImageVersion, requested: &'a ContainerRuntime) -> Option<MissingRuntime<'a>> {
+    let default = [default_runtime()];
+    let offered = if entry.cri.is_empty() { default.as_slice() } else { entry.cri.as_slice() };
+    let name = if requested.name.is_empty() { DEFAULT_RUNTIME } else { requested.name.as_str() };
+    let Some(runtime) = offered.iter().find(|runtime| runtime.name == name) else {
+        let supported = offered.iter().map(|runtime| runtime.name.clone()).collect();
+        return Some(MissingRuntime { index: None, name, supported });
     };
-    let alternatives =
-        list_or_none(profile_image.versions.iter().map(|entry| entry.version.as_str()).filter(is_alternative));
-    let (version, name) = (&entry.version, &image.name);
-    let detail = format!(
-        "version {version} of machine image {name:?} requires kubelet version {text:?} but the pool uses \
-         {requested}; offered for {requested}: {alternatives}"
-    );
-    Some((version.clone(), detail))
+    let supported: Vec<String> = runtime.additional().iter().map(|additional| additional.type_.clone()).collect();
+    let (index, missing) = requested.additional().iter().enumerate().find(|(_, it)| !supported.contains(&it.type_))?;
+    Some(MissingRuntime { index: Some(index), name: &missing.type_, supported })
 }
 
 /// Returns the pool's volume size and an error message if the volume is too small. Ignores invalid quantities.

@@ -67,6 +67,8 @@ pub fn diff(before: &CloudProfileSpec, after: &CloudProfileSpec) -> Vec<Differen
     differ.field("spec", "providerConfig", before.provider_config.as_ref(), after.provider_config.as_ref());
     differ.field("spec", "bastion", before.bastion.as_ref(), after.bastion.as_ref());
     differ.limits(before.limits.as_ref(), after.limits.as_ref());
+    let capabilities = (before.machine_capabilities.as_ref(), after.machine_capabilities.as_ref());
+    differ.field("spec", "machineCapabilities", capabilities.0, capabilities.1);
     differ.other("spec", &before.other, &after.other);
     differ.differences
 }
@@ -168,6 +170,7 @@ impl Differ {
         }
         self.field(path, "expirationDate", before.expiration_date.as_ref(), after.expiration_date.as_ref());
         self.field(path, "classification", before.classification.as_ref(), after.classification.as_ref());
+        self.field(path, "lifecycle", before.lifecycle.as_ref(), after.lifecycle.as_ref());
         self.other(path, &before.other, &after.other);
     }
 
@@ -187,8 +190,10 @@ impl Differ {
         }
         self.field(path, "expirationDate", before.expiration_date.as_ref(), after.expiration_date.as_ref());
         self.field(path, "classification", before.classification.as_ref(), after.classification.as_ref());
+        self.field(path, "lifecycle", before.lifecycle.as_ref(), after.lifecycle.as_ref());
         self.field(path, "cri", list(&before.cri), list(&after.cri));
         self.field(path, "architectures", list(&before.architectures), list(&after.architectures));
+        self.field(path, "capabilityFlavors", before.capability_flavors.as_ref(), after.capability_flavors.as_ref());
         let constraint = |entry: &Shared<ImageVersion>| entry.kubelet_version_constraint.clone();
         self.field(path, "kubeletVersionConstraint", constraint(before), constraint(after));
         self.other(path, &before.other, &after.other);
@@ -203,6 +208,7 @@ impl Differ {
         self.field(path, "memory", before.memory.as_ref(), after.memory.as_ref());
         self.field(path, "usable", before.usable, after.usable);
         self.field(path, "architecture", before.architecture.as_ref(), after.architecture.as_ref());
+        self.field(path, "capabilities", before.capabilities.as_ref(), after.capabilities.as_ref());
         self.field(path, "storage", before.storage.as_ref(), after.storage.as_ref());
         self.other(path, &before.other, &after.other);
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{
     Amount, Date, ImageVersion, Kubernetes, Limits, MachineImage, MachineType, Other, Region, SeedSelector, Shared,
-    VolumeType,
+    Tolerant, VolumeType,
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json;
@@ -17,9 +17,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 use serde_json::Value;
 
 use super::constraint::Constraint;
-use super::{certificates, dates};
+use super::{certificates, dates, lifecycle};
 
-const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
+pub(super) const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
 const CLASSIFICATIONS: [&str; 3] = ["deprecated", "preview", "supported"];
 /// Maximum length of a name or version. Matches the limit for object names.
 const MAX_KEY_BYTES: usize = 253;
@@ -84,9 +84,16 @@ impl ValidationResult {
         }
     }
 
-    fn one_of(&mut self, value: Option<&String>, supported: &[&str], path: impl FnOnce() -> Path) {
+    pub(super) fn one_of(&mut self, value: Option<&String>, supported: &[&str], path: impl FnOnce() -> Path) {
         if let Some(value) = value.filter(|value| !supported.contains(&value.as_str())) {
             self.error(FieldError::not_supported(&path(), value, supported));
+        }
+    }
+
+    /// Checks that a field has the type that `expected` describes.
+    pub(super) fn well_formed<T>(&mut self, field: Option<&Tolerant<T>>, expected: &str, path: impl FnOnce() -> Path) {
+        if let Some(Tolerant::Malformed(_)) = field {
+            self.error(FieldError::invalid_omitted(&path(), format!("must be {expected}")));
         }
     }
 
@@ -104,7 +111,7 @@ impl ValidationResult {
         }
     }
 
-    fn date(&mut self, date: Option<&Date>, path: impl FnOnce() -> Path) {
+    pub(super) fn date(&mut self, date: Option<&Date>, path: impl FnOnce() -> Path) {
         let Some(date) = date.filter(|date| date.at().is_none()) else { return };
         self.error(FieldError::invalid(&path(), date.text(), dates::parse_error(date.text())));
     }
@@ -148,7 +155,7 @@ fn truncate(text: &str) -> String {
 }
 
 /// Validator for the keys of a list. It yields each entry's path by key, or by index if the key is invalid.
-struct KeyValidator<'a> {
+pub(super) struct KeyValidator<'a> {
     list: Path,
     field: &'static str,
     seen: BTreeSet<&'a str>,
@@ -156,11 +163,11 @@ struct KeyValidator<'a> {
 }
 
 impl<'a> KeyValidator<'a> {
-    fn new(list: Path, field: &'static str) -> Self {
+    pub(super) fn new(list: Path, field: &'static str) -> Self {
         KeyValidator { list, field, seen: BTreeSet::new(), index: 0 }
     }
 
-    fn next(&mut self, key: &'a str, result: &mut ValidationResult) -> Path {
+    pub(super) fn next(&mut self, key: &'a str, result: &mut ValidationResult) -> Path {
         let path = self.list.index(self.index);
         self.index += 1;
         if key.is_empty() {
@@ -208,6 +215,8 @@ pub(super) fn kubernetes(kubernetes: Option<&Shared<Kubernetes>>, result: &mut V
         }
         result.date(entry.expiration_date.as_ref(), || path.child("expirationDate"));
         result.one_of(entry.classification.as_ref(), &CLASSIFICATIONS, || path.child("classification"));
+        let has_plain_fields = entry.expiration_date.is_some() || entry.classification.is_some();
+        lifecycle::check(entry.lifecycle.as_ref(), has_plain_fields, &path, result);
         result.other(&entry.other, || path.clone());
     }
     if let Some(kubernetes) = kubernetes {
@@ -258,6 +267,8 @@ fn image_entry(entry: &ImageVersion, path: &Path, result: &mut ValidationResult)
     }
     result.date(entry.expiration_date.as_ref(), || path.child("expirationDate"));
     result.one_of(entry.classification.as_ref(), &CLASSIFICATIONS, || path.child("classification"));
+    let has_plain_fields = entry.expiration_date.is_some() || entry.classification.is_some();
+    lifecycle::check(entry.lifecycle.as_ref(), has_plain_fields, path, result);
     let mut seen = BTreeSet::new();
     for (index, architecture) in entry.architectures.iter().enumerate() {
         let path = || path.child("architectures").index(index);
@@ -270,6 +281,13 @@ fn image_entry(entry: &ImageVersion, path: &Path, result: &mut ValidationResult)
     for runtime in &entry.cri {
         let path = runtimes.next(&runtime.name, result);
         result.other(&runtime.other, || path.clone());
+        let list = path.child("containerRuntimes");
+        result.well_formed(runtime.container_runtimes.as_ref(), "a list of objects with a type", || list.clone());
+        let mut types = KeyValidator::new(list, "type");
+        for additional in runtime.additional() {
+            let path = types.next(&additional.type_, result);
+            result.other(&additional.other, || path.clone());
+        }
     }
     result.other(&entry.other, || path.clone());
     if let Some(constraint) = entry.kubelet_version_constraint.as_ref().filter(|text| Constraint::parse(text).is_none())

@@ -8,6 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
 use super::index::{Catalog, ProfileKey};
+use super::namespaced::merge_dates;
 use super::parent::Parent;
 use super::reference::ProfileKind;
 use super::render::render;
@@ -85,7 +86,11 @@ fn versions(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Option<Ti
     for (object_key, private) in catalog.children(parent.name()) {
         let name = ProfileKey::Private(object_key.clone());
         let private_dates = versions_with_dates(private.spec.kubernetes.as_ref(), &private.spec.machine_images);
-        let private_dates = dedup_versions(private_dates.map(|(key, date)| (key, parent.effective(&key, date))));
+        let effective = |key: &VersionKey<'_>, own| match parent.date(key) {
+            Some(inherited) => merge_dates(&private.spec, inherited, own),
+            None => own,
+        };
+        let private_dates = dedup_versions(private_dates.map(|(key, date)| (key, effective(&key, date))));
         let requested = shoots_by_version(catalog, &name);
         // Render only if a Shoot has a partial version that must be resolved.
         let is_unresolved = |key: &VersionKey<'_>| !private_dates.contains_key(key) && parent.date(key).is_none();

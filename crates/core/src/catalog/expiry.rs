@@ -6,6 +6,7 @@ use allotment_api::catalog::{CloudProfileSpec, Date, ExpiredInUse, PrivateCloudP
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::dates::{has_passed, later};
+use super::image_request;
 use super::parent::Parent;
 use super::versions::{VersionKey, dedup_versions, versions_with_dates, without_versions};
 
@@ -66,15 +67,17 @@ pub fn expire_private_profile(
             VersionKey::Image(image, version) if inherited.is_none() => Some((image, version)),
             VersionKey::Image(..) | VersionKey::Kubernetes(_) => None,
         };
-        let dependents = match own_image.map(|(image, version)| (image, shoots(image, version))) {
-            Some((image, pinned))
-                if pinned.is_empty() && would_remove_all_versions(image, parent, &effective_dates, is_used, now) =>
-            {
-                shoots(image, "")
+        let dependents = own_image.map_or_else(Vec::new, |(image, version)| {
+            let pinned = shoots(image, version);
+            if !pinned.is_empty() {
+                return pinned;
             }
-            Some((_, pinned)) => pinned,
-            None => Vec::new(),
-        };
+            let stranded = stranded_requests(image, version, parent, &effective_dates, is_used, now);
+            let mut names: Vec<String> = stranded.iter().flat_map(|partial| shoots(image, partial)).collect();
+            names.sort();
+            names.dedup();
+            names
+        });
         if own_image.is_some() && dependents.is_empty() && !is_past_grace_period(at, now) {
             next = earlier(next, grace_period_end(at));
             continue;
@@ -103,20 +106,29 @@ pub fn expire_private_profile(
     Expiry { spec, removed: sorted(removed), in_use, next }
 }
 
-/// Returns whether removing the expired, unused versions of `image` would leave none for Shoots that specify no
-/// version. `effective_dates` covers the versions in the private profile.
-pub(super) fn would_remove_all_versions(
+/// Returns the partial forms of `version` that Shoots use and that would have no match once the expired, unused versions
+/// of `image` are removed. `effective_dates` covers the versions in the private profile.
+pub(super) fn stranded_requests(
     image: &str,
+    version: &str,
     parent: &Parent,
     effective_dates: &BTreeMap<VersionKey<'_>, Option<&Date>>,
     is_used: impl Fn(&str, &str) -> bool,
     now: Timestamp,
-) -> bool {
-    let is_removable = |(key, effective): (&VersionKey<'_>, &Option<&Date>)| match key {
-        VersionKey::Image(name, version) if *name == image => has_passed(*effective, now) && !is_used(image, version),
-        VersionKey::Image(..) | VersionKey::Kubernetes(_) => true,
+) -> Vec<String> {
+    let keeps_match = |partial: &str| {
+        effective_dates.iter().any(|(key, effective)| match key {
+            VersionKey::Image(name, listed) if *name == image && image_request::matches(partial, listed) => {
+                !has_passed(*effective, now) || is_used(image, listed)
+            }
+            VersionKey::Image(..) | VersionKey::Kubernetes(_) => false,
+        })
     };
-    parent.image(image).is_none() && effective_dates.iter().all(is_removable)
+    let mut forms = image_request::partial_forms(version);
+    forms.retain(|partial| {
+        is_used(image, partial) && !parent.has_matching_image(image, partial) && !keeps_match(partial)
+    });
+    forms
 }
 
 /// Computes the versions to remove from a CloudProfile that has opted in to removal. A version is removed once it has

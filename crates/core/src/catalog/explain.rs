@@ -1,13 +1,14 @@
 //! Explains each profile entry that a Shoot uses, and lists the profiles that it could switch to. The errors come from
 //! `usage`, so they match those of admission.
 
-use allotment_api::catalog::{CloudProfileSpec, Date, PrivateCloudProfileSpec, ShootSpec, Worker};
+use allotment_api::catalog::{CloudProfileSpec, Date, Lifecycle, PrivateCloudProfileSpec, ShootSpec, Worker};
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
 use super::dates::has_passed;
+use super::image_request;
 use super::index::Catalog;
 use super::parent::Parent;
 use super::reference::{ProfileKind, Reference, TerminatingProfile, check_switch};
@@ -28,7 +29,8 @@ pub enum Verdict {
     Unknown,
     /// The entry has `usable: false`.
     Unusable,
-    /// The zone lacks the pool's machine or volume type, or the image has no usable version.
+    /// The zone lacks the pool's machine or volume type, the version is not available yet, or the image has no usable
+    /// version.
     Unavailable,
     /// The entry is incompatible with another field of the Shoot.
     Mismatch,
@@ -148,10 +150,11 @@ impl Explainer<'_> {
         let entry = all.iter().find(|entry| entry.version == version);
         let partial = PartialVersion::parse(version);
         let matches = |text: &str| partial.as_ref().is_some_and(|partial| partial.matches(text));
-        let exists = entry.is_some() || all.iter().any(|entry| matches(&entry.version));
-        self.add(&path, version, |_| if exists { Verdict::Expired } else { Verdict::Unknown });
+        let matching = all.iter().filter(|entry| entry.version == version || matches(&entry.version));
+        let verdict = unusable_verdict(matching.map(|entry| entry.lifecycle()), self.now);
+        self.add(&path, version, |_| verdict);
         match entry {
-            Some(entry) => self.set_dates(Some(&VersionKey::Kubernetes(version)), entry.expiration_date.clone()),
+            Some(entry) => self.set_dates(Some(&VersionKey::Kubernetes(version)), entry.lifecycle().expires().cloned()),
             // For a partial version, report the match that expires last.
             None => {
                 if let Some((_, date)) = resolve_version(self.resolved.rendered, &VersionKey::Kubernetes(version)) {
@@ -174,6 +177,11 @@ impl Explainer<'_> {
             }
         });
         self.image(worker, &machine);
+        if let Some(cri) = &worker.cri {
+            let additional = cri.additional().iter().map(|runtime| runtime.type_.as_str());
+            let names: Vec<&str> = std::iter::once(cri.name.as_str()).chain(additional).collect();
+            self.add(&path.child("cri"), &names.join(" "), |_| Verdict::Mismatch);
+        }
         let root = worker.volume.iter().map(|volume| (path.child("volume"), volume));
         let data = worker.data_volumes.iter().enumerate();
         let data = data.map(|(index, volume)| (path.child("dataVolumes").index(index), volume));
@@ -208,21 +216,33 @@ impl Explainer<'_> {
         let version = image.version.as_deref().filter(|version| !version.is_empty());
         let value = version.map_or_else(|| image.name.clone(), |version| format!("{} {version}", image.name));
         let profile_image = self.resolved.rendered.machine_images.iter().find(|entry| entry.name == image.name);
-        let entry = profile_image.and_then(|profile_image| {
-            profile_image.versions.iter().find(|entry| Some(entry.version.as_str()) == version)
-        });
-        let date = entry.and_then(|entry| entry.expiration_date.clone());
-        let now = self.now;
-        self.add(&machine.child("image"), &value, |_| match (version, entry) {
-            (Some(_), None) => Verdict::Unknown,
-            (Some(_), Some(_)) if has_passed(date.as_ref(), now) => Verdict::Expired,
-            (Some(_), Some(_)) => Verdict::Mismatch,
-            (None, _) if profile_image.is_none() => Verdict::Unknown,
-            (None, _) => Verdict::Unavailable,
-        });
-        if let (Some(version), Some(_)) = (version, entry) {
-            self.set_dates(Some(&VersionKey::Image(&image.name, version)), date);
+        let requested = version.unwrap_or_default();
+        let matching = profile_image.map(|image| image_request::matching(image, requested)).unwrap_or_default();
+        let verdict = match version {
+            None if profile_image.is_none() => Verdict::Unknown,
+            None => Verdict::Unavailable,
+            Some(_) if matching.iter().any(|entry| image_request::is_selectable(entry, requested, self.now)) => {
+                Verdict::Mismatch
+            }
+            Some(_) => unusable_verdict(matching.iter().map(|entry| entry.lifecycle()), self.now),
+        };
+        self.add(&machine.child("image"), &value, |_| verdict);
+        // For a prefix, report the match that expires last.
+        let rendered = self.resolved.rendered;
+        let resolved = version.and_then(|version| resolve_version(rendered, &VersionKey::Image(&image.name, version)));
+        if let Some((key, date)) = resolved {
+            self.set_dates(Some(&key), date.cloned());
         }
+    }
+}
+
+/// Returns the verdict on a version that was rejected, given the lifecycles of the entries that match it.
+fn unusable_verdict<'a>(matching: impl Iterator<Item = Lifecycle<'a>>, now: Timestamp) -> Verdict {
+    let expired: Vec<bool> = matching.map(|lifecycle| has_passed(lifecycle.expires(), now)).collect();
+    match (expired.is_empty(), expired.contains(&false)) {
+        (true, _) => Verdict::Unknown,
+        (false, true) => Verdict::Unavailable,
+        (false, false) => Verdict::Expired,
     }
 }
 

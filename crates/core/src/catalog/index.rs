@@ -13,6 +13,7 @@ use allotment_api::catalog::{
 use allotment_api::reasons::{CatalogReason, ConditionType};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use super::image_request::Prefix;
 use super::parent::Parent;
 use super::parts::{Part, used_parts};
 use super::reference::{ProfileKind, Reference, used_profile};
@@ -150,7 +151,10 @@ impl CachedShoot {
         match key {
             VersionKey::Kubernetes(version) => self.kubernetes.contains(*version),
             VersionKey::Image(image, version) => {
-                self.images.iter().any(|(name, used)| name == image && used == version)
+                // `18.4` and `18.04` are the same prefix.
+                let prefix = Prefix::parse(version);
+                let is_same = |used: &str| used == *version || (prefix.is_some() && Prefix::parse(used) == prefix);
+                self.images.iter().any(|(name, used)| name == image && is_same(used))
             }
         }
     }

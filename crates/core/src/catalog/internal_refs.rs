@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use allotment_api::catalog::{Bastion, BastionImage, CloudProfileSpec, ImageVersion, MachineType, Region, Shared};
 use allotment_machinery::field::{FieldError, Path};
 
-use super::compare::DEFAULT_ARCHITECTURE;
+use super::capabilities::Hardware;
 use super::entries::ValidationResult;
 use super::name_list::join_truncated;
-use super::usage::has_architecture;
 use super::versions::VersionKey;
 
 /// Maximum number of names in one warning.
@@ -71,12 +70,14 @@ fn machine_image(
         return result.error(FieldError::invalid(&path, value, detail));
     }
     let Some(machine) = machine else { return };
-    let architecture = machine.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE);
-    if !versions.any(|version| has_architecture(version, architecture)) {
-        let detail = format!(
-            "does not support {architecture}, which machine type {:?} requires: choose another one",
-            machine.name
-        );
+    let hardware = Hardware::of_type(profile, machine);
+    if !versions.clone().any(|version| hardware.can_run(version)) {
+        let unmet = match versions.find(|version| hardware.has_architecture_of(version)) {
+            Some(version) => hardware.unmet(version).join(" and "),
+            None => hardware.architecture.to_owned(),
+        };
+        let detail =
+            format!("does not support {unmet}, which machine type {:?} requires: choose another one", machine.name);
         result.error(FieldError::invalid(&path, value, detail));
     }
 }

@@ -3,6 +3,7 @@
 //! All functions are pure and take the current time as an argument. Callers load the objects and apply the results.
 
 mod autocorrect;
+mod capabilities;
 mod certificates;
 mod compare;
 mod compatibility;
@@ -15,11 +16,15 @@ pub(crate) mod entries;
 mod expiring;
 mod expiry;
 mod explain;
+mod image_request;
 mod index;
 mod internal_refs;
 mod keyed;
+mod lifecycle;
 mod lineage;
 mod name_list;
+mod namespaced;
+mod node_limit;
 mod parent;
 mod parts;
 mod plan;
@@ -46,6 +51,7 @@ pub use explain::{Candidate, Dates, ResolvedProfile, UsedEntry, Verdict, candida
 pub use index::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, is_annotation_true};
 pub use lineage::{NoParent, missing_parent_error};
 pub use name_list::join_truncated;
+pub use node_limit::node_limit_warnings;
 pub use parent::Parent;
 pub use parts::{Part, dropped_in_use};
 pub use plan::{PendingEvent, ProfilePlan, ProfileWrite, StatusBody, StatusWrite, decide_profile};
@@ -58,6 +64,6 @@ pub use render::{Rendered, errors_from_parent_change, is_self_contained, render}
 pub use size_limit::size_limit_error;
 pub use status::{ParentView, PrivateView, private_status, recorded_removals};
 pub use undecodable::{DecodeFailure, UndecodableProfile};
-pub use usage::{check_switch_usage, check_usage, last_matching_versions, offers, used_kubernetes};
+pub use usage::{check_switch_usage, check_usage, last_matching_versions, offers, used_kubernetes, withdraws};
 pub use verbs::{Verb, denial, required_verbs};
 pub use versions::{VersionKey, dropped_versions};

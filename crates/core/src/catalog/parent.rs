@@ -4,6 +4,7 @@ use allotment_api::catalog::{CloudProfileSpec, Date, ImageVersion, KubernetesVer
 
 use super::certificates::{self, Certificate};
 use super::dates::later;
+use super::image_request;
 use super::keyed::KeyIndex;
 use super::size_limit::json_size;
 use super::versions::{VersionKey, kubernetes_versions};
@@ -80,16 +81,22 @@ impl Parent {
         Some((index, versions.get(index)?))
     }
 
+    /// Returns whether the profile lists a version of `image` that matches `requested`, which may be partial.
+    pub(super) fn has_matching_image(&self, image: &str, requested: &str) -> bool {
+        let mut versions = self.image(image).into_iter().flat_map(|index| &self.spec.machine_images[index].versions);
+        versions.any(|entry| image_request::matches(requested, &entry.version))
+    }
+
     /// Returns the optional expiration date of a version, or `None` if the profile does not list the version.
     pub fn date(&self, key: &VersionKey<'_>) -> Option<Option<&Date>> {
         match key {
             VersionKey::Kubernetes(version) => {
                 let index = self.kubernetes_version(version)?;
-                Some(self.kubernetes_versions().get(index)?.expiration_date.as_ref())
+                Some(self.kubernetes_versions().get(index)?.lifecycle().expires())
             }
             VersionKey::Image(image, version) => {
                 let (_, entry) = self.image_version(self.image(image)?, version)?;
-                Some(entry.expiration_date.as_ref())
+                Some(entry.lifecycle().expires())
             }
         }
     }

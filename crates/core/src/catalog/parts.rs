@@ -8,7 +8,7 @@ use std::fmt;
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec, Worker};
 
 use super::index::CachedShoot;
-use super::usage::offers;
+use super::usage::withdraws;
 use super::versions::VersionKey;
 
 /// A list in a profile that Shoots select entries from.
@@ -85,7 +85,7 @@ where
             }
         }
         let images = shoot.versions().filter(|key| include_images && matches!(key, VersionKey::Image(..)));
-        for key in images.filter(|key| offers(old, key) && !offers(new, key)) {
+        for key in images.filter(|key| withdraws(old, new, key)) {
             let path = match key {
                 VersionKey::Image(image, "") => format!("spec.machineImages[{image}]"),
                 key => key.to_string(),

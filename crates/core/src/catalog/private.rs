@@ -8,13 +8,12 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::dates::{has_passed, later};
 use super::entries::{self, ValidationResult};
-use super::expiry::{is_past_grace_period, removal, would_remove_all_versions};
-use super::internal_refs;
+use super::expiry::{is_past_grace_period, removal, stranded_requests};
 use super::lineage::validate_parent_ref;
 use super::parent::Parent;
-use super::profile;
 use super::render::render;
-use super::versions::{VersionKey, dedup_versions, versions_with_dates, without_versions};
+use super::versions::{VersionKey, date_field, dedup_versions, versions_with_dates, without_versions};
+use super::{capabilities, internal_refs, namespaced, profile};
 
 /// The context for admitting a write to a private profile.
 #[derive(Clone, Copy)]
@@ -51,11 +50,11 @@ impl<'a> PrivateWrite<'a> {
     }
 
     /// Returns whether Shoots need an image version that only the private profile defines, because they pin it or no
-    /// other version would remain.
+    /// other version would match their partial one.
     fn is_needed(&self, image: &str, version: &str, stored: &Dates<'_>) -> bool {
-        // The parent lacks this image, so the stored dates are the effective dates.
-        let is_last = || would_remove_all_versions(image, self.parent, stored, self.in_use, self.now);
-        (self.in_use)(image, version) || (self.in_use)(image, "") && is_last()
+        // Only versions that the parent lacks matter here, and their stored dates are the effective dates.
+        (self.in_use)(image, version)
+            || !stranded_requests(image, version, self.parent, stored, self.in_use, self.now).is_empty()
     }
 
     /// Returns whether an entry has expired and was not introduced by this write. A stored entry lasts until its
@@ -140,11 +139,18 @@ fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut 
         result.error(FieldError::required(&path, "list the versions to add or extend, or remove the image"));
     }
     entries::machine_types(&spec.machine_types, result);
+    let definitions = write.parent.spec().capability_definitions();
+    let inherits = |image: &str, version: &str| write.parent.date(&VersionKey::Image(image, version)).is_some();
+    capabilities::check_images(&spec.machine_images, definitions, inherits, result);
+    capabilities::check_machine_types(&spec.machine_types, definitions, result);
     entries::volume_types(&spec.volume_types, result);
     entries::regions(&spec.regions, result);
     entries::limits(spec.limits.as_ref(), result);
     result.other(&spec.other, || Path::new("spec"));
-    check_dates(spec, write, result);
+    match spec.overrides_parent {
+        true => namespaced::check(spec, write.parent, write.now, result),
+        false => check_dates(spec, write, result),
+    }
 
     let rendered = render(write.parent, spec);
     rendered.faults.into_iter().for_each(|error| result.error(error));
@@ -175,7 +181,8 @@ fn check_only_dates_set(spec: &PrivateCloudProfileSpec, result: &mut ValidationR
     for entry in super::versions::kubernetes_versions(spec.kubernetes.as_ref()) {
         let path = || Path::new("spec").child("kubernetes").child("versions").key(&entry.version);
         let known = entry.classification.as_ref().map(|_| "classification");
-        for field in known.into_iter().chain(entry.other.keys().map(String::as_str)) {
+        let known = known.into_iter().chain(entry.lifecycle.as_ref().map(|_| "lifecycle"));
+        for field in known.chain(entry.other.keys().map(String::as_str)) {
             let detail = "only expirationDate may be set for a version of the parent: remove this field";
             result.error(FieldError::forbidden(&path().child(field), detail));
         }
@@ -190,7 +197,8 @@ fn check_dates(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result:
         if stored.get(&key) == Some(&Some(date)) {
             continue;
         }
-        let path = || Path::new(&key.to_string()).child("expirationDate");
+        let path =
+            || Path::new(&key.to_string()).child(date_field(spec.kubernetes.as_ref(), &spec.machine_images, &key));
         let inherited = write.parent.date(&key);
         match inherited {
             Some(None) => {

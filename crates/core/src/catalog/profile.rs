@@ -7,13 +7,14 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::version::Version;
 use k8s_openapi::jiff::Timestamp;
 
+use super::capabilities;
 use super::dates::has_passed;
 use super::entries::{self, ValidationResult};
 use super::internal_refs;
 use super::name_list::join_truncated;
 use super::parent::Parent;
 use super::render::kubernetes_of;
-use super::versions::{VersionKey, versions_with_dates};
+use super::versions::{VersionKey, date_field, versions_with_dates};
 
 /// Fields that a private profile inherits and must not set.
 pub(super) const INHERITED: [&str; 4] = ["bastion", "providerConfig", "seedSelector", "type"];
@@ -40,6 +41,9 @@ fn check(spec: &CloudProfileSpec, old: Option<&CloudProfileSpec>, now: Timestamp
     entries::kubernetes(spec.kubernetes.as_ref(), result);
     entries::images(&spec.machine_images, result);
     entries::machine_types(&spec.machine_types, result);
+    capabilities::check_definitions(spec, result);
+    capabilities::check_images(&spec.machine_images, spec.capability_definitions(), |_, _| false, result);
+    capabilities::check_machine_types(&spec.machine_types, spec.capability_definitions(), result);
     entries::volume_types(&spec.volume_types, result);
     entries::regions(&spec.regions, result);
     entries::ca_bundle(spec.ca_bundle.as_ref(), result);
@@ -62,10 +66,8 @@ fn check(spec: &CloudProfileSpec, old: Option<&CloudProfileSpec>, now: Timestamp
         let is_new = stored.get(&key) != Some(&date);
         if let Some(date) = date.filter(|_| is_new && has_passed(date, now)) {
             result.warn(|| {
-                format!(
-                    "{key}.expirationDate: {date} is in the past: new Shoots on this profile cannot use {}",
-                    key.version()
-                )
+                let field = date_field(spec.kubernetes.as_ref(), &spec.machine_images, &key);
+                format!("{key}.{field}: {date} is in the past: new Shoots on this profile cannot use {}", key.version())
             });
         }
     }
@@ -82,11 +84,12 @@ pub(super) fn warn_if_newest_expires(
     let parse = |text: &str| text.parse::<Version>().ok();
     let newest = versions.iter().filter_map(|entry| Some((parse(&entry.version)?, entry))).max_by(|a, b| a.0.cmp(&b.0));
     let Some((_, newest)) = newest.filter(|(_, entry)| is_listed(&entry.version)) else { return };
-    if let Some(date) = &newest.expiration_date {
+    if let Some(date) = newest.lifecycle().expires() {
         let key = VersionKey::Kubernetes(&newest.version);
+        let field = date_field(profile.kubernetes.as_ref(), &[], &key);
         result.warn(|| {
             format!(
-                "{key}.expirationDate: the newest Kubernetes version expires at {date}: add a newer version before \
+                "{key}.{field}: the newest Kubernetes version expires at {date}: add a newer version before \
                  then"
             )
         });

@@ -2,6 +2,8 @@
 //!
 //! The parent's entries come first, followed by the additions, and the later of two dates applies. The result shares
 //! its entries with both inputs. Rendering never fails: invalid entries are omitted and reported.
+//!
+//! The values of a NamespacedCloudProfile replace the parent's instead. See the `namespaced` module.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +16,11 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use super::compare::{self, Differences};
-use super::dates::{has_passed, later};
+use super::dates::has_passed;
 use super::keyed::KeyIndex;
 use super::parent::Parent;
 use super::versions::{VersionKey, kubernetes_versions};
-use super::{certificates, profile};
+use super::{certificates, image_request, namespaced, profile};
 
 /// The result of rendering a private profile.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -42,7 +44,11 @@ pub fn render(parent: &Parent, private: &PrivateCloudProfileSpec) -> Rendered {
     rendered.ca_bundle(parent, private);
     rendered.limits(private);
     for (name, value) in private.other.iter().filter(|(name, _)| !profile::is_inherited(name)) {
-        rendered.unknown(format!("spec.{name}"), parent.spec().other.get(name), value);
+        let inherited = match name.as_str() {
+            "machineCapabilities" => serde_json::to_value(&parent.spec().machine_capabilities).ok(),
+            _ => parent.spec().other.get(name).cloned(),
+        };
+        rendered.unknown(format!("spec.{name}"), inherited.as_ref(), value);
     }
     rendered.conflicts.sort();
     rendered
@@ -81,10 +87,10 @@ impl Rendered {
             };
             let versions = versions.get_or_insert_with(|| parent.kubernetes_versions().to_vec());
             self.compare(compare::kubernetes_versions(&versions[index], entry), || key.to_string());
-            let date = later(versions[index].expiration_date.as_ref(), entry.expiration_date.as_ref());
-            if date != versions[index].expiration_date.as_ref() {
-                let extended = KubernetesVersion { expiration_date: date.cloned(), ..(*versions[index]).clone() };
-                versions[index] = Shared::new(extended);
+            let inherited = versions[index].lifecycle().expires();
+            let date = namespaced::merge_dates(private, inherited, entry.lifecycle().expires());
+            if let Some(date) = date.filter(|date| Some(*date) != inherited) {
+                versions[index] = Shared::new(versions[index].expiring_at(date));
             }
         }
         if let (Some(versions), Some(base)) = (versions, &self.spec.kubernetes) {
@@ -98,9 +104,18 @@ impl Rendered {
             match parent.image(&image.name) {
                 Some(index) => {
                     let base = self.spec.machine_images[index].clone();
-                    self.compare(compare::images(&base, image), || format!("spec.machineImages[{}]", image.name));
-                    if let Some(versions) = self.image_versions(parent, index, image) {
-                        self.spec.machine_images[index] = Shared::new(MachineImage { versions, ..(*base).clone() });
+                    let strategy = image.update_strategy.clone().filter(|_| private.overrides_parent);
+                    if strategy.is_none() {
+                        self.compare(compare::images(&base, image), || format!("spec.machineImages[{}]", image.name));
+                    }
+                    let versions = self.image_versions(parent, private, index, image);
+                    if versions.is_some() || strategy.is_some() {
+                        self.spec.machine_images[index] = Shared::new(MachineImage {
+                            name: base.name.clone(),
+                            update_strategy: strategy.or_else(|| base.update_strategy.clone()),
+                            versions: versions.unwrap_or_else(|| base.versions.clone()),
+                            other: base.other.clone(),
+                        });
                     }
                 }
                 None if added.insert(image.name.as_str()) => self.spec.machine_images.push(image.clone()),
@@ -113,6 +128,7 @@ impl Rendered {
     fn image_versions(
         &mut self,
         parent: &Parent,
+        private: &PrivateCloudProfileSpec,
         index: usize,
         image: &MachineImage,
     ) -> Option<Vec<Shared<ImageVersion>>> {
@@ -126,12 +142,17 @@ impl Rendered {
                 }
                 continue;
             };
+            if private.overrides_parent && namespaced::redefines(entry) {
+                versions.get_or_insert_with(|| base.versions.clone())[position] = entry.clone();
+                continue;
+            }
             let path = || VersionKey::Image(&image.name, &entry.version).to_string();
             self.compare(compare::image_versions(inherited, entry), path);
             let current = versions.as_ref().and_then(|versions| versions.get(position)).unwrap_or(inherited);
-            let date = later(current.expiration_date.as_ref(), entry.expiration_date.as_ref());
-            if date != current.expiration_date.as_ref() {
-                let extended = ImageVersion { expiration_date: date.cloned(), ..(**inherited).clone() };
+            let current = current.lifecycle().expires();
+            let date = namespaced::merge_dates(private, current, entry.lifecycle().expires());
+            if let Some(date) = date.filter(|date| Some(*date) != current) {
+                let extended = inherited.expiring_at(date);
                 versions.get_or_insert_with(|| base.versions.clone())[position] = Shared::new(extended);
             }
         }
@@ -143,6 +164,7 @@ impl Rendered {
         let mut added = BTreeSet::new();
         for entry in &private.machine_types {
             match parent.machine_types.find(base, |entry| &entry.name, &entry.name) {
+                Some(index) if private.overrides_parent => self.spec.machine_types[index] = entry.clone(),
                 Some(index) => self.compare(compare::machine_types(&base[index], entry), || {
                     format!("spec.machineTypes[{}]", entry.name)
                 }),
@@ -157,6 +179,7 @@ impl Rendered {
         let mut added = BTreeSet::new();
         for entry in &private.volume_types {
             match parent.volume_types.find(base, |entry| &entry.name, &entry.name) {
+                Some(index) if private.overrides_parent => self.spec.volume_types[index] = entry.clone(),
                 Some(index) => {
                     self.compare(compare::volume_types(&base[index], entry), || {
                         format!("spec.volumeTypes[{}]", entry.name)
@@ -223,8 +246,8 @@ impl Rendered {
         let Some(limits) = &private.limits else { return };
         let inherited = self.spec.limits.clone().unwrap_or_default();
         let max_nodes_total = match (inherited.max_nodes_total, limits.max_nodes_total) {
-            (Some(parent), Some(private)) => Some(parent.min(private)),
-            (parent, private) => parent.or(private),
+            (Some(parent), Some(own)) if !private.overrides_parent => Some(parent.min(own)),
+            (parent, own) => own.or(parent),
         };
         if max_nodes_total != inherited.max_nodes_total {
             self.spec.limits = Some(Limits { max_nodes_total, other: inherited.other.clone() });
@@ -250,15 +273,15 @@ pub fn errors_from_parent_change(
         if before.date(&key).is_none() {
             return false;
         }
-        after.date(&key).is_none() && !has_passed(before.effective(&key, entry.expiration_date.as_ref()), now)
+        after.date(&key).is_none() && !has_passed(before.effective(&key, entry.lifecycle().expires()), now)
     };
     let versions = kubernetes_versions(private.kubernetes.as_ref());
     let dropped = versions.iter().filter(is_dropped).take(MAX_ERRORS);
     dropped.map(|entry| profile::unknown_version_error(after, &entry.version)).collect()
 }
 
-/// Returns whether a private profile's image version stays equivalent if the parent drops it. An empty `version`
-/// matches any version.
+/// Returns whether a private profile's image version stays equivalent if the parent drops it. `version` can be a
+/// prefix, or empty to match any version.
 ///
 /// An entry that relies on inherited fields does not qualify. Neither does an expired entry: a controller that still
 /// sees the old parent may be about to remove it.
@@ -270,11 +293,12 @@ pub fn is_self_contained(
     now: Timestamp,
 ) -> bool {
     let images = private.machine_images.iter().filter(|entry| entry.name == image);
-    let mut versions =
-        images.flat_map(|entry| &entry.versions).filter(|entry| version.is_empty() || entry.version == version);
+    let is_exact = parent.date(&VersionKey::Image(image, version)).is_some();
+    let matches = |listed: &str| if is_exact { listed == version } else { image_request::matches(version, listed) };
+    let mut versions = images.flat_map(|entry| &entry.versions).filter(|entry| matches(&entry.version));
     versions.any(|entry| {
         let key = VersionKey::Image(image, &entry.version);
-        if has_passed(parent.effective(&key, entry.expiration_date.as_ref()), now) {
+        if has_passed(parent.effective(&key, entry.lifecycle().expires()), now) {
             return false;
         }
         let inherited = parent.image(image).and_then(|index| parent.image_version(index, &entry.version));

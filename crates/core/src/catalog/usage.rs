@@ -3,21 +3,22 @@
 //! Unchanged values always pass, so a Shoot can still be updated and deleted after its versions expire or its region is
 //! removed.
 
+mod image;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::catalog::{
-    CloudProfileSpec, Date, ImageVersion, KubernetesVersion, MachineImage, Shared, ShootSpec, Worker,
-};
+use allotment_api::catalog::{CloudProfileSpec, Date, Lifecycle, ShootSpec, Worker};
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::version::{Version, VersionRequest};
 use k8s_openapi::jiff::Timestamp;
 
-use super::compare::DEFAULT_ARCHITECTURE;
-use super::compatibility;
+use super::capabilities::{Hardware, machine_architecture};
 use super::dates::has_passed;
+use super::lifecycle::why_unusable;
 use super::reference::Reference;
 use super::render::kubernetes_of;
 use super::versions::{VersionKey, dedup_versions, versions_with_dates};
+use super::{compatibility, image_request, node_limit};
 
 /// Maximum number of alternatives in a message.
 const MAX_LISTED: usize = 20;
@@ -61,6 +62,7 @@ pub fn check_usage(
         validator.errors.push(FieldError::invalid(&path, &provider.type_, detail));
     }
     validator.names(workers(shoot), old.map(workers).unwrap_or_default());
+    validator.errors.extend(node_limit::check(shoot, old, profile, name));
     let version = kubernetes(shoot);
     if version != old.and_then(kubernetes) {
         validator.kubernetes(version, &path.child("kubernetes").child("version"));
@@ -83,11 +85,12 @@ pub fn check_usage(
 }
 
 /// Checks that the target of a profile switch has the Shoot's region, zones, machine types, volume types and image
-/// versions, with matching architectures. Expired versions are accepted.
+/// versions, with matching architectures, and allows its number of nodes. Expired versions are accepted.
 pub fn check_switch_usage(shoot: &ShootSpec, target: &CloudProfileSpec, name: &Reference) -> Vec<FieldError> {
     let region = shoot.region.as_deref();
     let mut validator = Validator { profile: target, name, region, same_region: false, now: None, errors: Vec::new() };
     validator.region(&Path::new("spec").child("region"));
+    validator.errors.extend(node_limit::check(shoot, None, target, name));
     for worker in workers(shoot) {
         if validator.is_full() {
             break;
@@ -104,15 +107,23 @@ pub fn used_kubernetes(shoot: &ShootSpec) -> impl Iterator<Item = &str> {
 
 /// Returns the name and version of each image that a Shoot uses. An empty version matches any version.
 pub(super) fn used_images(shoot: &ShootSpec) -> impl Iterator<Item = (&str, &str)> {
-    let images = workers(shoot).iter().filter_map(|worker| worker.machine.image.as_ref());
-    images.map(|image| (image.name.as_str(), image.version.as_deref().unwrap_or_default()))
+    workers(shoot).iter().filter_map(image_of)
 }
 
-/// Returns whether any version in the profile matches `requested`, even an expired one. A Kubernetes version can be
-/// partial (`1.30`), and an empty image version matches any version.
+/// Returns whether any version in the profile matches `requested`, even an expired one. A version can be partial
+/// (`1.30`), and an empty image version matches any version.
 pub fn offers(profile: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
     versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images)
         .any(|(key, _)| version_matches(requested, &key))
+}
+
+/// Returns whether a change from `old` to `new` takes away the version of a Shoot that specifies `requested`. Another
+/// match can replace a partial version, but not an exact one.
+pub fn withdraws(old: &CloudProfileSpec, new: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
+    let lists = |profile: &CloudProfileSpec| {
+        versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images).any(|(key, _)| key == *requested)
+    };
+    if lists(old) { !lists(new) } else { offers(old, requested) && !offers(new, requested) }
 }
 
 /// A version prefix such as `1.30`.
@@ -136,7 +147,7 @@ fn version_matches(requested: &VersionKey<'_>, key: &VersionKey<'_>) -> bool {
             requested == version || PartialVersion::parse(requested).is_some_and(|partial| partial.matches(version))
         }
         (VersionKey::Image(requested, requested_version), VersionKey::Image(image, version)) => {
-            requested == image && (requested_version.is_empty() || requested_version == version)
+            requested == image && image_request::matches(requested_version, version)
         }
         _ => false,
     }
@@ -185,24 +196,13 @@ fn kubernetes_of_worker(worker: &Worker) -> Option<&str> {
     worker.kubernetes.as_ref()?.version.as_deref().filter(|version| !version.is_empty())
 }
 
-fn workers(shoot: &ShootSpec) -> &[Worker] {
+pub(super) fn workers(shoot: &ShootSpec) -> &[Worker] {
     shoot.provider.as_ref().map_or(&[], |provider| &provider.workers)
 }
 
-pub(super) fn architecture(worker: &Worker) -> &str {
-    worker.machine.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE)
-}
-
-pub(super) fn has_architecture(version: &ImageVersion, requested: &str) -> bool {
-    match version.architectures.as_slice() {
-        [] => requested == DEFAULT_ARCHITECTURE,
-        all => all.iter().any(|name| name == requested),
-    }
-}
-
 impl Validator<'_> {
-    fn has_expired(&self, date: Option<&Date>) -> bool {
-        self.now.is_some_and(|now| has_passed(date, now))
+    fn is_usable(&self, lifecycle: Lifecycle<'_>) -> bool {
+        self.now.is_none_or(|now| lifecycle.is_usable(now))
     }
 
     /// Returns whether the error limit is reached.
@@ -236,13 +236,13 @@ impl Validator<'_> {
     }
 
     fn kubernetes(&mut self, version: Option<&str>, path: &Path) {
-        let Some(version) = version else { return };
+        let (Some(version), Some(now)) = (version, self.now) else { return };
         let all = kubernetes_of(self.profile);
-        let usable = || all.iter().filter(|entry| !self.has_expired(entry.expiration_date.as_ref()));
+        let usable = || all.iter().filter(|entry| self.is_usable(entry.lifecycle()));
         let offered = || format!("{} offers {}", self.name, list_or_none(usable().map(|entry| entry.version.as_str())));
         if let Some(entry) = all.iter().find(|entry| entry.version == version) {
-            if let Some(date) = entry.expiration_date.as_ref().filter(|date| self.has_expired(Some(date))) {
-                let detail = format!("version {version} expired on {date}; {}", offered());
+            if let Some(cause) = why_unusable(entry.lifecycle(), now) {
+                let detail = format!("version {version} {cause}; {}", offered());
                 self.reject(path, version, detail);
             }
             return;
@@ -251,16 +251,12 @@ impl Validator<'_> {
         if partial.as_ref().is_some_and(|partial| usable().any(|entry| partial.matches(&entry.version))) {
             return;
         }
-        let expired = || {
-            let partial = partial.as_ref()?;
-            let matching = all.iter().filter(|entry| partial.matches(&entry.version));
-            let with_dates = matching.filter_map(|entry| Some((entry, entry.expiration_date.as_ref()?)));
-            let all: Vec<String> = with_dates.map(|(entry, date)| format!("{} on {date}", entry.version)).collect();
-            (!all.is_empty()).then(|| list_or_none(all.iter().map(String::as_str)))
-        };
-        let detail = match expired() {
-            Some(all) => format!("every version of {version} expired: {all}; {}", offered()),
-            None => format!("there is no version {version}; {}", offered()),
+        let is_match = |text: &str| partial.as_ref().is_some_and(|partial| partial.matches(text));
+        let matching = all.iter().filter(|entry| is_match(&entry.version));
+        let matching: Vec<_> = matching.map(|entry| (entry.version.as_str(), entry.lifecycle())).collect();
+        let detail = match matching.is_empty() {
+            true => format!("there is no version {version}; {}", offered()),
+            false => format!("{}; {}", describe_unusable(version, &matching, now), offered()),
         };
         self.reject(path, version, detail);
     }
@@ -278,22 +274,19 @@ impl Validator<'_> {
         let path = Path::new("spec").child("provider").child("workers").key(&worker.name);
         let machine = path.child("machine");
         let version = kubernetes_of_worker(worker);
-        if self.now.is_some() && before.and_then(kubernetes_of_worker) != version {
+        if before.and_then(kubernetes_of_worker) != version {
             self.kubernetes(version, &path.child("kubernetes").child("version"));
         }
-        let same_type = before.is_some_and(|before| {
-            before.machine.type_ == worker.machine.type_ && architecture(before) == architecture(worker)
-        });
+        let profile = self.profile;
+        let same_architecture = |before: &&Worker| {
+            Hardware::of_pool(profile, before).architecture == Hardware::of_pool(profile, worker).architecture
+        };
+        let same_type =
+            before.filter(same_architecture).is_some_and(|before| before.machine.type_ == worker.machine.type_);
         if !same_type {
             self.machine_type(worker, &machine);
         }
-        let same_image = before.is_some_and(|before| {
-            let used = |worker: &Worker| {
-                worker.machine.image.as_ref().map(|image| (image.name.clone(), image.version.clone()))
-            };
-            used(before) == used(worker) && architecture(before) == architecture(worker)
-        });
-        if !same_image {
+        if before.filter(same_architecture).is_none_or(|before| image_of(before) != image_of(worker)) {
             self.image(worker, &machine.child("image"));
         }
         self.volumes(worker, before, &path);
@@ -303,19 +296,7 @@ impl Validator<'_> {
     /// Checks the compatibility of a pool's fields, if one of the fields involved has changed.
     fn compatibility(&mut self, pool: (&ShootSpec, &Worker), before: Option<(&ShootSpec, &Worker)>) {
         let path = Path::new("spec").child("provider").child("workers").key(&pool.1.name);
-        let kubelets = |(shoot, worker): (&ShootSpec, &Worker)| {
-            let image = worker.machine.image.as_ref().map(|image| (image.name.clone(), image.version.clone()));
-            (compatibility::kubelet_version(shoot, worker).map(str::to_owned), image)
-        };
-        let image = path.child("machine").child("image").child("version");
-        let is_reported = self.errors.iter().any(|error| error.path == image);
-        if !is_reported && before.map(kubelets) != Some(kubelets(pool)) {
-            let usable = |entry: &KubernetesVersion| !self.has_expired(entry.expiration_date.as_ref());
-            let offered = |entry: &ImageVersion| !self.has_expired(entry.expiration_date.as_ref());
-            if let Some((version, detail)) = compatibility::kubelets(self.profile, pool, usable, offered) {
-                self.reject(&image, &version, detail);
-            }
-        }
+        self.image_compatibility(pool, before, &path);
         let volumes = |(_, worker): (&ShootSpec, &Worker)| {
             let volume = worker.volume.as_ref().map(|volume| (volume.type_.clone(), volume.size.clone()));
             (worker.machine.type_.clone(), volume)
@@ -342,65 +323,18 @@ impl Validator<'_> {
             Some(entry) if self.now.is_some() && entry.usable == Some(false) => {
                 format!("machine type {requested:?} is no longer usable: choose another one")
             }
-            Some(entry) if entry.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE) != architecture(worker) => {
-                let actual = entry.architecture.as_deref().unwrap_or(DEFAULT_ARCHITECTURE);
-                let expected = architecture(worker);
+            Some(entry) => {
+                let actual = machine_architecture(self.profile, entry);
+                let Some(expected) = worker.machine.architecture.as_deref().filter(|name| *name != actual) else {
+                    return;
+                };
                 format!(
                     "machine type {requested:?} has architecture {actual}, but the pool requests {expected}: change \
                      one of them"
                 )
             }
-            Some(_) => return,
         };
         self.reject(&path, requested, detail);
-    }
-
-    fn image(&mut self, worker: &Worker, path: &Path) {
-        let Some(image) = &worker.machine.image else { return };
-        let (name, requested) = (image.name.as_str(), architecture(worker));
-        let Some(entry) = self.profile.machine_images.iter().find(|entry| entry.name == name).cloned() else {
-            let names = list_or_none(self.profile.machine_images.iter().map(|entry| entry.name.as_str()));
-            let detail = format!("there is no machine image {name:?}; {} offers {names}", self.name);
-            return self.reject(&path.child("name"), name, detail);
-        };
-        let offered = self.offered(&entry, requested);
-        let Some(version) = image.version.as_deref().filter(|version| !version.is_empty()) else {
-            if offered == "none" {
-                let detail = format!("no version of machine image {name:?} for {requested} is offered any more");
-                self.reject(&path.child("name"), name, detail);
-            }
-            return;
-        };
-        let path = path.child("version");
-        let detail = match entry.versions.iter().find(|entry| entry.version == version) {
-            None => format!("machine image {name:?} has no version {version}; offered for {requested}: {offered}"),
-            Some(found) if self.has_expired(found.expiration_date.as_ref()) => {
-                let date = found.expiration_date.as_ref().map_or("", Date::text);
-                format!(
-                    "version {version} of machine image {name:?} expired on {date}; offered for {requested}: {offered}"
-                )
-            }
-            Some(found) if !has_architecture(found, requested) => format!(
-                "version {version} of machine image {name:?} does not support architecture {requested}, only {}; \
-                 offered for {requested}: {offered}",
-                list_or_none(
-                    found
-                        .architectures
-                        .iter()
-                        .map(String::as_str)
-                        .chain(found.architectures.is_empty().then_some(DEFAULT_ARCHITECTURE))
-                )
-            ),
-            Some(_) => return,
-        };
-        self.reject(&path, version, detail);
-    }
-
-    fn offered(&self, image: &Shared<MachineImage>, architecture: &str) -> String {
-        let usable = |entry: &&Shared<ImageVersion>| {
-            !self.has_expired(entry.expiration_date.as_ref()) && has_architecture(entry, architecture)
-        };
-        list_or_none(image.versions.iter().filter(usable).map(|entry| entry.version.as_str()))
     }
 
     fn volumes(&mut self, worker: &Worker, before: Option<&Worker>, path: &Path) {
@@ -475,6 +409,29 @@ impl Validator<'_> {
                 self.reject(&path, zone, detail);
             }
         }
+    }
+}
+
+/// Returns the name and version of a pool's image. The version is empty if the pool specifies none.
+fn image_of(worker: &Worker) -> Option<(&str, &str)> {
+    worker.machine.image.as_ref().map(|image| (image.name.as_str(), image.version.as_deref().unwrap_or_default()))
+}
+
+/// Explains why a Shoot can use none of the versions that match the partial version `requested`.
+fn describe_unusable(requested: &str, matching: &[(&str, Lifecycle<'_>)], now: Timestamp) -> String {
+    let all_expired = matching.iter().all(|(_, lifecycle)| has_passed(lifecycle.expires(), now));
+    let describe = |(version, lifecycle): &(&str, Lifecycle<'_>)| match lifecycle.expires().filter(|_| all_expired) {
+        Some(date) => format!("{version} on {date}"),
+        None => {
+            let cause = why_unusable(*lifecycle, now);
+            format!("{version} {}", cause.as_deref().unwrap_or("is a preview, which needs the full version"))
+        }
+    };
+    let all: Vec<String> = matching.iter().map(describe).collect();
+    let all = list_or_none(all.iter().map(String::as_str));
+    match all_expired {
+        true => format!("every version of {requested} expired: {all}"),
+        false => format!("no version of {requested} is available: {all}"),
     }
 }
 

@@ -43,14 +43,29 @@ pub(super) fn versions_with_dates<'a>(
     images: &'a [Shared<MachineImage>],
 ) -> impl Iterator<Item = (VersionKey<'a>, Option<&'a Date>)> {
     let versions = kubernetes_versions(kubernetes).iter();
-    let kubernetes = versions.map(|entry| (VersionKey::Kubernetes(&entry.version), entry.expiration_date.as_ref()));
+    let kubernetes = versions.map(|entry| (VersionKey::Kubernetes(&entry.version), entry.lifecycle().expires()));
     let images = images.iter().flat_map(|image| {
-        image
-            .versions
-            .iter()
-            .map(|entry| (VersionKey::Image(&image.name, &entry.version), entry.expiration_date.as_ref()))
+        image.versions.iter().map(|entry| (VersionKey::Image(&image.name, &entry.version), entry.lifecycle().expires()))
     });
     kubernetes.chain(images)
+}
+
+/// Returns the field that holds the date of a version: `lifecycle` if it has stages, otherwise `expirationDate`.
+pub(super) fn date_field(
+    kubernetes: Option<&Shared<Kubernetes>>,
+    images: &[Shared<MachineImage>],
+    key: &VersionKey<'_>,
+) -> &'static str {
+    let lifecycle = match *key {
+        VersionKey::Kubernetes(version) => {
+            kubernetes_versions(kubernetes).iter().find(|entry| entry.version == version).map(|entry| entry.lifecycle())
+        }
+        VersionKey::Image(name, version) => {
+            let mut entries = images.iter().filter(|image| image.name == name).flat_map(|image| &image.versions);
+            entries.find(|entry| entry.version == version).map(|entry| entry.lifecycle())
+        }
+    };
+    if lifecycle.is_some_and(|lifecycle| !lifecycle.stages().is_empty()) { "lifecycle" } else { "expirationDate" }
 }
 
 /// Returns the date that expires later. Unset and invalid dates never expire.

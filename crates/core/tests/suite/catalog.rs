@@ -7,6 +7,7 @@ mod expiring;
 mod expiry;
 mod explain;
 mod formats;
+mod gardener;
 mod properties;
 mod rendering;
 mod shoots;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Date};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Date, PrivateCloudProfileSpec};
 use allotment_core::catalog::{self, CachedShoot, Expiring, IndexedCloudProfile};
 use allotment_machinery::time;
 use anyhow::{anyhow, bail};
@@ -60,7 +60,8 @@ fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
                 view.add_profile(IndexedCloudProfile::new(profile));
             }
             Kind::Private | Kind::Namespaced => {
-                let spec = document.spec().map_err(invalid)?;
+                let overrides_parent = document.kind == Kind::Namespaced;
+                let spec = PrivateCloudProfileSpec { overrides_parent, ..document.spec().map_err(invalid)? };
                 view.add_private(CachedProfile { metadata: object, spec, ..CachedProfile::default() });
             }
             Kind::Shoot => {

@@ -252,7 +252,8 @@ impl Validation {
         is_private: &dyn Fn(&str) -> bool,
         now: Timestamp,
     ) {
-        let Some(spec) = self.spec::<PrivateCloudProfileSpec>(document) else { return };
+        let Some(mut spec) = self.spec::<PrivateCloudProfileSpec>(document) else { return };
+        spec.overrides_parent = document.kind == Kind::Namespaced;
         let parent_name = &spec.parent.name;
         let (parent, config) = match context.parents.get(parent_name) {
             Some(Ok(profile)) => profile,

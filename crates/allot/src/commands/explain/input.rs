@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot};
+use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec, Shoot};
 use allotment_core::catalog::IndexedCloudProfile;
 use anyhow::{anyhow, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -51,6 +51,7 @@ impl Files {
                 }
                 Kind::Private | Kind::Namespaced => {
                     let (metadata, spec) = (identity(document), document.spec().map_err(invalid)?);
+                    let spec = PrivateCloudProfileSpec { overrides_parent: document.kind == Kind::Namespaced, ..spec };
                     private.push(CachedProfile { metadata, spec, ..CachedProfile::default() });
                 }
                 Kind::Shoot => shoots.push(document.shoot().map_err(invalid)?),

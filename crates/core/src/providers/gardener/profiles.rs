@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::API_VERSION;
+use allotment_api::catalog::{API_VERSION, KubernetesVersion};
 use allotment_api::gardener::{GardenerConfigSpec, ShootTemplate};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::version::Version;
 use k8s_openapi::jiff::Timestamp;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 /// The suffix of the profile whose Shoots have no workers.
@@ -54,16 +55,14 @@ impl CloudProfileSource {
     }
 }
 
-/// Returns the unexpired versions of a cloud profile's spec, oldest first.
+/// Returns the usable versions of a cloud profile's spec, oldest first.
 ///
 /// A preview counts as deprecated, so that only a request for exactly that version selects it.
 pub fn offered_versions(spec: &Value, now: Timestamp) -> Vec<SupportedVersion> {
     let offer = |entry: &Value| {
-        let text = entry["version"].as_str()?;
-        let expiry = entry["expirationDate"].as_str().and_then(|date| date.parse::<Timestamp>().ok());
-        let deprecated = matches!(entry["classification"].as_str(), Some("deprecated" | "preview"));
-        let version = text.parse::<Version>().ok().filter(|_| expiry.is_none_or(|expiry| expiry > now))?;
-        Some((version, SupportedVersion { version: text.to_owned(), deprecated }))
+        let entry = KubernetesVersion::deserialize(entry).ok().filter(|entry| entry.lifecycle().is_usable(now))?;
+        let deprecated = matches!(entry.lifecycle().classification(now), "deprecated" | "preview");
+        Some((entry.version.parse::<Version>().ok()?, SupportedVersion { version: entry.version, deprecated }))
     };
     let mut versions: Vec<_> =
         spec["kubernetes"]["versions"].as_array().into_iter().flatten().filter_map(offer).collect();

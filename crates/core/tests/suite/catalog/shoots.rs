@@ -193,7 +193,7 @@ fn validates_machine_types_volumes_and_zones() {
         &[&machine("m4", "machine type \"m4\" is no longer usable: choose another one")],
     );
     check(
-        &with("1.28.6", "type: g6", ""),
+        &with("1.28.6", "type: g6, architecture: amd64", ""),
         None,
         &[&machine(
             "g6",
