@@ -55,6 +55,54 @@ spec:
                   type: object
                 maxItems: 16
                 type: array
+              restrictions:
+                description: Limits profiles to the requests of some namespaces. A namespace must match every entry that applies to a profile. Profiles without an entry serve all namespaces.
+                items:
+                  description: The namespaces that can use some or all of a provider's profiles.
+                  properties:
+                    allowedNamespaces:
+                      description: Selects the namespaces whose requests can get a new, spare or shared Cluster of these profiles.
+                      properties:
+                        matchExpressions:
+                          description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                          items:
+                            description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                            properties:
+                              key:
+                                description: key is the label key that the selector applies to.
+                                type: string
+                              operator:
+                                description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                type: string
+                              values:
+                                description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                          type: object
+                      type: object
+                    profiles:
+                      description: Names of profiles, or of ProviderConfigs to restrict all of their profiles. If empty, the entry applies to all profiles of the provider.
+                      items:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      maxItems: 256
+                      type: array
+                  required:
+                  - allowedNamespaces
+                  type: object
+                maxItems: 256
+                type: array
             required:
             - package
             type: object

@@ -54,6 +54,25 @@ spec:
                           maxLength: 64
                           nullable: true
                           type: string
+                        lifecycle:
+                          description: Lifecycle stages in order, as an alternative to `expirationDate` and `classification`. Shoots cannot start using the version before the first stage, or in the stages `unavailable` and `expired`.
+                          items:
+                            description: A stage in the lifecycle of a version.
+                            properties:
+                              classification:
+                                description: '`unavailable`, `preview`, `supported`, `deprecated` or `expired`.'
+                                maxLength: 253
+                                type: string
+                              startTime:
+                                description: Time (RFC 3339) at which the stage starts. The first stage can omit it, and has then already started.
+                                maxLength: 64
+                                nullable: true
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          maxItems: 100
+                          nullable: true
+                          type: array
                         version:
                           description: Full version, such as `1.30.2`.
                           maxLength: 253
@@ -74,7 +93,7 @@ spec:
                 nullable: true
                 properties:
                   maxNodesTotal:
-                    description: Maximum number of nodes across all worker pools of a Shoot.
+                    description: Maximum number of nodes across all worker pools of a Shoot. Admission rejects a Shoot if the sum of its pools' `minimum` exceeds this limit, and warns if a pool's `maximum` does.
                     format: int32
                     nullable: true
                     type: integer
@@ -100,11 +119,25 @@ spec:
                         description: A version of a machine image.
                         properties:
                           architectures:
-                            description: Supported CPU architectures. Defaults to `amd64`.
+                            description: Supported CPU architectures. Defaults to those of `capabilityFlavors` or `machineCapabilities`, or to `amd64`.
                             items:
                               maxLength: 253
                               type: string
                             maxItems: 100
+                            type: array
+                          capabilityFlavors:
+                            description: 'The variants of this version, each with the values that it supports per capability, such as `architecture: [arm64]`. An omitted capability has all values in `machineCapabilities`.'
+                            items:
+                              additionalProperties:
+                                items:
+                                  maxLength: 253
+                                  type: string
+                                maxItems: 100
+                                type: array
+                              maxProperties: 100
+                              type: object
+                            maxItems: 100
+                            nullable: true
                             type: array
                           classification:
                             description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
@@ -114,8 +147,22 @@ spec:
                           cri:
                             description: Supported container runtimes. Defaults to `containerd`.
                             items:
-                              description: A container runtime that an image supports.
+                              description: A container runtime that an image supports or a worker pool uses.
                               properties:
+                                containerRuntimes:
+                                  description: Additional runtimes, such as gVisor.
+                                  items:
+                                    description: A runtime that runs containers in addition to the default one.
+                                    properties:
+                                      type:
+                                        description: Type of the runtime, such as `gvisor`.
+                                        maxLength: 253
+                                        type: string
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  maxItems: 100
+                                  nullable: true
+                                  type: array
                                 name:
                                   description: Name of the runtime, such as `containerd`.
                                   maxLength: 253
@@ -134,6 +181,25 @@ spec:
                             maxLength: 253
                             nullable: true
                             type: string
+                          lifecycle:
+                            description: Lifecycle stages in order, as an alternative to `expirationDate` and `classification`. Shoots cannot start using the version before the first stage, or in the stages `unavailable` and `expired`.
+                            items:
+                              description: A stage in the lifecycle of a version.
+                              properties:
+                                classification:
+                                  description: '`unavailable`, `preview`, `supported`, `deprecated` or `expired`.'
+                                  maxLength: 253
+                                  type: string
+                                startTime:
+                                  description: Time (RFC 3339) at which the stage starts. The first stage can omit it, and has then already started.
+                                  maxLength: 64
+                                  nullable: true
+                                  type: string
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            maxItems: 100
+                            nullable: true
+                            type: array
                           version:
                             description: Image version, such as `15.4`.
                             maxLength: 253
@@ -162,10 +228,21 @@ spec:
                   description: A machine type.
                   properties:
                     architecture:
-                      description: CPU architecture. Defaults to `amd64`.
+                      description: CPU architecture. Defaults to the one in `capabilities` or `machineCapabilities`, or to `amd64`.
                       maxLength: 253
                       nullable: true
                       type: string
+                    capabilities:
+                      additionalProperties:
+                        items:
+                          maxLength: 253
+                          type: string
+                        maxItems: 100
+                        type: array
+                      description: 'The values that the machine type supports per capability, such as `architecture: [arm64]`. An omitted capability has all values in `machineCapabilities`.'
+                      maxProperties: 100
+                      nullable: true
+                      type: object
                     cpu:
                       description: Number of CPUs.
                       maxLength: 64

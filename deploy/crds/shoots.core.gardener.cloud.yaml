@@ -112,6 +112,30 @@ spec:
                     items:
                       description: A worker pool.
                       properties:
+                        cri:
+                          description: The container runtime of the pool. The image version must support it.
+                          nullable: true
+                          properties:
+                            containerRuntimes:
+                              description: Additional runtimes, such as gVisor.
+                              items:
+                                description: A runtime that runs containers in addition to the default one.
+                                properties:
+                                  type:
+                                    description: Type of the runtime, such as `gvisor`.
+                                    maxLength: 253
+                                    type: string
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              maxItems: 100
+                              nullable: true
+                              type: array
+                            name:
+                              description: Name of the runtime, such as `containerd`.
+                              maxLength: 253
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         dataVolumes:
                           description: Additional volumes of each machine.
                           items:
@@ -146,7 +170,7 @@ spec:
                           description: Machine settings of the pool.
                           properties:
                             architecture:
-                              description: CPU architecture. Defaults to `amd64`.
+                              description: CPU architecture. Defaults to that of the machine type.
                               maxLength: 253
                               nullable: true
                               type: string
@@ -159,7 +183,7 @@ spec:
                                   maxLength: 253
                                   type: string
                                 version:
-                                  description: Version of the image.
+                                  description: Version of the image, or a prefix such as `12` or `12.1`. An exact match takes precedence over a prefix.
                                   maxLength: 253
                                   nullable: true
                                   type: string
@@ -171,6 +195,16 @@ spec:
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        maximum:
+                          description: Maximum number of nodes.
+                          format: int32
+                          nullable: true
+                          type: integer
+                        minimum:
+                          description: Minimum number of nodes. The sum over all pools must not exceed the profile's `limits.maxNodesTotal`.
+                          format: int32
+                          nullable: true
+                          type: integer
                         name:
                           description: Name of the pool.
                           maxLength: 253
@@ -313,6 +347,7 @@ spec:
                   - name
                   - url
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               conditions:
                 description: The state of the placement and of the control plane.
@@ -346,6 +381,7 @@ spec:
                   - status
                   - type
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -360,6 +396,7 @@ spec:
                     nullable: true
                     type: string
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               lastOperation:
                 description: The current or most recent operation.
                 nullable: true
@@ -383,6 +420,7 @@ spec:
                     description: The kind of operation, such as `Create`, `Reconcile`, `Migrate` or `Delete`.
                     type: string
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               observedGeneration:
                 description: The generation that this status is based on.
                 format: int64
@@ -401,6 +439,7 @@ spec:
                 nullable: true
                 type: string
             type: object
+            x-kubernetes-preserve-unknown-fields: true
         required:
         - spec
         type: object
