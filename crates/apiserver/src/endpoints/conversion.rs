@@ -223,8 +223,8 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
         ApiError::new(500, "", format!("conversion webhook for {from}, Kind={} {problem}", kind.kind))
     };
     let uid = cx.server.entropy().uid();
-    let review = webhook.review(&uid, objects, to);
-    let review = webhook::call(cx, &webhook.target, &review, CALL_TIMEOUT).await;
+    let review = || webhook.review(&uid, objects, to);
+    let review = webhook::call(cx, &webhook.target, review, CALL_TIMEOUT).await;
     let review = review.map_err(|error| match error {
         CallError::Overloaded(error) => error,
         error => failed(format!("failed: {error}")),

@@ -41,8 +41,15 @@ pub(crate) enum CallError {
     Overloaded(ApiError),
 }
 
-/// Posts `review` to a webhook and returns the parsed response. `timeout` is at most 30 seconds.
-pub(crate) async fn call(cx: &Context, target: &Target, review: &Value, timeout: Duration) -> Result<Value, CallError> {
+/// Posts a review to a webhook and returns the parsed response. `timeout` is at most 30 seconds.
+///
+/// A review contains copies of the objects, so `review` runs only once the call may start.
+pub(crate) async fn call(
+    cx: &Context,
+    target: &Target,
+    review: impl FnOnce() -> Value,
+    timeout: Duration,
+) -> Result<Value, CallError> {
     let tenant = cx.tenant.webhook_calls();
     let overloaded = || {
         let message = "too many requests in this cluster are waiting for webhooks; retry later";
@@ -54,7 +61,8 @@ pub(crate) async fn call(cx: &Context, target: &Target, review: &Value, timeout:
     // The wait has its own timeout, so that a flood of requests cannot make a webhook fail open.
     let _permit = tokio::time::timeout(timeout, tenant.calls.acquire()).await.map_err(|_| overloaded())?;
     let call = Call { cx, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
-    let response = tokio::time::timeout(timeout, call.exchange(review.to_vec().into())).await;
+    let body = Bytes::from(review().to_vec());
+    let response = tokio::time::timeout(timeout, call.exchange(body)).await;
     response.unwrap_or_else(|_| Err(call.failed("context deadline exceeded")))
 }
 

@@ -120,8 +120,8 @@ impl Webhook {
     /// Calls the webhook and applies its failure policy. Returns the patch of a mutating webhook.
     async fn call(&self, cx: &Context, view: &View<'_>, is_mutating: bool) -> Result<Option<JsonPatch>, ApiError> {
         let uid = cx.server.entropy().uid();
-        let review = review::request(&self.review_version, &uid, view);
-        let review = match webhook::call(cx, &self.target, &review, self.timeout).await {
+        let review = || review::request(&self.review_version, &uid, view);
+        let review = match webhook::call(cx, &self.target, review, self.timeout).await {
             Ok(review) => review,
             Err(CallError::Overloaded(error)) => return Err(error),
             // This failure is permanent and particular to this server, so it must not go unnoticed.
