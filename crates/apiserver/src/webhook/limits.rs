@@ -29,6 +29,8 @@ const MAX_REUSE_AGE: Duration = Duration::from_secs(25);
 pub(crate) struct TenantCalls {
     requests: Arc<Semaphore>,
     pub(super) calls: Semaphore,
+    /// Limits name lookups. Each blocks a thread, even after its call has timed out.
+    pub(super) lookups: Arc<Semaphore>,
     idle: Mutex<Vec<Connection>>,
 }
 
@@ -45,7 +47,8 @@ pub(super) struct Connection {
 impl Default for TenantCalls {
     fn default() -> Self {
         let requests = Arc::new(Semaphore::new(MAX_REQUESTS));
-        TenantCalls { requests, calls: Semaphore::new(MAX_CALLS), idle: Mutex::default() }
+        let lookups = Arc::new(Semaphore::new(MAX_CALLS));
+        TenantCalls { requests, calls: Semaphore::new(MAX_CALLS), lookups, idle: Mutex::default() }
     }
 }
 

@@ -1,6 +1,6 @@
 //! A webhook's `clientConfig`, and its resolution to socket addresses.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, OnceLock};
 
 use allotment_machinery::json::{self, Map, Value};
@@ -56,7 +56,7 @@ impl Target {
     /// Returns the addresses of the webhook at `uri`. A Service resolves to its ready endpoints in the tenant.
     pub(super) async fn resolve(&self, cx: &Context, uri: &Uri) -> Result<Vec<SocketAddr>, String> {
         let port = uri.port_u16().unwrap_or(HTTPS_PORT);
-        let Some((namespace, name)) = &self.service else { return lookup(host(uri), port).await };
+        let Some((namespace, name)) = &self.service else { return lookup(cx, host(uri), port).await };
         let (store, tenant, namespace) = (cx.server.store(), &cx.tenant.tenant, Arc::<str>::from(namespace.as_str()));
         let resource = Resource::new("services", "");
         let key = Key { tenant: tenant.clone(), resource, namespace: namespace.clone(), name: name.as_str().into() };
@@ -65,7 +65,7 @@ impl Target {
         let spec = service.as_ref().and_then(|service| service.get("spec")?.as_object());
         let spec = spec.ok_or_else(|| format!("service {name:?} not found"))?;
         if string(spec, "type") == "ExternalName" {
-            return lookup(string(spec, "externalName"), port).await;
+            return lookup(cx, string(spec, "externalName"), port).await;
         }
         let service_port = items(spec, "ports").find(|(_, candidate)| int(candidate, "port") == Some(port.into()));
         let (_, service_port) =
@@ -88,8 +88,19 @@ pub(super) fn host(uri: &Uri) -> &str {
     uri.host().unwrap_or_default().trim_matches(['[', ']'])
 }
 
-async fn lookup(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
-    let addresses = tokio::net::lookup_host((host, port)).await;
+/// Resolves a host. A lookup cannot be cancelled and all tenants share the blocking threads, so the thread holds one of
+/// the tenant's permits until it is done.
+async fn lookup(cx: &Context, host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
+    if let Ok(address) = host.parse::<IpAddr>() {
+        return Ok(vec![SocketAddr::new(address, port)]);
+    }
+    let permit = Arc::clone(&cx.tenant.webhook_calls().lookups).acquire_owned().await;
+    let target = (host.to_owned(), port);
+    let task = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        target.to_socket_addrs()
+    });
+    let addresses = task.await.unwrap_or_else(|error| Err(std::io::Error::other(error)));
     addresses.map(Iterator::collect).map_err(|error| format!("lookup {host}: {error}"))
 }
 
