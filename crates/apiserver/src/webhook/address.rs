@@ -6,9 +6,12 @@ use std::str::FromStr;
 
 use ipnet::IpNet;
 
-/// Metadata services outside the link-local ranges: those of Alibaba Cloud, and of AWS and Google Cloud over IPv6.
-const METADATA_SERVICES: [IpAddr; 3] = [
+/// Metadata services outside the link-local ranges: those of Alibaba Cloud, Azure (WireServer) and Oracle Cloud, and of
+/// AWS and Google Cloud over IPv6.
+const METADATA_SERVICES: [IpAddr; 5] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
+    IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
+    IpAddr::V4(Ipv4Addr::new(192, 0, 0, 192)),
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
 ];
