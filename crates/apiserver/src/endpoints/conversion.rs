@@ -226,7 +226,7 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
     let review = || webhook.review(&uid, objects, to);
     let review = webhook::call(cx, &webhook.target, review, CALL_TIMEOUT).await;
     let review = review.map_err(|error| match error {
-        CallError::Overloaded(error) => error,
+        CallError::Aborted(error) => error,
         error => failed(format!("failed: {error}")),
     })?;
     let mut converted = webhook.converted_objects(review, &uid, objects, to).map_err(failed)?;

@@ -36,9 +36,10 @@ pub(crate) enum CallError {
     /// The webhook is unreachable or too slow, or its response is not JSON.
     #[error("Post {url:?}: {cause}")]
     Failed { url: String, cause: String },
-    /// The tenant has too many calls. The request must fail whatever the webhook's `failurePolicy` is.
+    /// The tenant has too many calls, or the server is stopping. The request must fail whatever the webhook's
+    /// `failurePolicy` is.
     #[error("{0}")]
-    Overloaded(ApiError),
+    Aborted(ApiError),
 }
 
 /// Posts a review to a webhook and returns the parsed response. `timeout` is at most 30 seconds.
@@ -53,7 +54,7 @@ pub(crate) async fn call(
     let tenant = cx.tenant.webhook_calls();
     let overloaded = || {
         let message = "too many requests in this cluster are waiting for webhooks; retry later";
-        CallError::Overloaded(ApiError::too_many_requests(message))
+        CallError::Aborted(ApiError::too_many_requests(message))
     };
     if !cx.slot.release_seat(tenant) {
         return Err(overloaded());
@@ -62,8 +63,16 @@ pub(crate) async fn call(
     let _permit = tokio::time::timeout(timeout, tenant.calls.acquire()).await.map_err(|_| overloaded())?;
     let call = Call { cx, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
     let body = Bytes::from(review().to_vec());
-    let response = tokio::time::timeout(timeout, call.exchange(body)).await;
-    response.unwrap_or_else(|_| Err(call.failed("context deadline exceeded")))
+    // A shutdown closes the connection, which must not count as a failure of the webhook.
+    tokio::select! {
+        biased;
+        () = cx.server.stopping().cancelled() => {
+            Err(CallError::Aborted(ApiError::unavailable("the server is stopping")))
+        }
+        response = tokio::time::timeout(timeout, call.exchange(body)) => {
+            response.unwrap_or_else(|_| Err(call.failed("context deadline exceeded")))
+        }
+    }
 }
 
 struct Call<'a> {

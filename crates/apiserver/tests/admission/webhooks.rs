@@ -171,6 +171,27 @@ async fn failed_calls_follow_the_failure_policy() {
 }
 
 #[tokio::test]
+async fn a_shutdown_does_not_skip_a_webhook_that_fails_open() {
+    let (fixture, server) = start().await;
+    configure(&fixture, &server, "validating", &[("/hang", json!({"failurePolicy": "Ignore"}))]).await;
+    let object = config_map("a");
+    let shutdown = async {
+        while server.take_requests().is_empty() {
+            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        }
+        fixture.server.stopping().cancel();
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        biased;
+        response = fixture.client("POST", CONFIG_MAPS, &object) => {
+            assert_fails(&response, 503, "the server is stopping");
+        }
+        () = shutdown => {}
+    }
+}
+
+#[tokio::test]
 async fn loopback_needs_the_flag() {
     let (fixture, server) = (Fixture::new().await, WebhookServer::start(review).await);
     configure(&fixture, &server, "validating", &[("/allow", json!({}))]).await;

@@ -123,7 +123,7 @@ impl Webhook {
         let review = || review::request(&self.review_version, &uid, view);
         let review = match webhook::call(cx, &self.target, review, self.timeout).await {
             Ok(review) => review,
-            Err(CallError::Overloaded(error)) => return Err(error),
+            Err(CallError::Aborted(error)) => return Err(error),
             // This failure is permanent and particular to this server, so it must not go unnoticed.
             Err(CallError::Blocked { cause, .. }) if self.fails_open => {
                 cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
