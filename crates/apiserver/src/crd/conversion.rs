@@ -49,6 +49,16 @@ impl ConversionWebhook {
         }
     }
 
+    /// Returns whether a stored object records its version.
+    pub(crate) fn records_version(stored: &Value) -> bool {
+        stored.get(STORED_VERSION).is_some()
+    }
+
+    /// Returns the version of the objects that record none, if they would count as another version under `updated_crd`.
+    pub(crate) fn displaced_version(&self, updated_crd: &Map) -> Option<&str> {
+        (self.original_version != original_version(updated_crd)).then_some(self.original_version.as_str())
+    }
+
     /// Builds the review that asks for `objects` in the `apiVersion` `to`.
     pub(crate) fn review(&self, uid: &str, objects: &[Map], to: &str) -> Value {
         let objects: Vec<Value> = objects.iter().cloned().map(Value::Object).collect();

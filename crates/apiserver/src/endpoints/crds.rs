@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::metadata_str;
 use allotment_store::{ListQuery, Scope};
@@ -33,6 +34,9 @@ pub(super) async fn before_write(
     if !is_crd(resource) {
         return Ok(None);
     }
+    if cx.info.subresource == "status" {
+        Box::pin(check_migrated(cx, object)).await?;
+    }
     let guard = Arc::clone(&cx.tenant.naming).lock_owned().await;
     let group = object.get("spec").and_then(|spec| spec.get("group")).and_then(Value::as_str).unwrap_or_default();
     let name = metadata_str(object, "name").unwrap_or_default();
@@ -42,6 +46,33 @@ pub(super) async fn before_write(
     let others = crd::NamesInUse::in_group(group, name, &cx.tenant.registry(), &page.entries);
     crd::establish(object, &others, &format_time(cx.server.clock().now()));
     Ok(Some(guard))
+}
+
+/// Rejects a change of the first of `status.storedVersions` while objects depend on it. They would be read as another
+/// version without a call to the conversion webhook, and lose the fields that this version lacks.
+async fn check_migrated(cx: &Context, object: &Map) -> Result<(), ApiError> {
+    let name = metadata_str(object, "name").unwrap_or_default();
+    let (plural, group) = name.split_once('.').unwrap_or_default();
+    let registry = cx.tenant.registry();
+    let Some(kind) = registry.kinds_of(group, plural).first() else { return Ok(()) };
+    let displaced = kind.strategy.conversion_webhook().and_then(|webhook| webhook.displaced_version(object));
+    let Some(version) = displaced else { return Ok(()) };
+    let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: kind.resource(), namespace: None };
+    let query = ListQuery { scope, at: None, after: None, limit: 0 };
+    let page = cx.server.store().list(query).await.map_err(|error| store::api_error(&error))?;
+    for entry in page.entries {
+        tokio::task::coop::consume_budget().await;
+        if json::parse(&entry.body()).is_ok_and(|stored| !crd::ConversionWebhook::records_version(&stored)) {
+            let detail = format!(
+                "must start with {version} while objects such as {:?} are stored in it; rewrite them first, for \
+                 example with an empty patch",
+                entry.name
+            );
+            let error = FieldError::forbidden(&Path::new("status").child("storedVersions"), detail);
+            return Err(ApiError::invalid("apiextensions.k8s.io", "CustomResourceDefinition", name, &[error]));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the body of a create response. For a CRD, it omits accepted names and conditions, which kube-apiserver's

@@ -114,6 +114,17 @@ async fn a_watch_from_before_the_webhook_ends_instead_of_misreading_objects() {
 }
 
 #[tokio::test]
+async fn the_first_stored_version_stays_until_its_objects_are_rewritten() {
+    let (fixture, _server) = upgraded().await;
+    let (status, old) = (format!("{CRDS}/widgets.example.com/status"), format!("{V2}/old"));
+    let migrated = json!({"status": {"storedVersions": ["v2"]}});
+    assert_fails(&fixture.patch(&status, &migrated).await, 422, "must start with v1");
+    assert_spec(&fixture.patch(&old, &json!({})).await, json!({"length": 1}));
+    assert_eq!(fixture.patch(&status, &migrated).await.code, 200);
+    assert_spec(&fixture.get(&old).await, json!({"length": 1}));
+}
+
+#[tokio::test]
 async fn apply_tracks_fields_across_versions() {
     let (fixture, _server) = upgraded().await;
     let (first, second) = (format!("{V1}/a?fieldManager=first"), format!("{V2}/a?fieldManager=second"));
