@@ -56,11 +56,16 @@ impl<'a> Lifecycle<'a> {
         self.stages
     }
 
-    /// Returns `expirationDate` or the start of the stage `expired`. If a stored version has both, the earlier applies.
+    /// Returns `expirationDate` or the start of the stage `expired`.
+    ///
+    /// Expired versions are removed, so the invalid stages of a stored version have no effect: `expirationDate` takes
+    /// precedence, and only the first stage can omit `startTime`.
     pub fn expires(self) -> Option<&'a Date> {
-        let expired = self.stages.iter().filter(|stage| stage.classification == LifecycleStage::EXPIRED);
-        let dates = self.expiration_date.into_iter().chain(expired.map(LifecycleStage::start));
-        dates.min_by_key(|date| date.at().unwrap_or(Timestamp::MAX))
+        self.expiration_date.or_else(|| {
+            let index = self.stages.iter().position(|stage| stage.classification == LifecycleStage::EXPIRED)?;
+            let stage = self.stages.get(index)?;
+            if index == 0 { Some(stage.start()) } else { stage.start_time.as_ref() }
+        })
     }
 
     /// Returns the classification at `now`. A version is `unavailable` before its first stage, unless that stage is
@@ -73,7 +78,8 @@ impl<'a> Lifecycle<'a> {
         if self.stages.iter().all(|stage| stage.classification == LifecycleStage::EXPIRED) {
             return self.classification.unwrap_or("supported");
         }
-        let current = self.stages.iter().rfind(|stage| has_passed(stage.start()));
+        let mut stages = self.stages.iter().filter(|stage| stage.classification != LifecycleStage::EXPIRED);
+        let current = stages.rfind(|stage| has_passed(stage.start()));
         current.map_or(LifecycleStage::UNAVAILABLE, |stage| &stage.classification)
     }
 

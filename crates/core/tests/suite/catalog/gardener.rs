@@ -293,6 +293,24 @@ fn invalid_fields_are_rejected_unless_already_stored() {
 }
 
 #[test]
+fn invalid_stored_lifecycle_removes_no_version() {
+    let child = private(
+        "{parent: central, machineImages: [{name: own, versions: [
+          {version: 1.0.0, expirationDate: '2090-01-01T00:00:00Z',
+           lifecycle: [{classification: supported}, {classification: expired, startTime: '2025-01-01T00:00:00Z'}]},
+          {version: 2.0.0,
+           lifecycle: [{classification: supported}, {classification: expired, starttime: '2090-01-01T00:00:00Z'}]},
+          {version: 3.0.0,
+           lifecycle: [{classification: supported}, {classification: expired, startTime: '2025-01-01T00:00:00Z'}]}]}]}",
+    );
+    let expiry = expire_private_profile(&child, &parent(PROFILE), |_: &str, _: &str| Vec::new(), at(NOW));
+    assert_eq!(expiry.removed.iter().map(|it| it.version.as_str()).collect::<Vec<_>>(), ["3.0.0"]);
+    let usable: Vec<bool> =
+        child.machine_images[0].versions.iter().map(|it| it.lifecycle().is_usable(at(NOW))).collect();
+    assert_eq!(usable, [true, true, false]);
+}
+
+#[test]
 fn namespaced_profile_replaces_the_values_of_its_parent() {
     let text = "{parent: central, limits: {maxNodesTotal: 30}, kubernetes: {versions: [
         {version: 1.34.1, expirationDate: '2026-06-02T00:00:00Z'}, {version: 1.36.2, expirationDate: '2026-01-01T00:00:00Z'}]},
