@@ -66,7 +66,11 @@ impl PlacementReport {
 
     /// Sends a dry run of a new Shoot, and makes a denial the outcome. If that is not possible, the outcome stays.
     pub(crate) async fn check_admission(&mut self, platform: &Platform, namespace: &str, shoot: &Shoot) {
-        if matches!(self.view.outcome, Outcome::Rejected(_)) {
+        if let Outcome::Rejected(refusal) = &self.view.outcome {
+            // On a platform without Seeds, admission only warns about a Shoot outside all projects.
+            if self.view.seeds.is_empty() && dry_run(platform, namespace, shoot).await.is_ok_and(|admitted| admitted) {
+                self.view.outcome = Outcome::Unschedulable(refusal.clone());
+            }
             return;
         }
         let cause = match dry_run(platform, namespace, shoot).await {
