@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::names::API_VERSION;
-use allotment_controllers::client::Kubeconfig;
-use anyhow::{anyhow, bail};
+use allotment_controllers::client::{Kubeconfig, RequestTimeout};
+use anyhow::bail;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 
 use super::{Platform, explain, file_list, has_kubeconfig_variable, locate, print_warning, root_cause, select};
 use crate::cli::Target;
@@ -158,8 +159,9 @@ fn has_no_context(files: &[PathBuf]) -> bool {
 async fn probe(target: &Target, timeout: Duration) -> anyhow::Result<Option<Platform>> {
     let platform = Platform::open(target, print_warning)?;
     let server = &platform.server;
-    let response = tokio::time::timeout(timeout, platform.client.list_api_group_resources(API_VERSION)).await;
-    match response.map_err(|_| anyhow!("{server} did not respond within {}s", timeout.as_secs()))? {
+    // The timeout excludes the credential plugin. A slow login must not make a command fall back to another platform.
+    let request = http::Request::get(format!("/apis/{API_VERSION}")).extension(RequestTimeout(timeout));
+    match platform.client.request::<APIResourceList>(request.body(Vec::new())?).await {
         Ok(list) => {
             Ok(list.resources.iter().any(|resource| resource.name == "clusterrequestgrants").then_some(platform))
         }

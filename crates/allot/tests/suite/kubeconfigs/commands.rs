@@ -13,7 +13,7 @@ use kube::Api;
 use kube::client::Body;
 use serde_json::{Value, json};
 
-use super::fixture::{Identity, StandIn, encode, kubeconfig, output, respond};
+use super::fixture::{Identity, StandIn, encode, kubeconfig, output, respond, write_script};
 use crate::access::{is_granted, setup_access};
 use crate::commands::{check, output_text};
 use crate::harness::{
@@ -50,6 +50,23 @@ async fn commands_end_when_the_server_is_broken() {
     for output in futures::future::join_all(commands.iter().map(|command| run(&authority, &silent, command))).await {
         check(&output, 1, &["timed out after 1.0 s"]);
     }
+}
+
+#[tokio::test]
+async fn discovery_waits_for_a_slow_credential_plugin() {
+    embedded_only!("it uses no platform");
+    let (env, authority) = (TestEnv::new(), Identity::new("ca", None));
+    let server = StandIn::start(&authority, |_| async { respond(404, "") }).await;
+    let (plugin, dir) = (env.path().join("plugin"), env.path().join(".kube"));
+    // The default context has three seconds to respond.
+    write_script(&plugin, r#"sleep 4; touch "$0.done"; echo '{"status": {"token": "t"}}'"#);
+    let document = kubeconfig(&server.url(), &authority, json!({"exec": {"command": plugin}}));
+    std::fs::create_dir_all(&dir).expect("a directory");
+    std::fs::write(dir.join("config"), document.to_string()).expect("a file");
+    let mut command = allot(&env);
+    command.args(["get", "clusters"]);
+    let text = output_text(&output(command).await);
+    assert!(plugin.with_extension("done").exists(), "{text}");
 }
 
 #[tokio::test]
