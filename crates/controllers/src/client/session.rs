@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use allotment_pki::Zeroizing;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use http::HeaderValue;
 use tokio::sync::Mutex;
 use tracing::warn;
 
-use super::config::{ClientConfig, Credentials, Source, is_token, read_file};
+use super::config::{ClientConfig, Credentials, Retry, Source, is_token, read_file};
 use super::connector::{self, Pool};
 use super::error::{ConfigError, RequestError, invalid};
 use super::exec::Issued;
@@ -24,7 +26,13 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(10);
 pub(super) struct Sessions {
     pub(super) config: ClientConfig,
     /// The lock is held during a renewal, so that concurrent requests run the plugin only once.
-    current: Mutex<Option<Arc<Session>>>,
+    state: Mutex<State>,
+}
+
+struct State {
+    current: Option<Arc<Session>>,
+    /// A run of the plugin whose request was cancelled. The next request continues it.
+    unfinished: Option<BoxFuture<'static, Result<Issued, RequestError>>>,
 }
 
 /// A credential with the connections that use it.
@@ -42,15 +50,24 @@ impl Sessions {
     pub(super) fn new(config: ClientConfig) -> Result<Self, ConfigError> {
         let is_static = config.credentials.plugin.is_none();
         let first = is_static.then(|| Session::new(&config, None, None).map(Arc::new)).transpose()?;
-        Ok(Sessions { config, current: Mutex::new(first) })
+        Ok(Sessions { config, state: Mutex::new(State { current: first, unfinished: None }) })
     }
 
     pub(super) async fn current(&self) -> Result<Arc<Session>, RequestError> {
-        let mut current = self.current.lock().await;
+        let mut state = self.state.lock().await;
+        let State { current, unfinished } = &mut *state;
         if let Some(session) = current.as_ref().filter(|session| !session.is_due()) {
             return Ok(session.clone());
         }
         let issued = match &self.config.credentials.plugin {
+            // Controllers cancel requests after a few seconds, so a slower plugin would never finish. Commands exit
+            // after a cancellation, and must not leave the plugin running.
+            Some(plugin) if self.config.retry == Retry::Reads => {
+                let plugin = plugin.clone();
+                let issued = unfinished.get_or_insert_with(|| async move { plugin.run().await }.boxed()).await;
+                *unfinished = None;
+                Some(issued?)
+            }
             Some(plugin) => Some(plugin.run().await?),
             None => None,
         };

@@ -108,3 +108,17 @@ async fn runs_a_plugin_again_only_after_expiry_or_rejection() {
     assert!(used == [expired, valid.clone(), valid.clone(), valid, next], "a request used the wrong certificate");
     assert_eq!(std::fs::read_to_string(plugin.with_extension("runs")).expect("a file").lines().count(), 3);
 }
+
+#[tokio::test]
+async fn a_plugin_outlasts_a_cancelled_request_of_a_controller() {
+    let (env, server) = (TestEnv::new(), server().await);
+    let plugin = env.path().join("plugin");
+    let script = r#"echo >> "$0.runs"; until [ -e "$0.go" ]; do sleep 0.05; done; echo '{"status": {"token": "t"}}'"#;
+    write_script(&plugin, script);
+    let client = client(&server, json!({"exec": {"command": plugin}}), Retry::Reads);
+    let first = tokio::time::timeout(Duration::from_millis(200), send(&client, Method::GET, 200)).await;
+    assert!(first.is_err(), "the plugin ended too early");
+    std::fs::write(plugin.with_extension("go"), "").expect("a file");
+    send(&client, Method::GET, 200).await;
+    assert_eq!(std::fs::read_to_string(plugin.with_extension("runs")).expect("a file").lines().count(), 1);
+}
