@@ -185,6 +185,12 @@ fn errors_name_the_file_field_and_line() {
 }
 
 #[test]
+fn a_field_without_a_value_counts_as_absent() {
+    embedded_only!("fails when it connects");
+    check(&run("simulate --purpose-file in.yaml", format!("{PURPOSE}  profiles:\n")), 1, "no platform found");
+}
+
+#[test]
 fn rejects_input_past_the_limits() {
     embedded_only!("uses no server");
     let large = format!("{}{PROFILE}", " ".repeat(yaml::MAX_LENGTH));

@@ -126,7 +126,9 @@ impl Manifest {
         let mut object = self.value.as_object().cloned().unwrap_or_default();
         object.remove("status");
         normalise_numbers(&mut object);
-        let mut object: serde_json::Value = serde_json::from_slice(&Value::Object(object).to_vec())?;
+        let mut object = Value::Object(object);
+        remove_null_fields(&mut object);
+        let mut object: serde_json::Value = serde_json::from_slice(&object.to_vec())?;
         if !object["metadata"].is_object() {
             object["metadata"] = serde_json::json!({});
         }
@@ -180,6 +182,18 @@ impl Manifest {
         let all = self.value.get("metadata").and_then(Value::as_object);
         errors.extend(all.into_iter().flat_map(validate_always).map(|error| error.to_string()));
         errors
+    }
+}
+
+/// Removes the fields that have no value, as the API server does before admission.
+fn remove_null_fields(value: &mut Value) {
+    match value {
+        Value::Object(fields) => fields.retain(|_, value| {
+            remove_null_fields(value);
+            !value.is_null()
+        }),
+        Value::Array(items) => items.iter_mut().for_each(remove_null_fields),
+        _ => {}
     }
 }
 
