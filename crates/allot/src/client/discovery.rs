@@ -23,7 +23,7 @@ const DEFAULT_CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The platform that a command should use.
 pub(crate) enum Discovered {
     /// A configured server that serves the Allotment API.
-    Configured(Platform),
+    Configured(Box<Platform>),
     /// The platform in the default data directory, which may be stopped or not exist yet.
     Local(Daemon),
 }
@@ -71,7 +71,7 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
     let context = target.context.as_ref().map_or("the current context".to_owned(), |name| format!("context {name:?}"));
     let source = format!("{context} of {}", file_list(&files));
     match probe(target, timeout).await {
-        Ok(Some(platform)) => return Ok(Discovered::Configured(platform)),
+        Ok(Some(platform)) => return Ok(Discovered::Configured(Box::new(platform))),
         Ok(None) if is_explicit => {
             bail!("{source} is not an Allotment platform; {fix} to use the local platform")
         }
@@ -99,7 +99,7 @@ impl Discovered {
     /// Connects to the platform. Fails if it is local and not running.
     pub(crate) async fn connect(self) -> anyhow::Result<Platform> {
         match self {
-            Discovered::Configured(platform) => Ok(platform),
+            Discovered::Configured(platform) => Ok(*platform),
             Discovered::Local(daemon) if !daemon.kubeconfig().exists() => {
                 bail!("no platform found; run `allot create cluster NAME` to start one, or pass --kubeconfig")
             }
