@@ -25,7 +25,7 @@ pub(crate) struct WaitArgs {
     /// Wait until the request is ready or denied
     #[arg(long)]
     pub(crate) wait: bool,
-    /// Maximum time to wait with --wait
+    /// Maximum time for the whole command, including --wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
 }
