@@ -18,7 +18,8 @@ pub(super) async fn apply_defaults(
     old: Option<&Map>,
 ) -> Result<(), ApiError> {
     if resource.kind.plural == "pods" {
-        ranges(cx, resource, old).await?.iter().for_each(|range| limit_range::apply_defaults(range, object));
+        let ranges = ranges(cx, resource, object, old).await?;
+        ranges.iter().for_each(|range| limit_range::apply_defaults(range, object));
     }
     Ok(())
 }
@@ -30,15 +31,22 @@ pub(super) async fn validate(
     object: &Map,
     old: Option<&Map>,
 ) -> Result<(), ApiError> {
-    let ranges = ranges(cx, resource, old).await?;
+    let ranges = ranges(cx, resource, object, old).await?;
     let check = if resource.kind.plural == "pods" { limit_range::check_pod } else { limit_range::check_claim };
-    ranges.iter().try_for_each(|range| check(range, object)).map_err(|reason| {
-        ApiError::forbidden(store::subject(resource, metadata_str(object, "name").unwrap_or_default()), &reason)
-    })
+    ranges.iter().try_for_each(|range| check(range, object)).map_err(|reason| forbidden(resource, object, &reason))
+}
+
+fn forbidden(resource: &RegisteredResource, object: &Map, reason: &str) -> ApiError {
+    ApiError::forbidden(store::subject(resource, metadata_str(object, "name").unwrap_or_default()), reason)
 }
 
 /// Returns the LimitRanges that apply to a write. None apply to a terminating object, so its finalizers can be removed.
-async fn ranges(cx: &Context, resource: &RegisteredResource, old: Option<&Map>) -> Result<Vec<Map>, ApiError> {
+async fn ranges(
+    cx: &Context,
+    resource: &RegisteredResource,
+    object: &Map,
+    old: Option<&Map>,
+) -> Result<Vec<Map>, ApiError> {
     let applies = match (resource.kind.group.as_str(), resource.kind.plural.as_str(), cx.info.subresource.as_str()) {
         ("", "pods", "") => old.is_none(),
         ("", "pods", "resize") | ("", "persistentvolumeclaims", "") => {
@@ -57,5 +65,7 @@ async fn ranges(cx: &Context, resource: &RegisteredResource, old: Option<&Map>) 
         Ok(Value::Object(range)) => Ok(range),
         _ => Err(ApiError::internal("failed to decode a stored LimitRange")),
     });
-    ranges.collect()
+    let ranges = ranges.collect::<Result<Vec<Map>, ApiError>>()?;
+    limit_range::check_cost(&ranges, object).map_err(|reason| forbidden(resource, object, &reason))?;
+    Ok(ranges)
 }

@@ -129,3 +129,16 @@ async fn without_the_controller_only_the_status_is_enforced() {
     fixture.server.set_controllers_paused(&Tenant::platform(), false);
     wait_for_usage(&fixture, "secrets", "2").await;
 }
+
+#[tokio::test]
+async fn limit_range_defaults_cannot_multiply_without_limit() {
+    let fixture = Fixture::new().await;
+    let defaults: json::Map = (0..500).map(|index| (format!("example.com/r{index}"), Value::from("1"))).collect();
+    let limit = json!({"type": "Container", "default": (Value::Object(defaults))});
+    let range = json!({"metadata": {"name": "r"}, "spec": {"limits": [limit]}});
+    fixture.create(&format!("{NAMESPACE}/limitranges"), range).await;
+    let containers = (0..600).map(|index| json!({"name": (format!("c{index}")), "image": "i"})).collect();
+    let pod = json!({"metadata": {"name": "p"}, "spec": {"containers": (Value::Array(containers))}});
+    let message = send(&fixture, "POST", "pods", pod).await.text(&["message"]);
+    assert!(message.ends_with("601 containers and resources; their product must not exceed 250000"), "{message}");
+}

@@ -7,12 +7,36 @@ use allotment_machinery::object::metadata_mut;
 use allotment_machinery::quantity::Quantity;
 
 use super::compute::{Requirements, containers, resource_list};
+use crate::builtin::core::resources::entries;
 use crate::builtin::rules::accessors::{items, items_mut, object, string};
 
 /// The annotation that records which defaults a Pod received.
 const ANNOTATION: &str = "kubernetes.io/limit-ranger";
 /// Constraints are compared with a precision of one thousandth, in nano-units.
 const MILLI: i128 = 1_000_000;
+/// Maximum product of the sizes of a namespace's LimitRanges and of one object. A usual Pod costs a few hundred.
+const MAX_COST: usize = 250_000;
+/// The length of a container's name that counts as one entry. Each LimitRange copies the name to the annotation.
+const NAME_BYTES_PER_ENTRY: usize = 64;
+
+/// Rejects a Pod or a claim that is too large for the LimitRanges. Every default and constraint applies to every
+/// container, so two objects of permitted size could otherwise exhaust the server's memory.
+pub(crate) fn check_cost(ranges: &[Map], subject: &Map) -> Result<(), String> {
+    let limit_fields = ["default", "defaultRequest", "min", "max", "maxLimitRequestRatio"];
+    let ranges_size: usize = ranges.iter().flat_map(limits).map(|limit| 1 + count_entries(limit, &limit_fields)).sum();
+    let owner_size = |owner: &Map| {
+        let own = object(owner, "resources").map_or(0, |resources| count_entries(resources, &["requests", "limits"]));
+        1 + own + string(owner, "name").len() / NAME_BYTES_PER_ENTRY
+    };
+    let subject_size: usize = containers(subject).chain(object(subject, "spec")).map(owner_size).sum();
+    if ranges_size.saturating_mul(subject_size) <= MAX_COST {
+        return Ok(());
+    }
+    Err(format!(
+        "the namespace's LimitRanges have {ranges_size} entries and the object has {subject_size} containers and \
+         resources; their product must not exceed {MAX_COST}"
+    ))
+}
 
 /// Sets the requests and limits that a Pod's containers omit.
 pub(crate) fn apply_defaults(range: &Map, pod: &mut Map) {
@@ -70,6 +94,10 @@ pub(crate) fn check_claim(range: &Map, claim: &Map) -> Result<(), String> {
 
 fn limits(range: &Map) -> impl Iterator<Item = &Map> {
     object(range, "spec").into_iter().flat_map(|spec| items(spec, "limits")).map(|(_, limit)| limit)
+}
+
+fn count_entries(owner: &Map, fields: &[&str]) -> usize {
+    fields.iter().map(|field| entries(owner, field).count()).sum()
 }
 
 /// Adds the defaults that `resources.<field>` lacks, and returns their names.
