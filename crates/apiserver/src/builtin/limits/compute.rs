@@ -33,6 +33,15 @@ pub(super) fn add(list: &mut ResourceList, other: &ResourceList) {
     combine(list, other, sum);
 }
 
+/// Adds only the resources that `list` has, so the work does not depend on the size of `other`.
+fn add_shared(list: &mut ResourceList, other: &ResourceList) {
+    for (name, quantity) in list {
+        if let Some(added) = other.get(name) {
+            *quantity = sum(*quantity, *added);
+        }
+    }
+}
+
 fn raise(list: &mut ResourceList, other: &ResourceList) {
     combine(list, other, |current, new| if new > current { new } else { current });
 }
@@ -109,7 +118,9 @@ impl Requirements {
             if string(container, "restartPolicy") == "Always" {
                 sidecars.add(&needed);
             } else {
-                needed.add(&sidecars);
+                // The total already covers the resources that only sidecars use.
+                add_shared(&mut needed.requests, &sidecars.requests);
+                add_shared(&mut needed.limits, &sidecars.limits);
                 startup.raise(&needed);
             }
         }
