@@ -3,7 +3,7 @@
 //!
 //! The server has no signer. A client certificate cannot be revoked, so it would outlive the access of its requester.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -90,8 +90,10 @@ pub(crate) fn prepare(operation: Operation<'_>, request: &mut Map, user: &UserIn
             None => status.remove("certificate"),
         };
     }
+    let mut stored: BTreeMap<&str, &Map> = conditions(old).map(|it| (string(it, "type"), it)).collect();
     for condition in items_mut(status, "conditions") {
-        let previous = conditions_of(old, string(condition, "type")).next();
+        // Validation rejects a repeated type, so each stored condition is copied at most once.
+        let previous = stored.remove(string(condition, "type"));
         let is_decision = matches!(string(condition, "type"), APPROVED | DENIED);
         if let Some(previous) = previous.filter(|_| is_decision && subresource == "status") {
             condition.clone_from(previous);
