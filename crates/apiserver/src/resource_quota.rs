@@ -47,7 +47,8 @@ struct StoredQuota {
 
 /// Checks a create or update against the namespace's quotas. `old` is the object that an update replaces.
 ///
-/// In-process users are exempt, so that the platform can always grant and revoke access. Their objects still count.
+/// In-process users and the writes that a plugin exempts are never denied, so that the platform can always grant and
+/// revoke access. Their objects still count.
 pub(crate) async fn admit(
     cx: &Context,
     resource: &RegisteredResource,
@@ -65,6 +66,10 @@ pub(crate) async fn admit(
     }
     let stored = kind.resource();
     let (stored, namespace) = (stored.as_str(), metadata_str(object, "namespace").unwrap_or_default());
+    let name = metadata_str(object, "name").unwrap_or_default();
+    if cx.server.admission().iter().any(|plugin| plugin.exempts(&cx.user, &kind.group, &kind.plural, namespace, name)) {
+        return Ok(Charge::default());
+    }
     let failed = |error: StoreError| api_error(&error);
     if (old.is_some() && is_counted_only(stored)) || covering(cx, namespace, stored).await.map_err(failed)?.is_empty() {
         return Ok(Charge::default());
@@ -81,7 +86,6 @@ pub(crate) async fn admit(
         quotas.iter_mut().for_each(|stored| stored.quota.set_usage(&totals));
     }
     let change = Change { resource: stored, object, new, old, now: cx.server.clock().now() };
-    let name = metadata_str(object, "name").unwrap_or_default();
     let subject = ErrorSubject { group: &kind.group, resource: &kind.plural, name };
     for stored in &mut quotas {
         stored.quota.charge(&change).map_err(|reason| ApiError::forbidden(subject, &reason))?;

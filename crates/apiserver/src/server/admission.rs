@@ -70,8 +70,8 @@ pub trait InProcessAdmission: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Returns whether a write bypasses the tenant's webhooks and admission policies, as those of in-process users do.
-    /// This does not depend on [`InProcessAdmission::covers`].
+    /// Returns whether a write bypasses the tenant's webhooks, admission policies and ResourceQuotas, as those of
+    /// in-process users do. This does not depend on [`InProcessAdmission::covers`].
     fn exempts(&self, _user: &UserInfo, _group: &str, _resource: &str, _namespace: &str, _name: &str) -> bool {
         false
     }
