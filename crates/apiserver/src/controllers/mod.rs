@@ -223,8 +223,8 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
         return Err(ReconcileError::NotServed);
     }
     let component = match item.work {
-        // In Kubernetes, the API server itself finalizes CRDs and maintains the `kubernetes` Service.
-        Work::Crd(_) | Work::CrdNames(_) | Work::Defaults(_) => None,
+        // In Kubernetes, the API server itself maintains CRDs, APIServices and the `kubernetes` Service.
+        Work::Crd(_) | Work::CrdNames(_) | Work::ApiServices | Work::Defaults(_) => None,
         Work::Quotas(_) => Some(Component::ResourceQuotaController),
         _ => Some(Component::ControllerManager),
     };
