@@ -16,6 +16,9 @@ const OPTIONAL: [(&str, Component); 6] = [
 /// The plugins that cannot be disabled.
 const PERMANENT: &[&str] = &[
     "AlwaysAdmit",
+    "CertificateApproval",
+    "CertificateSigning",
+    "CertificateSubjectRestriction",
     "DefaultTolerationSeconds",
     "MutatingAdmissionPolicy",
     "MutatingAdmissionWebhook",
@@ -28,9 +31,6 @@ const PERMANENT: &[&str] = &[
 const MISSING: &[&str] = &[
     "AlwaysDeny",
     "AlwaysPullImages",
-    "CertificateApproval",
-    "CertificateSigning",
-    "CertificateSubjectRestriction",
     "ClusterTrustBundleAttest",
     "DefaultIngressClass",
     "DefaultStorageClass",
