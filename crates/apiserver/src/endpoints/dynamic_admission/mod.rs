@@ -112,7 +112,7 @@ async fn configuration(admission: &Admission<'_>) -> Result<Option<Arc<Configura
     Ok(configuration.filter(|_| !plugins.any(|plugin| plugin.exempts(&cx.user, group, plural, namespace, name))))
 }
 
-/// Like [`configuration`], except for the update that follows an admitted Scale.
+/// Like [`configuration()`], except for the update that follows an admitted Scale.
 async fn configuration_for_parent(admission: &Admission<'_>) -> Result<Option<Arc<Configuration>>, ApiError> {
     if admission.cx.info.subresource == "scale" { Ok(None) } else { configuration(admission).await }
 }
