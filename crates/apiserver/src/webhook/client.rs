@@ -148,7 +148,7 @@ impl Call<'_> {
     }
 
     async fn send(&self, connection: &mut Connection, uri: &Uri, body: Bytes) -> Result<Response<Incoming>, CallError> {
-        let request = Request::post(format!("{}?{}", uri.path(), uri.query().unwrap_or_default()))
+        let request = Request::post(format!("{}?{}", clean_path(uri.path()), uri.query().unwrap_or_default()))
             .header(header::HOST, uri.authority().map_or("", |authority| authority.as_str()))
             .header(header::USER_AGENT, "kube-apiserver-admission")
             .header(header::CONTENT_TYPE, "application/json")
@@ -174,4 +174,18 @@ impl Call<'_> {
         self.cx.tenant.webhook_calls().keep_idle(connection);
         json::parse(&body).map_err(|_| self.failed("the response is not JSON"))
     }
+}
+
+/// Removes empty, `.` and `..` segments, as kube-apiserver does. envtest configures paths that start with `//`, which
+/// Go's servers redirect.
+fn clean_path(path: &str) -> String {
+    let mut segments = Vec::new();
+    for segment in path.split('/').filter(|segment| !matches!(*segment, "" | ".")) {
+        if segment == ".." {
+            segments.pop();
+        } else {
+            segments.push(segment);
+        }
+    }
+    format!("/{}", segments.join("/"))
 }

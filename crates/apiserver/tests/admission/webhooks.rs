@@ -192,6 +192,13 @@ async fn a_shutdown_does_not_skip_a_webhook_that_fails_open() {
 }
 
 #[tokio::test]
+async fn the_path_of_a_url_is_cleaned() {
+    let (fixture, server) = start().await;
+    configure(&fixture, &server, "validating", &[("//a/.././deny/", json!({"name": "deny.example.com"}))]).await;
+    assert_eq!(fixture.client("POST", CONFIG_MAPS, &config_map("a")).await.code, 403);
+}
+
+#[tokio::test]
 async fn loopback_needs_the_flag() {
     let (fixture, server) = (Fixture::new().await, WebhookServer::start(review).await);
     configure(&fixture, &server, "validating", &[("/allow", json!({}))]).await;
