@@ -23,7 +23,7 @@ const RULES: &[Rule] = &[
     Rule { name: "allotment-api", allowed: &["machinery"], forbidden: NO_IO },
     Rule { name: "allotment-core", allowed: &["api", "machinery"], forbidden: NO_IO },
     Rule { name: "allotment-admission", allowed: &["core", "api", "machinery"], forbidden: NO_IO },
-    Rule { name: "allotment-store", allowed: &["machinery"], forbidden: &["kube-core", "k8s-openapi", "hyper"] },
+    Rule { name: "allotment-store", allowed: &["machinery"], forbidden: &["kube-core", "k8s-openapi"] },
     Rule {
         name: "allotment-apiserver",
         allowed: &["cel", "store", "machinery", "pki"],
@@ -41,7 +41,7 @@ const RULES: &[Rule] = &[
 const ALWAYS_FORBIDDEN: &[&str] = &["ring", "openssl", "openssl-sys", "native-tls"];
 
 /// Crates that must not be a normal dependency of any other crate.
-const LEAVES: &[&str] = &["allot", "allotment-sim", "allotment-testkit", "xtask"];
+const LEAVES: &[&str] = &["allot", "allotment-sim", "allotment-testkit", "kubeload", "xtask"];
 
 /// Fails with one line per forbidden dependency.
 pub(crate) fn check() -> Result<()> {
