@@ -50,8 +50,9 @@ impl Drop for LiveServer {
     }
 }
 
-/// Compares responses for many random request sequences.
+/// Compares responses for many random CEL rules and request sequences.
 pub(crate) fn soak() -> Result<()> {
+    run_live(["cel", "--seed", "2", "--count", "4000"])?;
     run_live(["compare", "--managed-fields", "--pending", "tests/live/pending.txt"].into_iter().chain(SOAK))
 }
 

@@ -82,6 +82,7 @@ fn tests_without_kubernetes() -> Result<()> {
 fn tests_with_kubernetes(soak: bool) -> Result<()> {
     all([
         step("clients", || clients::check(&[])),
+        step("CEL comparison", || live::run_live(["cel"])),
         step("envtest", || envtest::check(false)),
         step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded)),
         step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External)),

@@ -7,6 +7,7 @@
 //! `cargo xtask assets` builds the Kubernetes binaries, and `cargo xtask live` runs this crate's binary.
 
 pub mod campaign;
+pub mod cel;
 pub mod client;
 pub mod compare;
 mod deprecated;

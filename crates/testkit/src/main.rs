@@ -6,8 +6,8 @@ use allotment_testkit::campaign::{Finding, Plan, Report};
 use allotment_testkit::compare::Rules;
 use allotment_testkit::embedded::EmbeddedServer;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
-use allotment_testkit::{campaign, generate, scenario};
-use anyhow::{Context, Result, bail};
+use allotment_testkit::{campaign, cel, generate, scenario};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -34,6 +34,15 @@ enum Task {
     },
     /// Send random request sequences to both servers and compare the responses
     Compare(Compare),
+    /// Send random CEL rules to both servers and compare the verdicts
+    Cel {
+        /// Seed for generating rules
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+        /// Number of rules
+        #[arg(long, default_value_t = 240)]
+        count: u64,
+    },
 }
 
 #[derive(Args)]
@@ -95,6 +104,20 @@ async fn run(cli: Cli) -> Result<()> {
             ours.stop().await;
             drop(upstream);
             compare.check_report(&report)
+        }
+        Task::Cel { seed, count } => {
+            let options = Options { controllers: false, ..options(dir.join("theirs"), false, false) };
+            let upstream = Kubernetes::start(&options).await?;
+            let ours = EmbeddedServer::start(&dir.join("ours")).await?;
+            let report = cel::compare(seed, count, upstream.target(), ours.target()).await?;
+            ours.stop().await;
+            log(&format!(
+                "{count} rules, {} with a value, {} documented differences",
+                report.evaluated, report.documented
+            ));
+            ensure!(report.differences.is_empty(), "the verdicts differ:\n{}", report.differences.join("\n"));
+            ensure!(report.evaluated > 0, "no rule has a value");
+            Ok(())
         }
     }
 }
