@@ -65,7 +65,7 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     Ok(dir.to_owned())
 }
 
-/// Adds the previous Kubernetes release, and Cluster API's core controller with its CRDs, to `dir`.
+/// Adds the previous Kubernetes release, and Cluster API's core controller with its manifests, to `dir`.
 pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
     SOAK_MODULES.iter().try_for_each(|module| module.build(dir))?;
     let mut go = CLUSTER_API.go(&root().join("tests/kube").join(CLUSTER_API.dir));
@@ -79,6 +79,8 @@ pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
         let file = file?;
         std::fs::write(crds.join(file.file_name()), std::fs::read(file.path())?)?;
     }
+    let webhooks = std::fs::read(Path::new(module.trim()).join("core/config/webhook/manifests.yaml"))?;
+    std::fs::write(dir.join("cluster-api/webhooks.yaml"), webhooks)?;
     Ok(())
 }
 
