@@ -2,6 +2,7 @@
 
 mod artifacts;
 mod assets;
+mod bench;
 mod clients;
 mod e2e;
 mod edges;
@@ -37,6 +38,8 @@ enum Task {
         #[arg(long)]
         soak: bool,
     },
+    /// Build a release and run the benchmarks of docs/reference/benchmarks.md
+    Bench(bench::Bench),
     /// Format the code and update generated files
     Fix,
     /// Install test tools (kubectl, helm, Python packages, kube-apiserver and etcd) under target/assets
@@ -110,6 +113,7 @@ fn main() -> Result<()> {
     match Cli::parse().task {
         Task::Verify { quick: true, .. } => verify::quick(),
         Task::Verify { soak, .. } => verify::full(soak),
+        Task::Bench(arguments) => bench::run_all(&arguments),
         Task::Fix => verify::fix(),
         Task::Assets => assets::show(),
         Task::Golden { only, tenant, update: false } if !only.is_empty() => golden::show(&only, tenant),

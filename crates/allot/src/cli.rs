@@ -147,7 +147,7 @@ pub(crate) enum Command {
     Envtest(Envtest),
     /// Run an API server for envtest, with the flags of kube-apiserver
     Apiserver(Box<Apiserver>),
-    /// Stand in for etcd in envtest, without storing anything
+    /// Run the placeholder for etcd that envtest starts; it stores nothing
     #[command(hide = true)]
     EtcdStandIn(EtcdStandIn),
     /// Print the CustomResourceDefinitions

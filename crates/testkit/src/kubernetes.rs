@@ -43,6 +43,7 @@ pub struct Kubernetes {
     controller_manager: Option<Process>,
     apiserver: Option<Process>,
     etcd: Process,
+    etcd_port: u16,
     /// The executable and flags for restarting kube-apiserver.
     apiserver_command: (PathBuf, Vec<String>),
     target: Target,
@@ -89,8 +90,15 @@ impl Kubernetes {
         let target = Target { name: "kube-apiserver", address, tls: Some(files.tls), token: files.token };
         let Starting { etcd, .. } = starting;
         let apiserver_command = (program, flags);
-        let mut kubernetes =
-            Kubernetes { controller_manager: None, apiserver, etcd, apiserver_command, target, dir: dir.clone() };
+        let mut kubernetes = Kubernetes {
+            controller_manager: None,
+            apiserver,
+            etcd,
+            etcd_port,
+            apiserver_command,
+            target,
+            dir: dir.clone(),
+        };
         kubernetes.wait_for_status("/readyz", 200).await?;
         if options.controllers {
             let program = options.programs.join("kube-controller-manager");
@@ -113,6 +121,11 @@ impl Kubernetes {
     /// Returns the PID of kube-apiserver if it is running. Tests suspend the process to simulate a hung server.
     pub fn api_server_id(&self) -> Option<u32> {
         self.apiserver.as_ref().map(Process::id)
+    }
+
+    /// Returns the URL of etcd, which needs no credentials.
+    pub fn etcd_url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.etcd_port)
     }
 
     /// Returns the PID of etcd.

@@ -1,13 +1,9 @@
-//! End-to-end benchmarks for `docs/reference/benchmarks.md`: startup time, request latency and memory use. Each one
-//! starts `allot up` on loopback and is its only client.
-//!
-//! Run `cargo run --release -p allot --example figures -- BENCHMARK target/release/allot`, where BENCHMARK is `ready`,
-//! `create`, `many`, `pods`, `process`, `request`, `tenants`, `memory`, `definitions`, `grants`, `arrivals`, `watches`,
-//! `apply`, `logical`, `quota`, `payload`, `fleet`, `groups`, `spare`, `placement`, `landscape`, `catalog`,
-//! `files`, `envtest`, `routes` or `operators`.
+//! End-to-end benchmarks for `docs/reference/benchmarks.md`. Each one starts `allot up` on loopback and is its only
+//! client. `cargo xtask bench` builds and runs them.
 
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 
+mod api;
 mod apply;
 mod catalog;
 mod create;
@@ -64,11 +60,13 @@ async fn main() -> Result<()> {
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [name, binary] = arguments.as_slice() else {
-        bail!("usage: figures BENCHMARK PATH_TO_ALLOT; examples/figures/main.rs lists the benchmarks")
+        bail!("usage: figures BENCHMARK PATH_TO_ALLOT; `cargo xtask bench --help` lists the benchmarks")
     };
     let binary = Path::new(binary);
     match name.as_str() {
         "ready" => ready(binary).await,
+        "api" => api::embedded(binary).await,
+        "etcd" => api::on_etcd(binary).await,
         "apply" => apply::run(binary).await,
         "create" => create::create(binary).await,
         "files" => files::run(binary),
@@ -106,6 +104,10 @@ struct Server {
 
 impl Server {
     async fn start(binary: &Path, dir: &Path) -> Result<Server> {
+        Server::start_with(binary, dir, &[]).await
+    }
+
+    async fn start_with(binary: &Path, dir: &Path, flags: &[&str]) -> Result<Server> {
         let kubeconfig = dir.join("kubeconfig");
         let _ = std::fs::remove_file(&kubeconfig);
         let mut child = Command::new(binary)
@@ -113,6 +115,7 @@ impl Server {
             .arg(dir.join("data"))
             .arg("--kubeconfig")
             .arg(&kubeconfig)
+            .args(flags)
             .stdout(Stdio::null())
             .stderr(std::fs::File::create(dir.join("log"))?)
             .spawn()?;
