@@ -13,6 +13,7 @@ mod embedded;
 mod historical_list;
 mod history;
 mod key;
+mod lock;
 mod memory;
 mod model;
 mod notifier;
@@ -34,6 +35,7 @@ pub use embedded::{
 pub use history::{EVENT_COST, HistoryLimits};
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};
+pub use lock::{LockGuard, LockMode};
 pub use memory::{Faults, Memory, ObservedWrite, Observer};
 pub use model::{
     Entry, Event, EventKind, Expect, ListQuery, Outcome, Page, Template, TemplateEntry, WatchScope, Write,

@@ -9,11 +9,12 @@ use async_trait::async_trait;
 
 use crate::cursor::Cursor;
 use crate::history::{Change, HistoryLimits};
+use crate::lock::LocalLocks;
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{
-    Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
-    WatchScope, Write,
+    Entry, Event, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Store, StoreError, Tenant,
+    Usage, Watch, WatchScope, Write,
 };
 
 /// The faults that [`Memory`] injects. The default is none.
@@ -58,6 +59,8 @@ pub struct Memory {
     /// Serializes writes. Held from preparing a write until it is published.
     write_lock: Arc<Mutex<()>>,
     injector: Arc<Mutex<FaultInjector>>,
+    locks: LocalLocks,
+    is_shared: bool,
 }
 
 /// The fault configuration and its random number generator.
@@ -95,7 +98,15 @@ impl Memory {
             observer: Arc::default(),
             write_lock: Arc::default(),
             injector: Arc::new(Mutex::new(FaultInjector { state: seed, faults: Faults::default() })),
+            locks: LocalLocks::default(),
+            is_shared: false,
         }
+    }
+
+    /// Makes [`Store::is_shared`] return `true`, for tests that run several servers on clones of this store.
+    #[must_use]
+    pub fn into_shared(self) -> Self {
+        Memory { is_shared: true, ..self }
     }
 
     /// Registers an observer for all later writes. Only the first call has an effect.
@@ -223,6 +234,14 @@ impl Store for Memory {
 
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.shared.prefix_usage(tenant, prefix)
+    }
+
+    fn is_shared(&self) -> bool {
+        self.is_shared
+    }
+
+    async fn lock(&self, name: &str, mode: LockMode) -> Result<LockGuard, StoreError> {
+        Ok(self.locks.lock(name, mode).await)
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {

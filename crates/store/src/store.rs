@@ -6,7 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::{
-    DiskSpace, Entry, Event, Key, ListQuery, Outcome, Page, Resource, Revision, Tenant, Usage, WatchScope, Write,
+    DiskSpace, Entry, Event, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Tenant, Usage,
+    WatchScope, Write,
 };
 
 /// The reason of [`StoreError::disk_full`].
@@ -160,6 +161,21 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// Returns the remaining disk space, if it is known.
     fn disk_space(&self) -> Option<DiskSpace> {
         None
+    }
+
+    /// Returns whether other servers may write to the same store.
+    fn is_shared(&self) -> bool {
+        false
+    }
+
+    /// Waits for the lock `name`, which all servers of the store share. The default does nothing.
+    ///
+    /// Reads under the lock, including [`Store::usage`], reflect the writes of earlier conflicting holders. If the server
+    /// loses the lock, for example because it was paused, all its writes fail with [`StoreError::Unavailable`] until it
+    /// has dropped its guards. Therefore hold a guard only from validating a write until it is committed. Locks are not
+    /// reentrant. This method is cancel-safe.
+    async fn lock(&self, _name: &str, _mode: LockMode) -> Result<LockGuard, StoreError> {
+        Ok(LockGuard::default())
     }
 
     /// Returns all tenants, sorted by name.
