@@ -6,6 +6,7 @@ mod catalog;
 mod clusters;
 mod controlplane_flags;
 mod controlplanes;
+mod encryption;
 mod envtest;
 mod inspect;
 mod limits;
@@ -31,6 +32,7 @@ pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, Cat
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
+pub(crate) use encryption::EncryptionFlags;
 pub(crate) use envtest::{Apiserver, Envtest, EtcdStandIn};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};

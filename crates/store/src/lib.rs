@@ -10,6 +10,7 @@ pub mod conformance;
 mod cursor;
 mod deprecated;
 mod embedded;
+mod encryption;
 mod historical_list;
 mod history;
 mod key;
@@ -32,6 +33,7 @@ pub use embedded::{
     Capacity, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport, check,
     plan_repair, repair,
 };
+pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use history::{EVENT_COST, HistoryLimits};
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};

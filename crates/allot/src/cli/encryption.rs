@@ -1,0 +1,42 @@
+//! The flag that selects the keys for encryption at rest.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use allotment_store::Keyring;
+use clap::Args;
+use zeroize::Zeroizing;
+
+use crate::exit::{Code, Failure};
+
+/// Maximum size of a key file, which is enough for hundreds of keys.
+const MAX_KEY_FILE_BYTES: u64 = 64 << 10;
+
+/// The encryption flag shared by the commands that open a store.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct EncryptionFlags {
+    /// File with the keys that encrypt Secrets and the platform's private keys. `allot store new-key` creates it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) encryption_key_file: Option<PathBuf>,
+}
+
+impl EncryptionFlags {
+    /// Loads the key file, if there is one.
+    pub(crate) fn keyring(&self) -> Result<Option<Keyring>, Failure> {
+        self.encryption_key_file.as_deref().map(|path| Ok(read_key_file(path)?.1)).transpose()
+    }
+}
+
+/// Returns the text of a key file and its keys.
+pub(crate) fn read_key_file(path: &Path) -> Result<(Zeroizing<String>, Keyring), Failure> {
+    let invalid =
+        |cause: String| Failure::new(Code::Failed, format!("cannot use the key file {}: {cause}", path.display()));
+    let mut text = Zeroizing::new(String::new());
+    let read = File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES + 1).read_to_string(&mut text));
+    if read.map_err(|error| invalid(error.to_string()))? as u64 > MAX_KEY_FILE_BYTES {
+        return Err(invalid(format!("it is larger than {MAX_KEY_FILE_BYTES} bytes")));
+    }
+    let keyring = Keyring::parse(&text).map_err(|error| invalid(error.to_string()))?;
+    Ok((text, keyring))
+}
