@@ -1,5 +1,5 @@
-//! A revisioned, multi-tenant object store with etcd-like semantics. The [`Store`] trait has a durable backend,
-//! [`Embedded`], and an in-memory backend, [`Memory`].
+//! A revisioned, multi-tenant object store with etcd-like semantics. The [`Store`] trait has two durable backends,
+//! [`Embedded`] and [`Etcd`], and an in-memory backend, [`Memory`].
 //!
 //! Every write increments a global revision, which becomes the object's `resourceVersion`. Reads and watches observe
 //! writes in revision order. Objects are opaque bytes in the encoding of [`allotment_machinery::object`].
@@ -11,6 +11,7 @@ mod cursor;
 mod deprecated;
 mod embedded;
 mod encryption;
+mod etcd;
 mod historical_list;
 mod history;
 mod key;
@@ -34,6 +35,7 @@ pub use embedded::{
     plan_repair, repair,
 };
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
+pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use history::{EVENT_COST, HistoryLimits};
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};

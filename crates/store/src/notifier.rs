@@ -169,9 +169,17 @@ impl Notifiers {
         self.all.iter().chain(self.for_tenant(tenant)).for_each(|notifier| notifier.mark_compacted(revision));
     }
 
+    /// Records that all history up to `revision` was discarded.
+    pub(crate) fn compact_all(&self, revision: u64) {
+        self.iter().for_each(|notifier| notifier.mark_compacted(revision));
+    }
+
     pub(crate) fn wake_all(&self) {
-        let tenants = self.tenants.keys().flat_map(|tenant| self.for_tenant(tenant));
-        self.all.iter().chain(tenants).for_each(|notifier| notifier.notify.notify_waiters());
+        self.iter().for_each(|notifier| notifier.notify.notify_waiters());
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &Arc<Notifier>> {
+        self.all.iter().chain(self.tenants.keys().flat_map(|tenant| self.for_tenant(tenant)))
     }
 
     #[cfg(test)]

@@ -156,14 +156,32 @@ impl State {
         self.evict(0);
     }
 
-    /// Consumes the next revision without a change. Used only during repair.
+    /// Consumes the next revision without a change.
     pub(crate) fn skip_revision(&mut self) {
         self.revision += 1;
         self.history.push(None);
         self.evict(0);
     }
 
-    /// Advances to `revision` and compacts all history. Used only during loading.
+    /// Consumes the revisions up to `revision` without a change.
+    pub(crate) fn skip_to(&mut self, revision: u64) {
+        if revision - self.revision > self.history.limits().events as u64 {
+            self.bump_revision(revision);
+        }
+        while self.revision < revision {
+            self.skip_revision();
+        }
+    }
+
+    /// Replaces all objects and history with `next`, which ends the watches. Returns the previous state.
+    pub(crate) fn replace(&mut self, mut next: State) -> State {
+        next.notifiers = std::mem::take(&mut self.notifiers);
+        next.notifiers.compact_all(next.revision);
+        next.notifiers.wake_all();
+        std::mem::replace(self, next)
+    }
+
+    /// Advances to `revision` and compacts all history.
     pub(crate) fn bump_revision(&mut self, revision: u64) {
         self.evict(self.revision);
         self.revision = revision;
@@ -242,17 +260,20 @@ impl State {
         self.live_bytes += added;
     }
 
+    /// Removes the object that has the name of `entry`, without recording an event.
+    pub(crate) fn remove(&mut self, tenant: &Tenant, entry: &Entry) {
+        let (collection, bytes, usage) = self.collection_mut(tenant, &entry.resource);
+        if let Some(previous) = collection.objects.remove(name_of(entry)) {
+            usage.remove(&previous);
+            *bytes -= cost(&previous);
+            self.live_bytes -= cost(&previous);
+        }
+    }
+
     fn apply_event(&mut self, event: &Arc<Event>) {
         match event.kind {
             EventKind::Added | EventKind::Modified => self.insert(&event.tenant, event.entry.clone()),
-            EventKind::Deleted => {
-                let (collection, bytes, usage) = self.collection_mut(&event.tenant, &event.entry.resource);
-                if let Some(previous) = collection.objects.remove(name_of(&event.entry)) {
-                    usage.remove(&previous);
-                    *bytes -= cost(&previous);
-                    self.live_bytes -= cost(&previous);
-                }
-            }
+            EventKind::Deleted => self.remove(&event.tenant, &event.entry),
         }
         self.record_event(event);
     }

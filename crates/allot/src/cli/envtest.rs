@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use allotment_apiserver::server::ServiceRange;
 use clap::{Arg, ArgAction, Args};
 
+use super::{EncryptionFlags, EtcdFlags};
+
 /// Flags of kube-apiserver that only tune its performance, logs or network setup.
 const IGNORED_BY_APISERVER: &[&str] = &[
     "advertise-address",
@@ -13,7 +15,6 @@ const IGNORED_BY_APISERVER: &[&str] = &[
     "enable-aggregator-routing",
     "enable-priority-and-fairness",
     "endpoint-reconciler-type",
-    "etcd-prefix",
     "event-ttl",
     "logging-format",
     "max-mutating-requests-inflight",
@@ -53,10 +54,12 @@ pub(crate) struct Envtest {
 /// `allot apiserver`
 #[derive(Clone, Debug, Args)]
 #[command(args_override_self = true, args = ignored(IGNORED_BY_APISERVER), after_help = apiserver_notes())]
+#[command(mut_arg("etcd_servers", |arg| arg.required(true)))]
 pub(crate) struct Apiserver {
-    /// URL of the `etcd` that `allot envtest` writes. A real etcd is not supported
-    #[arg(long, value_name = "URL")]
-    pub(crate) etcd_servers: String,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
+    #[command(flatten)]
+    pub(crate) encryption: EncryptionFlags,
     /// IP address to listen on
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     pub(crate) bind_address: IpAddr,
@@ -138,8 +141,9 @@ fn apiserver_notes() -> String {
     format!(
         "Examples:\n  allot apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs \
          --service-account-issuer=https://localhost --service-account-signing-key-file=certs/sa.key\n\n\
-         Keeps all objects in memory. Like kube-apiserver alone, it collects no garbage and does not finish deleting \
-         namespaces.\n\nThese flags of kube-apiserver are accepted and have no effect: --{}.",
+         Stores objects in etcd, or in memory if --etcd-servers is the `etcd` that `allot envtest` writes. Like \
+         kube-apiserver alone, it collects no garbage and does not finish deleting namespaces.\
+         \n\nThese flags of kube-apiserver are accepted and have no effect: --{}.",
         IGNORED_BY_APISERVER.join(", --")
     )
 }

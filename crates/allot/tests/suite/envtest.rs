@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
 use allotment_testkit::ports;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use crate::commands::check;
@@ -64,30 +64,17 @@ async fn rejects_flags_that_it_cannot_honor() {
         ("--service-cluster-ip-range=10.0.0.0/24,fd00::/108", 64, "IPv6 is not supported"),
         ("--allow-privileged=false", 64, "--allow-privileged"),
         ("--client-ca-file=missing", 1, "--client-ca-file: cannot read missing"),
-        ("--v=2", 1, "--etcd-servers is not a single http URL"),
+        ("--v=2", 1, "--etcd-servers must be URLs"),
     ] {
         check(&finish(apiserver(env.path(), "none").arg(flag)).await, code, &[message]);
     }
 }
 
 #[tokio::test]
-async fn never_replaces_a_real_etcd_with_memory() {
+async fn stand_in_rejects_the_data_of_a_real_etcd() {
     embedded_only!("it needs no platform");
     let env = TestEnv::new();
     install(&env);
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let url = format!("http://{}", listener.local_addr().expect("an address"));
-    let respond_like_etcd = async {
-        let mut lines = BufReader::new(listener.accept().await.expect("a connection").0).lines();
-        while lines.next_line().await.expect("a request").is_some_and(|line| !line.is_empty()) {}
-        let response = b"HTTP/1.1 404 Not Found\r\ncontent-length: 19\r\n\r\n404 page not found\n";
-        lines.get_mut().write_all(response).await.expect("the response is sent");
-        lines
-    };
-    let mut command = apiserver(env.path(), &url);
-    let (output, _connection) = tokio::join!(finish(&mut command), tokio::time::timeout(TIMEOUT, respond_like_etcd));
-    check(&output, 1, &["is a real etcd", "cannot store objects in etcd"]);
-
     std::fs::create_dir(env.path().join("member")).expect("the directory is created");
     let flags = ["--listen-client-urls=http://127.0.0.1:0", "--data-dir=."];
     check(&finish(program(env.path(), "etcd").args(flags)).await, 11, &["the data of a real etcd"]);

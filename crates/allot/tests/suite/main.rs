@@ -19,6 +19,7 @@ mod data_dir;
 mod delegated;
 mod deletion;
 mod envtest;
+mod etcd;
 mod existing;
 mod explain;
 mod external_providers;

@@ -8,7 +8,7 @@ use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, Component, ServerConfig, ServerOptions, TenantConfig};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::framework::Tasks;
-use allotment_store::{Memory, Store, Tenant};
+use allotment_store::{Etcd, Memory, Store, Tenant};
 
 use super::{authentication, etcd, plugins};
 use crate::cli::Apiserver;
@@ -32,7 +32,11 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     let env = system_env();
     let template = Arc::new(options.bootstrap_template(env.now()));
     let builtin = Registry::new(builtin::kinds());
-    let store = open_store(&flags.etcd_servers).await?;
+    let etcd = open_store(&flags).await?;
+    let store: Arc<dyn Store> = match etcd.clone() {
+        Some(etcd) => Arc::new(etcd),
+        None => Arc::new(Memory::default()),
+    };
     let (clock, entropy) = (env.clock, env.entropy);
     let config = ServerConfig { store, clock, entropy, builtin, admission: Vec::new(), readiness: Vec::new() };
     let server = ApiServer::start_with(config, options);
@@ -50,19 +54,23 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     server.ensure_tenant(tenant).await?;
     let tasks = Tasks::default();
     serve_api(&tasks, socket, tls, &server);
-    tracing::info!(url, "serving; objects are kept in memory");
+    tracing::info!(url, "serving; objects are kept in {}", if etcd.is_some() { "etcd" } else { "memory" });
     // There is nothing to save, so open requests and watches end with the process.
-    tokio::select! {
+    let outcome = tokio::select! {
         biased;
         cause = server.fatal_error() => Err(Failure::new(Code::Internal, format!("internal error: {cause}"))),
         () = stop => Ok(()),
+    };
+    if let Some(etcd) = etcd {
+        etcd.close().await;
     }
+    outcome
 }
 
-/// Selects the store. Only envtest's stand-in permits one that loses its data.
-async fn open_store(etcd_servers: &str) -> anyhow::Result<Arc<dyn Store>> {
-    etcd::claim(etcd_servers).await?;
-    Ok(Arc::new(Memory::default()))
+/// Opens etcd. Returns `None` only for envtest's stand-in, which permits a store that loses its data.
+async fn open_store(flags: &Apiserver) -> Result<Option<Etcd>, Failure> {
+    let keyring = flags.encryption.keyring()?;
+    if etcd::claim(&flags.etcd.etcd_servers.join(",")).await? { Ok(None) } else { flags.etcd.open(keyring).await }
 }
 
 fn options(flags: &Apiserver) -> Result<ServerOptions, String> {

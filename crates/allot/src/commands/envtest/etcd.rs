@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{self, Limits, RequestHandler};
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use http::{Method, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use tokio_util::sync::CancellationToken;
@@ -51,26 +51,21 @@ pub(in crate::commands) async fn run(arguments: EtcdStandIn) -> Outcome {
     }
 }
 
-/// Claims the stand-in at `url`, which permits an in-memory store. Fails for anything else, such as a real etcd.
-pub(super) async fn claim(url: &str) -> Result<()> {
-    const ADVICE: &str = "`allot apiserver` cannot store objects in etcd; use the `etcd` that `allot envtest` writes";
-    // The URL may contain a password, so errors name only the parsed address.
-    let Some(address) = loopback_address(url) else {
-        bail!("--etcd-servers is not a single http URL on loopback: {ADVICE}");
-    };
+/// Claims the stand-in at `url`, which permits an in-memory store. Returns `false` for anything else, such as a real etcd.
+pub(super) async fn claim(url: &str) -> Result<bool> {
+    let Some(address) = loopback_address(url) else { return Ok(false) };
     let post = move || {
         let config = ureq::Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
         let agent = config.timeout_global(Some(CLAIM_TIMEOUT)).build().new_agent();
         agent.post(format!("http://{address}{CLAIM_PATH}")).send_empty()?.body_mut().read_to_string()
     };
-    let response = tokio::task::spawn_blocking(post).await?;
-    match response.with_context(|| format!("--etcd-servers: no response from {address}; {ADVICE}"))?.as_str() {
-        GRANTED => Ok(()),
-        TAKEN => bail!(
+    match tokio::task::spawn_blocking(post).await?.as_deref() {
+        Ok(GRANTED) => Ok(true),
+        Ok(TAKEN) => bail!(
             "--etcd-servers: another API server has used the stand-in at {address} and kept its objects in memory; \
              restart both programs, or use a real kube-apiserver and etcd for this test"
         ),
-        _ => bail!("--etcd-servers: {address} is a real etcd or another server: {ADVICE}"),
+        _ => Ok(false),
     }
 }
 

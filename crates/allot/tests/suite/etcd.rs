@@ -1,0 +1,128 @@
+//! A fixture that runs a real etcd cluster on loopback, with TLS and client certificates.
+//!
+//! Tests that use it are ignored by default, because they need `ALLOTMENT_KUBERNETES`.
+
+use std::fs::File;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use allotment_pki::{CertificateAuthority, KeySource as _, Leaf, LeafUsage, RandomKeys};
+use allotment_testkit::ports;
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+
+use crate::harness::TIMEOUT;
+
+/// Certificate lifetime in seconds, which is longer than any test.
+const LIFETIME: i64 = 24 * 60 * 60;
+
+/// A child process that logs to a file and is killed on drop.
+pub(crate) struct Process {
+    command: Command,
+    child: Child,
+    log: PathBuf,
+}
+
+impl Process {
+    pub(crate) fn start(mut command: Command, log: PathBuf) -> Self {
+        let file = File::create(&log).expect("a log file");
+        command.stdin(Stdio::null()).stdout(file.try_clone().expect("a file handle")).stderr(file);
+        Process { child: command.spawn().expect("the program starts"), command, log }
+    }
+
+    pub(crate) fn kill(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+
+    /// Panics with the log if the process has exited.
+    pub(crate) fn check(&mut self) {
+        if let Some(status) = self.child.try_wait().expect("a status") {
+            let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+            panic!("{:?} exited with {status}:\n{log}", self.command.get_program());
+        }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// The members of an etcd cluster, which stop on drop.
+pub(crate) struct EtcdCluster {
+    /// Declared before `dir`, so that the members stop before their data is removed.
+    pub(crate) members: Vec<Process>,
+    pub(crate) urls: Vec<String>,
+    dir: TempDir,
+}
+
+impl EtcdCluster {
+    /// Starts a single member.
+    pub(crate) async fn start() -> Self {
+        EtcdCluster::start_with(1, &[]).await
+    }
+
+    /// Starts `size` members with additional flags, and waits until they listen.
+    pub(crate) async fn start_with(size: usize, flags: &[&str]) -> Self {
+        let dir = TempDir::with_prefix("allot-etcd-").expect("a temporary directory");
+        write_certificates(dir.path());
+        let programs = PathBuf::from(std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set"));
+        let ports: Vec<[u16; 2]> = (0..size).map(|_| ports::unused().expect("ports")).collect();
+        let urls: Vec<_> = ports.iter().map(|[client, _]| format!("https://127.0.0.1:{client}")).collect();
+        let peers: Vec<_> = ports.iter().map(|[_, peer]| format!("http://127.0.0.1:{peer}")).collect();
+        let cluster: Vec<_> = peers.iter().enumerate().map(|(index, peer)| format!("m{index}={peer}")).collect();
+        let start = |index: usize| {
+            let (url, peer) = (urls[index].as_str(), peers[index].as_str());
+            let mut command = Command::new(programs.join("etcd"));
+            command.current_dir(dir.path()).arg(format!("--name=m{index}"));
+            command.args(["--listen-client-urls", url, "--advertise-client-urls", url]);
+            command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
+            command.args(["--initial-cluster", &cluster.join(","), "--log-level=warn"]);
+            command.args(["--cert-file=etcd.crt", "--key-file=etcd.key", "--trusted-ca-file=ca.crt"]);
+            command.args(["--client-cert-auth", "--heartbeat-interval=50", "--election-timeout=500"]).args(flags);
+            Process::start(command, dir.path().join(format!("m{index}.log")))
+        };
+        let mut members: Vec<_> = (0..size).map(start).collect();
+        let listening = async {
+            for (member, [port, _]) in members.iter_mut().zip(&ports) {
+                while TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).await.is_err() {
+                    member.check();
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            }
+        };
+        tokio::time::timeout(TIMEOUT, listening).await.expect("etcd listens");
+        EtcdCluster { members, urls, dir }
+    }
+
+    /// Returns the path of `ca.crt`, `client.crt`, `client.key` or another file of the cluster.
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Returns the flags with which `allot` connects to this cluster.
+    pub(crate) fn flags(&self) -> Vec<String> {
+        let file = |flag: &str, name: &str| format!("--etcd-{flag}={}", self.file(name).display());
+        let servers = format!("--etcd-servers={}", self.urls.join(","));
+        vec![servers, file("cafile", "ca.crt"), file("certfile", "client.crt"), file("keyfile", "client.key")]
+    }
+}
+
+fn write_certificates(dir: &Path) {
+    let now = jiff::Timestamp::now().as_second();
+    let key = || RandomKeys.generate().expect("a key");
+    let write = |name: String, text: &str| std::fs::write(dir.join(name), text).expect("the file is written");
+    let ca = CertificateAuthority::new("etcd", key(), now, LIFETIME).expect("a CA");
+    write("ca.crt".to_owned(), &ca.certificate().to_pem());
+    for (name, usage) in [("etcd", LeafUsage::Peer), ("client", LeafUsage::Client)] {
+        let names = vec!["127.0.0.1".into()];
+        let leaf = Leaf { common_name: name.to_owned(), organization: None, usage, names, lifetime_secs: LIFETIME };
+        let pair = ca.issue(&leaf, key(), now).expect("a certificate");
+        write(format!("{name}.crt"), &pair.certificate_pem());
+        write(format!("{name}.key"), &pair.key_pem());
+    }
+}

@@ -1,0 +1,138 @@
+//! The backend that stores objects in etcd, so that several servers can share them (ADR 43).
+//!
+//! Each server mirrors the whole key prefix in memory and serves all reads and watches from there. Only the one watch on
+//! etcd changes the mirror, even for the server's own writes.
+
+mod barrier;
+mod client;
+mod commit;
+mod connection;
+mod engine;
+mod layout;
+mod locks;
+mod maintenance;
+mod mirror;
+mod options;
+mod proto;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use tokio::sync::{Mutex, mpsc};
+use tokio::task::JoinSet;
+
+pub use barrier::with_one_read_barrier;
+use engine::Engine;
+pub use options::{EtcdError, EtcdOptions};
+
+use crate::cursor::Cursor;
+use crate::{
+    Entry, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage,
+    Watch, WatchScope, Write,
+};
+
+/// A store in etcd. Clones share one connection and one mirror.
+#[derive(Clone)]
+pub struct Etcd {
+    engine: Arc<Engine>,
+    /// The background tasks, which are aborted when the last clone is dropped.
+    tasks: Arc<Mutex<JoinSet<()>>>,
+}
+
+impl Etcd {
+    /// Connects to etcd, creates the store if the prefix is empty, and loads all objects.
+    ///
+    /// # Errors
+    /// Fails if the options are invalid, no supported etcd responds in time, or the stored data cannot be read. A wrong
+    /// encryption key changes nothing.
+    pub async fn open(options: EtcdOptions) -> Result<Self, EtcdError> {
+        let (barriers, waiting) = mpsc::unbounded_channel();
+        let engine = Arc::new(Engine::new(options, barriers)?);
+        let (endpoint, link, unsealed) = engine.connect_first().await?;
+        let mut tasks = JoinSet::new();
+        tasks.spawn(engine.clone().stay_connected(endpoint, link));
+        tasks.spawn(engine.clone().serve_barriers(waiting));
+        tasks.spawn(engine.clone().renew_session());
+        tasks.spawn(engine.clone().release_claims());
+        tasks.spawn(engine.clone().compact_periodically());
+        if engine.options.reencrypt {
+            engine.reencrypt(unsealed).await;
+        }
+        Ok(Etcd { engine, tasks: Arc::new(Mutex::new(tasks)) })
+    }
+
+    /// Releases this server's locks and disconnects. Later reads and writes fail with [`StoreError::Unavailable`].
+    pub async fn close(&self) {
+        self.engine.closed.store(true, Ordering::Relaxed);
+        self.tasks.lock().await.shutdown().await;
+        if let Some(link) = self.engine.set_link(None) {
+            self.engine.close_session(&link).await;
+        }
+    }
+}
+
+impl fmt::Debug for Etcd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Etcd").field("prefix", &self.engine.options.prefix).finish_non_exhaustive()
+    }
+}
+
+#[async_trait]
+impl Store for Etcd {
+    async fn commit(&self, write: Write) -> Result<Outcome, StoreError> {
+        self.engine.commit(write.into()).await
+    }
+
+    async fn get(&self, key: &Key) -> Result<Option<Arc<Entry>>, StoreError> {
+        self.engine.read_barrier().await?;
+        Ok(self.engine.shared.get(key))
+    }
+
+    async fn list(&self, query: ListQuery) -> Result<Page, StoreError> {
+        if query.at.is_none_or(|at| at > self.engine.shared.revision()) {
+            self.engine.read_barrier().await?;
+        }
+        self.engine.shared.list(&query)
+    }
+
+    async fn watch(&self, scope: WatchScope, from: Revision) -> Result<Box<dyn Watch>, StoreError> {
+        Ok(Box::new(Cursor::new(self.engine.shared.clone(), scope, from)?))
+    }
+
+    async fn revision(&self) -> Result<Revision, StoreError> {
+        self.engine.read_barrier().await?;
+        Ok(self.engine.shared.revision())
+    }
+
+    async fn writable(&self) -> Result<(), StoreError> {
+        if self.engine.quota_exceeded.load(Ordering::Relaxed) { Err(StoreError::disk_full()) } else { Ok(()) }
+    }
+
+    fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
+        self.engine.shared.usage(tenant, except)
+    }
+
+    fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
+        self.engine.shared.prefix_usage(tenant, prefix)
+    }
+
+    fn is_shared(&self) -> bool {
+        true
+    }
+
+    async fn lock(&self, name: &str, mode: LockMode) -> Result<LockGuard, StoreError> {
+        self.engine.lock(name, mode).await
+    }
+
+    async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {
+        self.engine.read_barrier().await?;
+        Ok(self.engine.shared.read().tenants())
+    }
+
+    async fn resources(&self, tenant: &Tenant) -> Result<Vec<(Resource, usize)>, StoreError> {
+        self.engine.read_barrier().await?;
+        Ok(self.engine.shared.read().resources(tenant))
+    }
+}
