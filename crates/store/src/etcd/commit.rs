@@ -142,7 +142,8 @@ impl Engine {
     fn precondition(&self, key: &Key, expect: Expect) -> Result<(Vec<Compare>, Option<Arc<Entry>>, bool), StoreError> {
         let (tenant, object) = (self.layout.tenant(&key.tenant), self.layout.object(key));
         let mirror = self.mirror();
-        let record = mirror.tenants.get(&key.tenant).ok_or_else(|| StoreError::NoTenant { tenant: key.tenant.clone() })?;
+        let record =
+            mirror.tenants.get(&key.tenant).ok_or_else(|| StoreError::NoTenant { tenant: key.tenant.clone() })?;
         let original = record.template.objects(&key.resource).and_then(|all| all.get((&key.namespace, &key.name)));
         let current = self.shared.get(key);
         if expect != current.as_ref().map_or(Expect::Absent, |entry| Expect::Revision(entry.revision)) {

@@ -166,7 +166,10 @@ impl Engine {
     /// be compared, and the mirror must be loaded.
     async fn has_last_write(&self, member: &Member<'_>) -> Result<bool, EtcdError> {
         let write = self.mirror().last_write.clone();
-        match member.client.call(RangeRequest { revision: write.revision, ..RangeRequest::get(write.key.clone()) }).await
+        match member
+            .client
+            .call(RangeRequest { revision: write.revision, ..RangeRequest::get(write.key.clone()) })
+            .await
         {
             Ok(response) => Ok(write.matches(response.kvs.first())),
             Err(CallError::Compacted) => {

@@ -211,7 +211,11 @@ impl Layout {
 
     pub(super) fn encode_object(&self, key: &[u8], resource: &Resource, content: &Content) -> Vec<u8> {
         let value = encode_content(content);
-        if self.keyring.as_ref().is_some_and(|keyring| keyring.covers(resource)) { self.seal(key, value) } else { value }
+        if self.keyring.as_ref().is_some_and(|keyring| keyring.covers(resource)) {
+            self.seal(key, value)
+        } else {
+            value
+        }
     }
 
     pub(super) fn decode_object(&self, kv: &KeyValue) -> Result<Content, EtcdError> {

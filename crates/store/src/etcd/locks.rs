@@ -60,7 +60,8 @@ impl Ticket {
 impl Queues {
     pub(super) fn insert(&mut self, name: &str, kv: &KeyValue) {
         let mode = if kv.value == SHARED { LockMode::Shared } else { LockMode::Exclusive };
-        let ticket = Ticket { key: Bytes::copy_from_slice(&kv.key), created_at: kv.create_revision, lease: kv.lease, mode };
+        let ticket =
+            Ticket { key: Bytes::copy_from_slice(&kv.key), created_at: kv.create_revision, lease: kv.lease, mode };
         let queue = self.by_name.entry(name.to_owned()).or_default();
         queue.insert(queue.partition_point(|earlier| earlier.created_at < ticket.created_at), ticket);
         self.changed = true;
@@ -347,7 +348,8 @@ impl Engine {
                 || (claim.last_used.elapsed() < IDLE_TIMEOUT && !mirror.queues.blocks_another(&claim.name, key))
         });
         let tickets = mirror.queues.by_name.values().flatten();
-        let unclaimed = tickets.filter(|ticket| ticket.lease == session.lease && !session.claims.contains_key(&ticket.key));
+        let unclaimed =
+            tickets.filter(|ticket| ticket.lease == session.lease && !session.claims.contains_key(&ticket.key));
         unclaimed.take(MAX_RELEASES).map(|ticket| RequestOp::delete(ticket.key.clone())).collect()
     }
 }

@@ -26,7 +26,9 @@ impl Engine {
             let Some(link) = self.link().await.ok().filter(|link| link.meta == meta) else { continue };
             let clean_up = async {
                 // Watches have the final state of the last deleted object in its event.
-                link.client.call(TxnRequest::new(Vec::new(), vec![RequestOp::delete(self.layout.final_state())])).await?;
+                link.client
+                    .call(TxnRequest::new(Vec::new(), vec![RequestOp::delete(self.layout.final_state())]))
+                    .await?;
                 if interval.is_some() { link.client.call(CompactionRequest { revision }).await } else { Ok(()) }
             };
             match clean_up.await {

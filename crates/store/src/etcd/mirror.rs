@@ -86,7 +86,10 @@ impl Mirror {
             Record::Tenant(name) => {
                 let (tenant, template) = self.add_tenant(&name, kv)?;
                 state.space(&tenant);
-                template.collections.iter().for_each(|(resource, objects)| state.insert_all(&tenant, resource, objects));
+                template
+                    .collections
+                    .iter()
+                    .for_each(|(resource, objects)| state.insert_all(&tenant, resource, objects));
             }
             Record::Object(path) => {
                 let key = object_key(state, &path);

@@ -14,6 +14,8 @@ mod maintenance;
 mod mirror;
 mod options;
 mod proto;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::sync::Arc;
@@ -98,6 +100,10 @@ impl Store for Etcd {
     }
 
     async fn watch(&self, scope: WatchScope, from: Revision) -> Result<Box<dyn Watch>, StoreError> {
+        // Otherwise the watch could report progress before `from`, and a client that resumes there would repeat events.
+        if from > self.engine.shared.revision() {
+            self.engine.read_barrier().await?;
+        }
         Ok(Box::new(Cursor::new(self.engine.shared.clone(), scope, from)?))
     }
 
