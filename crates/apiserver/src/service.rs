@@ -77,7 +77,7 @@ impl ApiService {
     {
         let server = self.server.clone();
         let is_write = !matches!(*request.method(), Method::GET | Method::HEAD);
-        let work = async move { serve(&server, request).await };
+        let work = allotment_store::with_one_read_barrier(async move { serve(&server, request).await });
         // Shared state is behind locks, and each lock handles poisoning explicitly.
         let work: Work = Box::pin(AssertUnwindSafe(work).catch_unwind());
         RequestFuture { server: self.server.clone(), work: Some(work), is_write, _running: self.server.tasks().token() }
