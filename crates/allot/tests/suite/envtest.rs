@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use crate::commands::check;
+use crate::etcd::EtcdCluster;
 use crate::harness::{TIMEOUT, TestEnv, embedded_only, run};
 
 /// Writes the programs and the server's keys to the environment's directory.
@@ -38,6 +39,18 @@ fn apiserver(dir: &Path, etcd: &str) -> Command {
 
 async fn finish(command: &mut Command) -> Output {
     tokio::time::timeout(TIMEOUT, command.output()).await.expect("the program exits").expect("the program starts")
+}
+
+/// Runs a server until it serves, and returns the line that it logs then.
+async fn start_once(command: &mut Command) -> String {
+    let mut server = command.stderr(Stdio::piped()).spawn().expect("the server starts");
+    let mut log = BufReader::new(server.stderr.take().expect("a pipe")).lines();
+    loop {
+        let line = log.next_line().await.expect("a log").expect("the server runs");
+        if line.contains("serving") {
+            return line;
+        }
+    }
 }
 
 #[tokio::test]
@@ -92,10 +105,24 @@ async fn second_api_server_is_rejected_instead_of_starting_empty() {
         while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        let mut first = apiserver(env.path(), &url).stderr(Stdio::piped()).spawn().expect("the server starts");
-        let mut log = BufReader::new(first.stderr.take().expect("a pipe")).lines();
-        while !log.next_line().await.expect("a log").expect("the server runs").contains("serving") {}
+        start_once(&mut apiserver(env.path(), &url)).await;
     };
     tokio::time::timeout(TIMEOUT, started).await.expect("the first server starts");
     check(&finish(&mut apiserver(env.path(), &url)).await, 1, &["another API server has used the stand-in"]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn never_replaces_a_real_etcd_with_memory() {
+    embedded_only!("it needs no platform");
+    let (env, etcd) = (TestEnv::new(), EtcdCluster::start().await);
+    install(&env);
+    let key = allotment_store::Keyring::generate_line();
+    std::fs::write(env.path().join("key"), key.as_bytes()).expect("the file is written");
+    let mut encrypting = apiserver(env.path(), &etcd.urls[0]);
+    encrypting.args(etcd.flags()).arg("--encryption-key-file=key");
+    let line = tokio::time::timeout(TIMEOUT, start_once(&mut encrypting)).await.expect("the server starts");
+    assert!(line.contains("objects are kept in etcd"), "{line}");
+    let without_key = finish(apiserver(env.path(), &etcd.urls[0]).args(etcd.flags())).await;
+    check(&without_key, 14, &["/allotment/encryption", "--encryption-key-file"]);
 }

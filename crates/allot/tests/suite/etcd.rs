@@ -19,26 +19,21 @@ use crate::harness::TIMEOUT;
 const LIFETIME: i64 = 24 * 60 * 60;
 
 /// A child process that logs to a file and is killed on drop.
-pub(crate) struct Process {
+struct Process {
     command: Command,
     child: Child,
     log: PathBuf,
 }
 
 impl Process {
-    pub(crate) fn start(mut command: Command, log: PathBuf) -> Self {
+    fn start(mut command: Command, log: PathBuf) -> Self {
         let file = File::create(&log).expect("a log file");
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("a file handle")).stderr(file);
         Process { child: command.spawn().expect("the program starts"), command, log }
     }
 
-    pub(crate) fn kill(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-
     /// Panics with the log if the process has exited.
-    pub(crate) fn check(&mut self) {
+    fn check(&mut self) {
         if let Some(status) = self.child.try_wait().expect("a status") {
             let log = std::fs::read_to_string(&self.log).unwrap_or_default();
             panic!("{:?} exited with {status}:\n{log}", self.command.get_program());
@@ -48,14 +43,15 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.kill();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
 /// The members of an etcd cluster, which stop on drop.
 pub(crate) struct EtcdCluster {
     /// Declared before `dir`, so that the members stop before their data is removed.
-    pub(crate) members: Vec<Process>,
+    _members: Vec<Process>,
     pub(crate) urls: Vec<String>,
     dir: TempDir,
 }
@@ -96,7 +92,7 @@ impl EtcdCluster {
             }
         };
         tokio::time::timeout(TIMEOUT, listening).await.expect("etcd listens");
-        EtcdCluster { members, urls, dir }
+        EtcdCluster { _members: members, urls, dir }
     }
 
     /// Returns the path of `ca.crt`, `client.crt`, `client.key` or another file of the cluster.
