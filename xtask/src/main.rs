@@ -7,7 +7,9 @@ mod clients;
 mod e2e;
 mod edges;
 mod envtest;
+mod faults;
 mod generate;
+mod go_suite;
 mod golden;
 mod live;
 mod node;
@@ -68,6 +70,12 @@ enum Task {
         #[arg(long)]
         reference: bool,
     },
+    /// Inject faults into three replicas on etcd, and check the recorded history
+    Faults {
+        /// Repeat the faults for several minutes
+        #[arg(long)]
+        soak: bool,
+    },
     /// Run kube-apiserver (`live serve`), or compare Allotment with it (`live compare --count 1000`)
     #[command(disable_help_flag = true)]
     Live {
@@ -120,6 +128,7 @@ fn main() -> Result<()> {
         Task::Golden { update, .. } => golden::check(update),
         Task::Clients { only } => clients::check(&only),
         Task::Envtest { reference } => envtest::check(reference),
+        Task::Faults { soak } => faults::check(soak),
         Task::Live { arguments } => live::run_live(arguments),
         Task::External => e2e::run_suite(e2e::Mode::External).and_then(|()| live::check_guides()),
         Task::Node { test: true, .. } => node::lint_scripts().and_then(|()| node::test(false)),

@@ -1,16 +1,18 @@
 //! The steps of `cargo xtask verify`.
 
+use std::path::Path;
+
 use anyhow::Result;
 
 use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
-use crate::{artifacts, assets, clients, e2e, edges, envtest, generate, golden, live, node, openapi, tidy};
+use crate::{artifacts, assets, clients, e2e, edges, envtest, faults, generate, golden, live, node, openapi, tidy};
 
 /// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
     check_sources()?;
     clippy()?;
     build()?;
-    all([rust_tests(), doc_tests()])
+    all([rust_tests(None), doc_tests()])
 }
 
 /// Runs all checks, including the long-running ones if `soak` is set.
@@ -23,7 +25,7 @@ pub(crate) fn full(soak: bool) -> Result<()> {
     step("generated files", || generate::types(true))?;
     let programs = || {
         step("Kubernetes programs", || assets::kubernetes().map(drop))?;
-        step("envtest suite", || envtest::build().map(drop))?;
+        step("envtest suite", || envtest::SUITE.build().map(drop))?;
         if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
     };
     concurrently(programs, build)?;
@@ -54,7 +56,7 @@ fn clippy() -> Result<()> {
 
 fn lints() -> Result<()> {
     clippy()?;
-    step("Go lints", envtest::lint)?;
+    step("Go lints", || all([envtest::SUITE.lint(), faults::SUITE.lint()]))?;
     // This also checks that the libraries compile without the features that only tests enable.
     step("docs", || {
         run(low_priority_cargo()
@@ -67,8 +69,13 @@ fn build() -> Result<()> {
     step("build", || artifacts::build().map(drop))
 }
 
-fn rust_tests() -> Result<()> {
-    step("tests", || artifacts::run_tests(&artifacts::tests()?, |_| ()))
+/// Runs the tests that are not ignored. Those of the store's etcd backend are skipped without `programs`.
+fn rust_tests(programs: Option<&Path>) -> Result<()> {
+    step("tests", || {
+        artifacts::run_tests(&artifacts::tests()?, |command| {
+            command.envs(programs.map(|dir| ("ALLOTMENT_KUBERNETES", dir)));
+        })
+    })
 }
 
 fn doc_tests() -> Result<()> {
@@ -76,7 +83,8 @@ fn doc_tests() -> Result<()> {
 }
 
 fn tests_without_kubernetes() -> Result<()> {
-    all([rust_tests(), step("golden scenarios", || golden::check(false)), step("OpenAPI", openapi::check)])
+    let tests = rust_tests(Some(&assets::kubernetes()?));
+    all([tests, step("golden scenarios", || golden::check(false)), step("OpenAPI", openapi::check)])
 }
 
 fn tests_with_kubernetes(soak: bool) -> Result<()> {
@@ -84,6 +92,7 @@ fn tests_with_kubernetes(soak: bool) -> Result<()> {
         step("clients", || clients::check(&[])),
         step("CEL comparison", || live::run_live(["cel"])),
         step("envtest", || envtest::check(false)),
+        step("faults", || faults::check(soak)),
         step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded)),
         step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External)),
         step("guides, external", live::check_guides),
