@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{Encoded, metadata_str};
-use allotment_store::{Entry, Expect, ListQuery, Page, Resource, Revision, Scope, StoreError, Write};
+use allotment_store::{Entry, Expect, ListQuery, LockGuard, Page, Resource, Revision, Scope, StoreError, Write};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::builtin::limits::{Change, Consumption, ResourceQuota, Totals, is_counted_only};
@@ -36,7 +36,7 @@ struct Ledger(BTreeMap<String, BTreeMap<(Arc<str>, Revision), Consumption>>);
 #[must_use]
 pub(crate) struct Charge {
     quotas: Vec<StoredQuota>,
-    _lock: Option<OwnedMutexGuard<Ledger>>,
+    _locks: Option<(OwnedMutexGuard<Ledger>, LockGuard)>,
 }
 
 struct StoredQuota {
@@ -79,6 +79,7 @@ pub(crate) async fn admit(
         return Ok(Charge::default());
     }
     let mut ledger = cx.tenant.quota_ledgers.lock(namespace).await;
+    let lock = cx.server.lock_replicas(&cx.tenant.tenant, QUOTAS, namespace).await?;
     // The quotas may have changed during the wait.
     let mut quotas = covering(cx, namespace, stored).await.map_err(failed)?;
     if has_controller(cx) {
@@ -90,7 +91,7 @@ pub(crate) async fn admit(
     for stored in &mut quotas {
         stored.quota.charge(&change).map_err(|reason| ApiError::forbidden(subject, &reason))?;
     }
-    Ok(if dry_run { Charge::default() } else { Charge { quotas, _lock: Some(ledger) } })
+    Ok(if dry_run { Charge::default() } else { Charge { quotas, _locks: Some((ledger, lock)) } })
 }
 
 impl Charge {

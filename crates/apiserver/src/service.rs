@@ -5,6 +5,8 @@
 //! - Dropping the future of a write does not cancel it: it finishes in the background. Reads are cancelled.
 //! - A panic fails its request with 500 and does not stop the server.
 
+mod replicas;
+
 use std::convert::Infallible;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -66,6 +68,10 @@ impl ApiService {
     /// Creates the service for a server.
     pub fn new(server: ApiServer) -> Self {
         ApiService { server }
+    }
+
+    pub(crate) fn server(&self) -> &ApiServer {
+        &self.server
     }
 
     /// Handles a request on the caller's task. The caller must keep polling the future, as a connection does, because a
@@ -168,6 +174,8 @@ where
     let _running = server.metrics().begin();
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
+    let is_shared = server.store().is_shared();
+    let caught_up = if is_shared { Box::pin(replicas::catch_up(server, &parts)).await } else { Ok(()) };
     let Some((tenant, path)) = resolve_tenant(server, &parts) else { return finish(server, &parts, plain_not_found()) };
     let info = RequestInfo::parse(&parts.method, path, &query);
     let verb = info.verb;
@@ -177,13 +185,17 @@ where
         server.wait_for_startup(&tenant).await;
         state = server.tenant(&tenant);
     }
-    let response = match state {
-        None => not_served(server, &tenant, &parts),
-        Some(state) => {
+    let mut response = match (caught_up, state) {
+        (Err(error), _) => status_response(&error, errors_accept(&parts)),
+        (Ok(()), None) => not_served(server, &tenant, &parts),
+        (Ok(()), Some(state)) => {
             let work = serve_tenant(server, Arc::clone(&state), &parts, info, &query, body);
             state.run_until_removed(work).await.unwrap_or_else(|| not_served(server, &tenant, &parts))
         }
     };
+    if is_shared {
+        response = Box::pin(replicas::confirm(server, &tenant, &parts, response)).await;
+    }
     server.metrics().record_response(verb, response.status().as_u16());
     finish(server, &parts, response)
 }
@@ -220,9 +232,11 @@ fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<Re
 ///
 /// `kubectl get --raw` and `kubectl proxy` drop the path of the server URL, so only the token identifies the cluster.
 fn issuing_tenant(server: &ApiServer, parts: &Parts) -> Option<Tenant> {
-    let issuer = auth::claimed_issuer(parts)?;
-    let tenant = Tenant::logical(issuer.rsplit_once(TENANT_PREFIX)?.1);
-    (server.tenant(&tenant).is_some() || server.is_unavailable(&tenant)).then_some(tenant)
+    claimed_tenant(parts).filter(|tenant| server.tenant(tenant).is_some() || server.is_unavailable(tenant))
+}
+
+fn claimed_tenant(parts: &Parts) -> Option<Tenant> {
+    Some(Tenant::logical(auth::claimed_issuer(parts)?.rsplit_once(TENANT_PREFIX)?.1))
 }
 
 async fn serve_tenant<B>(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::metadata_str;
-use allotment_store::{ListQuery, Scope};
+use allotment_store::{ListQuery, LockGuard, Scope};
 use bytes::Bytes;
 use tokio::sync::OwnedMutexGuard;
 
@@ -22,7 +22,7 @@ fn is_crd(resource: &RegisteredResource) -> bool {
 }
 
 /// The guard of the tenant's CRD naming lock. `None` for other kinds.
-pub(super) type NamingGuard = Option<OwnedMutexGuard<()>>;
+pub(super) type NamingGuard = Option<(OwnedMutexGuard<()>, LockGuard)>;
 
 /// Sets a CRD's accepted names and conditions. The caller must hold the guard until the write completes, so other CRD
 /// writes see these names.
@@ -38,6 +38,7 @@ pub(super) async fn before_write(
         Box::pin(check_migrated(cx, object)).await?;
     }
     let guard = Arc::clone(&cx.tenant.naming).lock_owned().await;
+    let guard = (guard, cx.server.lock_replicas(&cx.tenant.tenant, "customresourcedefinitions", "").await?);
     let group = object.get("spec").and_then(|spec| spec.get("group")).and_then(Value::as_str).unwrap_or_default();
     let name = metadata_str(object, "name").unwrap_or_default();
     let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: resource.kind.resource(), namespace: None };

@@ -21,10 +21,12 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::ServerConfig;
+use rustls::server::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -33,7 +35,7 @@ use allotment_store::Tenant;
 use crate::auth::PeerCertificates;
 use crate::body::ResponseBody;
 use crate::service::{ApiService, ConnectionTenant};
-use crate::tls::Peer;
+use crate::tls::{Peer, tenant_of_server_name};
 
 pub use connection::ConnectionState;
 pub use limits::Limits;
@@ -73,12 +75,22 @@ const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 pub trait RequestHandler: Clone + Send + Sync + 'static {
     /// Handles one request.
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Response<ResponseBody>> + Send;
+
+    /// Runs during a handshake whose server name selects `tenant`, before the certificate is chosen.
+    fn before_handshake(&self, _tenant: Tenant) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
 }
 
 impl RequestHandler for ApiService {
     async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
         let Ok(response) = ApiService::handle(self, request).await;
         response
+    }
+
+    async fn before_handshake(&self, tenant: Tenant) {
+        // After a failure, the handshake uses the last known certificate and the request reports the error.
+        let _ = self.server().refresh_tenant(&tenant).await;
     }
 }
 
@@ -95,7 +107,7 @@ pub async fn serve(
 ) -> io::Result<()> {
     let tasks = TaskTracker::new();
     let slots = Slots::new(&limits);
-    let server = Server { acceptor: tls.map(TlsAcceptor::from), service, limits, stop, tasks };
+    let server = Server { tls, service, limits, stop, tasks };
     while let Some((stream, from)) = accept(&listener, &server.stop).await {
         let slot = tokio::select! {
             biased;
@@ -146,7 +158,7 @@ where
 /// The state shared by all connections.
 #[derive(Clone)]
 struct Server<A> {
-    acceptor: Option<TlsAcceptor>,
+    tls: Option<Arc<ServerConfig>>,
     service: A,
     limits: Limits,
     stop: CancellationToken,
@@ -158,8 +170,8 @@ impl<A: RequestHandler> Server<A> {
         // Disable Nagle's algorithm, so small responses are not delayed.
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, self.limits.stalled);
-        let Some(acceptor) = &self.acceptor else { return self.http(stream, Peer::default(), &slot.state).await };
-        let handshake = tokio::time::timeout(self.limits.handshake, acceptor.accept(stream));
+        let Some(tls) = &self.tls else { return self.http(stream, Peer::default(), &slot.state).await };
+        let handshake = tokio::time::timeout(self.limits.handshake, Box::pin(self.handshake(stream, tls.clone())));
         let result = tokio::select! {
             biased;
             () = self.stop.cancelled() => return,
@@ -174,6 +186,18 @@ impl<A: RequestHandler> Server<A> {
             Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
             Err(_) => tracing::debug!(%from, "TLS handshake timed out"),
         }
+    }
+
+    async fn handshake<S>(&self, stream: S, config: Arc<ServerConfig>) -> io::Result<TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let started = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let tenant = started.client_hello().server_name().and_then(tenant_of_server_name);
+        if let Some(id) = tenant {
+            self.service.before_handshake(Tenant::logical(&id)).await;
+        }
+        started.into_stream(config).await
     }
 
     async fn http<S>(&self, stream: S, peer: Peer, state: &Arc<ConnectionState>)

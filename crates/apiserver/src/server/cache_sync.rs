@@ -4,6 +4,7 @@
 //! applied it, so the change is in effect for the client's next request. The task also notifies the open watches whose
 //! access a write may have revoked.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -38,6 +39,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct SyncedRevision {
     revision: Mutex<Option<Revision>>,
     advanced: Notify,
+    /// The highest revision that a request has waited for. It may belong to a write that has no event.
+    wanted: AtomicU64,
+    wanted_changed: Notify,
 }
 
 impl SyncedRevision {
@@ -46,7 +50,10 @@ impl SyncedRevision {
     }
 
     fn advance(&self, revision: Revision) {
-        *self.revision.lock().unwrap_or_else(PoisonError::into_inner) = Some(revision);
+        {
+            let mut current = self.revision.lock().unwrap_or_else(PoisonError::into_inner);
+            *current = (*current).max(Some(revision));
+        }
         self.advanced.notify_waiters();
     }
 
@@ -85,6 +92,16 @@ impl ApiServer {
         }
     }
 
+    /// Like [`ApiServer::synced_to`], for any revision of a shared store.
+    pub(super) async fn sync_caches_to(&self, revision: Revision) {
+        let synced = &self.shared.synced;
+        if synced.revision() < Some(revision) {
+            synced.wanted.fetch_max(revision.0, Ordering::AcqRel);
+            synced.wanted_changed.notify_one();
+            self.synced_to(revision).await;
+        }
+    }
+
     /// Runs the sync task until the server stops.
     pub(super) async fn sync_caches(self) {
         let mut from = loop {
@@ -108,11 +125,16 @@ impl ApiServer {
 
     async fn watch_from(&self, from: &mut Revision) -> Result<(), StoreError> {
         let mut source = self.store().watch(WatchScope::All, *from).await?;
+        let (synced, is_shared) = (&self.shared.synced, self.store().is_shared());
         loop {
+            if is_shared && synced.revision() < Some(Revision(synced.wanted.load(Ordering::Acquire))) {
+                synced.advance(source.progress());
+            }
             let event = tokio::select! {
                 biased;
                 () = self.stopping().cancelled() => return Ok(()),
                 event = source.next() => event?,
+                () = synced.wanted_changed.notified(), if is_shared => continue,
             };
             if is_cached(&event.entry.resource)
                 && let Some(tenant) = self.known_tenant(&event.tenant)
@@ -128,7 +150,7 @@ impl ApiServer {
                 tenant.access.watchers.notify(&dependency);
             }
             *from = event.revision;
-            self.shared.synced.advance(event.revision);
+            synced.advance(event.revision);
         }
     }
 

@@ -8,7 +8,7 @@ use allotment_store::{StoreError, Tenant};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::{ApiServer, TenantConfig};
+use super::{ApiServer, TenantConfig, TenantState};
 use crate::status::ApiError;
 
 /// How long after startup requests wait for a stored tenant.
@@ -46,6 +46,7 @@ impl Lifecycle {
         let mut tenants = self.lock();
         tenants.suspended.remove(tenant);
         tenants.paused.remove(tenant);
+        tenants.resync.remove(tenant);
     }
 
     fn finish_starting(&self, tenant: &Tenant) {
@@ -71,7 +72,9 @@ impl ApiServer {
     /// deleted.
     pub async fn expect_stored_tenants(&self) -> Result<(), StoreError> {
         let deadline = Instant::now() + STARTUP_TIMEOUT;
-        let stored = self.store().tenants().await?.into_iter().filter(|tenant| self.tenant(tenant).is_none());
+        // Storage tenants whose name starts with an underscore hold internal records, and are never served.
+        let is_expected = |tenant: &Tenant| !tenant.as_str().starts_with('_') && self.tenant(tenant).is_none();
+        let stored = self.store().tenants().await?.into_iter().filter(is_expected);
         let starting = stored.map(|tenant| (tenant, deadline)).collect();
         self.shared.lifecycle.lock().starting = starting;
         Ok(())
@@ -93,6 +96,32 @@ impl ApiServer {
     /// is already served. Its requests are not interrupted.
     pub async fn apply_tenant(&self, config: TenantConfig) -> Result<(), ApiError> {
         let Some(state) = self.tenant(&config.tenant) else { return self.ensure_tenant(config).await.map(drop) };
+        self.reconfigure(&state, config);
+        Ok(())
+    }
+
+    /// Like [`ApiServer::apply_tenant`], but never creates the key space. A server that lags behind a shared store
+    /// therefore cannot bring back a deleted tenant.
+    pub async fn attach_tenant(&self, config: TenantConfig) -> Result<(), ApiError> {
+        let lock = self.shared.tenant_locks.get(&config.tenant);
+        let _guard = lock.lock().await;
+        let Some(state) = self.tenant(&config.tenant) else {
+            // An interrupted call may have registered an older configuration.
+            self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(&config.tenant);
+            return self.start_serving(config).await.map(drop);
+        };
+        self.reconfigure(&state, config);
+        Ok(())
+    }
+
+    /// Stops serving a tenant whose data another server deletes. Its requests get 404.
+    pub async fn detach_tenant(&self, tenant: &Tenant) {
+        let lock = self.shared.tenant_locks.get(tenant);
+        let _guard = lock.lock().await;
+        self.stop_serving(tenant).await;
+    }
+
+    fn reconfigure(&self, state: &TenantState, config: TenantConfig) {
         state.access.set_client_authorities(config.access.client_authorities);
         state.access.set_service_account_issuer(config.access.service_accounts);
         let has_new_ca = state.current_root_ca() != config.root_ca_pem;
@@ -100,7 +129,6 @@ impl ApiServer {
         if has_new_ca {
             self.shared.lifecycle.request_resync(&config.tenant);
         }
-        Ok(())
     }
 
     /// Stops serving a tenant but keeps its data. Its watches end, and its requests get 503 until the next

@@ -7,6 +7,7 @@ mod flow_control;
 mod lifecycle;
 mod options;
 mod quota;
+mod replication;
 mod service_allocator;
 mod template;
 mod tenant;
@@ -32,6 +33,7 @@ pub(crate) use flow_control::Seat;
 pub use options::{Component, ServerOptions, ServiceRange, ServiceRangeError};
 pub(crate) use quota::QuotaPermit;
 pub use quota::{Quota, QuotaPolicy, QuotaScope};
+pub use replication::TenantSource;
 pub(crate) use service_allocator::{Reservation, ReserveError, ServiceAllocator};
 pub use template::bootstrap_template;
 pub use tenant::{TenantConfig, TenantState};
@@ -100,6 +102,7 @@ struct Shared {
     flow_control: FlowControl,
     large_list_seats: FlowControl,
     quota_policy: OnceLock<Arc<dyn QuotaPolicy>>,
+    tenant_source: OnceLock<Weak<dyn TenantSource>>,
     /// The size of all client writes in flight.
     pending_writes: quota::PendingGrowth,
     webhook_allowed_addresses: OnceLock<Vec<AddressRange>>,
@@ -144,6 +147,7 @@ impl ApiServer {
                 flow_control: FlowControl::default(),
                 large_list_seats: FlowControl::for_large_lists(),
                 quota_policy: OnceLock::new(),
+                tenant_source: OnceLock::new(),
                 pending_writes: quota::PendingGrowth::default(),
                 webhook_allowed_addresses: OnceLock::new(),
                 tasks: TaskTracker::new(),
@@ -162,13 +166,18 @@ impl ApiServer {
         if server.options().is_enabled(Component::ControllerManager) {
             server.spawn_critical("the ClusterRole aggregation controller", run_aggregation(server.clone()));
         }
-        server.spawn_critical("the built-in controllers", controllers::run(server.clone()));
+        if !server.options().leader_elected {
+            server.spawn_critical("the built-in controllers", controllers::run(server.clone()));
+        }
         server
     }
 
     /// Starts deleting the platform's Events after an hour, and all but the newest 10,000. Call it at most once.
+    /// With [`ServerOptions::leader_elected`], [`ApiServer::run_controllers`] does this instead.
     pub fn start_event_expiry(&self) {
-        self.spawn_critical("the Event expiry", controllers::expire_events(self.clone()));
+        if !self.options().leader_elected {
+            self.spawn_critical("the Event expiry", controllers::expire_events(self.clone()));
+        }
     }
 
     /// Lets webhook calls reach addresses that are otherwise blocked: loopback and link-local addresses, and those of
@@ -315,6 +324,11 @@ impl ApiServer {
         }
         let write = Write::Instantiate { tenant: config.tenant.clone(), template: Arc::clone(&config.template) };
         self.store().commit(write).await.map_err(|error| ApiError::internal(error.to_string()))?;
+        self.start_serving(config).await
+    }
+
+    /// Registers and loads a tenant whose key space exists. The caller must hold the tenant's lock.
+    async fn start_serving(&self, config: TenantConfig) -> Result<Arc<TenantState>, ApiError> {
         let tenant = config.tenant.clone();
         let registry = Arc::new(self.shared.config.builtin.clone());
         let state = Arc::new(TenantState::new(config, registry, Arc::clone(&self.shared.interner), self.stopping()));
@@ -339,14 +353,19 @@ impl ApiServer {
         let lock = self.shared.tenant_locks.get(tenant);
         let _guard = lock.lock().await;
         self.shared.tenant_locks.remove(tenant);
+        self.stop_serving(tenant).await;
+        let write = Write::DropTenant { tenant: tenant.clone() };
+        self.store().commit(write).await.map_err(|error| ApiError::internal(error.to_string()))?;
+        Ok(())
+    }
+
+    /// Forgets a tenant and cancels its work. The caller must hold the tenant's lock.
+    async fn stop_serving(&self, tenant: &Tenant) {
         self.shared.lifecycle.forget(tenant);
         self.set_tenant_seats(tenant, None);
         let state = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(tenant);
         if let Some(state) = state {
             state.end().await;
         }
-        let write = Write::DropTenant { tenant: tenant.clone() };
-        self.store().commit(write).await.map_err(|error| ApiError::internal(error.to_string()))?;
-        Ok(())
     }
 }

@@ -18,6 +18,9 @@ pub struct ServerOptions {
     pub disabled: BTreeSet<Component>,
     /// The range of cluster IPs.
     pub service_range: ServiceRange,
+    /// Whether the built-in controllers run only within [`super::ApiServer::run_controllers`]. ClusterRole aggregation
+    /// always runs, because it revokes access.
+    pub leader_elected: bool,
 }
 
 /// An admission plugin or a controller that can be disabled.

@@ -2,12 +2,16 @@
 //!
 //! The store counts committed data. A write reserves its growth until it is committed, so concurrent writes never
 //! exceed a limit. A write that fits only if another one fails waits for that outcome.
+//!
+//! Servers on a shared store do not see each other's reservations. Each may reserve a share of the remaining room, and
+//! a write that needs more holds the quota's lock in the store.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use allotment_store::{Key, Store, StoreError, Tenant, Usage};
+use allotment_store::{Key, LockGuard, Store, StoreError, Tenant, Usage};
 use tokio::sync::Notify;
 
 use super::{ApiServer, Context, TenantState};
@@ -16,6 +20,11 @@ use crate::status::{ApiError, ErrorSubject};
 
 /// Disk space that a client's updates never use. It remains for deletions and the platform's controllers.
 const MIN_AVAILABLE_BYTES: u64 = 128 << 10;
+/// The number of servers among which the remaining room of a quota is divided.
+const MAX_REPLICAS: u64 = 16;
+/// How long a write waits for the quota of a cluster that another server has just created.
+const POLICY_TIMEOUT: Duration = Duration::from_secs(2);
+const POLICY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The source of the quotas of logical clusters.
 pub trait QuotaPolicy: Debug + Send + Sync + 'static {
@@ -66,6 +75,9 @@ struct Claim<'a> {
     pending: &'a PendingGrowth,
     prefix: String,
     growth: Usage,
+    /// The growth of this write and of those that were in flight before it.
+    total: Usage,
+    _lock: Option<LockGuard>,
 }
 
 impl Quota {
@@ -156,19 +168,30 @@ impl ApiServer {
         let applies = growth.bytes > 0 && !key.tenant.is_platform();
         let Some(policy) = self.shared.quota_policy.get().filter(|_| applies) else { return Ok(None) };
         let unknown = || ApiError::unavailable("the storage limits are unknown while the controllers restart; retry");
-        let quota = policy.quota(&key.tenant, key.prefix()).ok_or_else(unknown)?;
+        let quota = match policy.quota(&key.tenant, key.prefix()) {
+            None if self.store().is_shared() => Box::pin(wait_for_quota(policy.as_ref(), key)).await,
+            quota => quota,
+        };
+        let quota = quota.ok_or_else(unknown)?;
         let prefix = match &quota.scope {
             QuotaScope::Prefix(prefix) => prefix.as_str(),
             QuotaScope::AllExcept(_) => "",
         };
-        let fits = |pending| {
+        let fits = |pending: Usage| {
             let used = quota.usage(self.store().as_ref(), &key.tenant);
             if !quota.allows(used, growth) {
                 return Err(quota.exceeded(key, used, growth));
             }
             Ok(quota.allows(used + pending, growth))
         };
-        tenant.pending_growth.claim(prefix, growth, fits).await.map(Some)
+        let mut claim = tenant.pending_growth.claim(prefix, growth, &fits).await?;
+        let Usage { objects, bytes } = claim.total;
+        let on_all_replicas = Usage { objects: objects * MAX_REPLICAS, bytes: bytes * MAX_REPLICAS };
+        if self.store().is_shared() && !fits(on_all_replicas)? {
+            claim._lock = Some(self.lock_replicas(&key.tenant, "storage", prefix).await?);
+            fits(Usage::default())?;
+        }
+        Ok(Some(claim))
     }
 
     async fn claim_disk(&self, size: Usage, is_cleanup: bool) -> Result<Claim<'_>, ApiError> {
@@ -186,6 +209,18 @@ impl ApiServer {
     }
 }
 
+async fn wait_for_quota(policy: &dyn QuotaPolicy, key: &Key) -> Option<Quota> {
+    let known = async {
+        loop {
+            tokio::time::sleep(POLICY_POLL_INTERVAL).await;
+            if let Some(quota) = policy.quota(&key.tenant, key.prefix()) {
+                return quota;
+            }
+        }
+    };
+    tokio::time::timeout(POLICY_TIMEOUT, known).await.ok()
+}
+
 impl PendingGrowth {
     /// Waits until `fits` accepts the pending growth, then adds `growth` to it. `fits` must either accept zero or fail.
     async fn claim(
@@ -199,8 +234,9 @@ impl PendingGrowth {
                 let mut by_prefix = self.lock();
                 let pending = by_prefix.get(prefix).copied().unwrap_or_default();
                 if fits(pending)? {
-                    by_prefix.insert(prefix.to_owned(), pending + growth);
-                    return Ok(Claim { pending: self, prefix: prefix.to_owned(), growth });
+                    let total = pending + growth;
+                    by_prefix.insert(prefix.to_owned(), total);
+                    return Ok(Claim { pending: self, prefix: prefix.to_owned(), growth, total, _lock: None });
                 }
                 // Subscribe under the lock, so that no release is missed.
                 self.released.notified()

@@ -10,18 +10,17 @@
 //! releases its addresses atomically. Two writes in one process never reserve the same value, and a completed write
 //! appears in every later list.
 //!
-//! ## Assumptions
-//! Only one process writes a tenant's Services, because only one has the store open. Several processes could pick the
-//! same value; see ADR 9.
+//! On a shared store, a reservation also holds the tenant's Service lock, so other servers list only after the write.
 //!
 //! ## Caveats
-//! A write whose response was lost may still be committed. Its values stay reserved, up to [`MAX_UNCONFIRMED`].
+//! A write whose response was lost may still be committed. Its values stay reserved, up to [`MAX_UNCONFIRMED`], but
+//! only in this process.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use allotment_machinery::json::{self, Map, Value};
-use allotment_store::{ListQuery, Resource, Revision, Scope};
+use allotment_store::{ListQuery, LockGuard, Resource, Revision, Scope};
 
 use super::{Context, TenantState};
 use crate::builtin::{self, Allocation, AllocationError, AllocationPool};
@@ -58,6 +57,7 @@ struct Reservations {
 pub(crate) struct Reservation {
     tenant: Arc<TenantState>,
     allocations: Vec<Allocation>,
+    _lock: Option<LockGuard>,
 }
 
 impl Reservation {
@@ -134,6 +134,7 @@ impl ServiceAllocator {
         service: &mut Map,
     ) -> Result<Reservation, ReserveError> {
         let tenant = Arc::clone(&cx.tenant);
+        let lock = cx.server.lock_replicas(&tenant.tenant, "services", "").await.map_err(ReserveError::Failed)?;
         let mut index = tenant.service_allocator.index.lock().await;
         index.refresh(cx).await.map_err(ReserveError::Failed)?;
         let own: Name = (Arc::from(namespace), Arc::from(name));
@@ -155,7 +156,8 @@ impl ServiceAllocator {
         reservations.reserved.extend(allocations.iter().copied());
         drop(reservations);
         drop(index);
-        Ok(Reservation { tenant, allocations })
+        let lock = (!allocations.is_empty()).then_some(lock);
+        Ok(Reservation { tenant, allocations, _lock: lock })
     }
 }
 
@@ -164,6 +166,6 @@ impl ServiceAllocator {
 pub(crate) enum ReserveError {
     /// The requested values are invalid or unavailable.
     Rejected(AllocationError),
-    /// Listing the Services failed.
+    /// Locking or listing the Services failed.
     Failed(ApiError),
 }
