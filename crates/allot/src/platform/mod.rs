@@ -18,6 +18,7 @@ pub(crate) mod process;
 mod programs;
 mod replica;
 mod service;
+pub(crate) mod shared_identity;
 mod usage;
 mod webhooks;
 
