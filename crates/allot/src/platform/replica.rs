@@ -10,26 +10,25 @@
 //! process, and tenant requests do not involve the external API server. Logical clusters therefore stay available
 //! during an API server outage. Scheduling and revocation resume when the outage ends.
 
+mod cluster_server;
 #[cfg(test)]
 mod tests;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
-use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_apiserver::AddressRange;
-use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
 use allotment_core::quota::TenantLimits;
 use allotment_landscape::webhook::WebhookAddress;
-use allotment_landscape::{ExternalConfig, ExternalLandscape, LEASE, LogicalClusters, LogicalClustersConfig};
+use allotment_landscape::{ExternalConfig, ExternalLandscape};
 use allotment_pki::{RandomKeys, SubjectName};
-use allotment_store::Embedded;
 use anyhow::Context as _;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
@@ -38,18 +37,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use super::certificates::{self, Issuer};
 use super::metrics::Metrics;
-use super::programs::MachinePrograms;
 use super::webhooks::Webhooks;
-use super::{DataDir, controlplanes, fatal, listen, service, system_env};
+use super::{DataDir, controlplanes, fatal, system_env};
 use crate::cli::ControlPlaneFlags;
 use crate::exit::{Code, Failure};
+use cluster_server::{ClusterServer, close, data_dir_id, wrong_data_dir_message};
 
 /// Time to wait for the Lease before starting as a standby.
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
-/// Delay between attempts to acquire a data directory or address that the previous leader still holds.
-const CLAIM_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Time for a new leader to get admission working before it gives up the Lease.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum time to delay the listener while existing logical clusters are restored.
@@ -416,7 +412,8 @@ impl Replica {
         };
         futures::future::try_join(install, serve).await?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
-        let ClusterServer { clusters, pending, tasks: serving, .. } = served.as_mut().ok_or_else(not_running)?;
+        let server = served.as_mut().ok_or_else(not_running)?;
+        let clusters = &server.clusters;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         controllers.synced().await;
         // Delay new connections until the first reconciles finish. Otherwise requests would be denied briefly
@@ -430,83 +427,7 @@ impl Replica {
             tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;
         }
         tasks.spawn(super::usage::publish(client.clone(), clusters.server().clone()));
-        if let Some(PendingListener { listener, certificates, issuer, since }) = pending.take() {
-            service::serve(serving, listener, server_config(certificates.clone())?, clusters.server());
-            // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.
-            let renewed = |_| std::future::ready(Ok(()));
-            self.metrics.set_serving(true);
-            serving.spawn(certificates::renew(issuer, certificates, system_env(), since, renewed));
-        }
-        Ok(())
-    }
-
-    /// Starts the logical cluster server, without accepting connections yet.
-    fn serve(&self, claimed: Claimed) -> Result<ClusterServer, Failure> {
-        let Claimed { dir, listener, store } = claimed;
-        let address = listener.local_addr().context("cannot determine the listen address")?;
-        if self.url.is_none() {
-            check_reachable("the previous listen address", address, "--url")?;
-        }
-        let url = self.url.clone().unwrap_or_else(|| format!("https://{address}"));
-        let env = system_env();
-        let since = env.now();
-        let existing = dir.identity()?;
-        let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, since.as_second()), Ok)?;
-        let name = WebhookAddress::Url(url.clone()).server_name();
-        let names = [name.as_str().into(), SubjectName::Ip(address.ip())];
-        let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
-        let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
-        let config = LogicalClustersConfig {
-            store: Arc::new(store.clone()),
-            seams: env,
-            keys: Arc::new(RandomKeys),
-            root_ca_pem: identity.authority.certificate().to_pem().into(),
-            created: identity.created()?,
-            url,
-            home: identity.authority.certificate().fingerprint(),
-            programs: Arc::new(MachinePrograms),
-        };
-        let clusters = LogicalClusters::serve(config, None, Vec::new());
-        clusters.set_tenant_limits(self.tenant_limits);
-        clusters.set_simulate_rollouts(self.simulate_rollouts);
-        clusters.server().set_webhook_allowed_addresses(self.webhook_allowed_addresses.clone());
-        clusters.set_fleet_options(super::fleets::options());
-        clusters.set_serving_certificates(certificates.clone());
-        let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
-        fatal::monitor(&tasks, clusters.server(), &store);
-        Ok(ClusterServer {
-            clusters,
-            store,
-            tasks,
-            pending: Some(PendingListener { listener, certificates, issuer, since }),
-        })
-    }
-
-    /// Acquires the data directory and address, retrying while the previous leader shuts down.
-    ///
-    /// Gives up eventually, because a leader that cannot work would block the other replicas.
-    async fn claim(&self) -> Result<Claimed, Failure> {
-        let (mut logged, start, limit) = (false, Instant::now(), self.lease_duration * 2 + fatal::SHUTDOWN_TIMEOUT);
-        loop {
-            let dir = DataDir::inspect(&self.dir)?;
-            dir.check_platform(Some(&self.platform))?;
-            match listen::claim(&dir, self.listen, listen::PortConflict::Fail).await {
-                Ok((listener, store)) => {
-                    dir.set_platform(&self.platform)?;
-                    dir.set_address(listener.local_addr().context("cannot determine the listen address")?)?;
-                    return Ok(Claimed { dir, listener, store });
-                }
-                Err(failure)
-                    if matches!(failure.code, Code::DataDirInUse | Code::AddressInUse) && start.elapsed() < limit =>
-                {
-                    if !std::mem::replace(&mut logged, true) {
-                        warn!(error = %format!("{:#}", failure.error), "waiting for another process to release the data directory or address");
-                    }
-                    tokio::time::sleep(CLAIM_RETRY_INTERVAL).await;
-                }
-                Err(failure) => return Err(failure),
-            }
-        }
+        server.listen(&self.metrics)
     }
 }
 
@@ -524,59 +445,6 @@ fn install_timeout_message() -> String {
         "timed out after {} s waiting for the API server to call the admission webhooks; check --webhook-listen, \
          --webhook-url or --webhook-service, and see the log for its errors",
         INSTALL_TIMEOUT.as_secs()
-    )
-}
-
-/// The resources that the leader holds exclusively.
-struct Claimed {
-    dir: DataDir,
-    listener: TcpListener,
-    store: Embedded,
-}
-
-/// The server for logical clusters.
-struct ClusterServer {
-    clusters: LogicalClusters,
-    store: Embedded,
-    /// The tasks for the listener and its connections.
-    tasks: Tasks,
-    /// The listener, until it starts accepting connections.
-    pending: Option<PendingListener>,
-}
-
-/// A bound listener that does not accept connections yet, and its certificates.
-struct PendingListener {
-    listener: TcpListener,
-    certificates: Arc<ServingCertificates>,
-    issuer: Issuer,
-    since: jiff::Timestamp,
-}
-
-/// Stops serving logical clusters and unlocks the data directory.
-async fn close(served: Option<ClusterServer>) {
-    let Some(ClusterServer { clusters, store, tasks, pending }) = served else { return };
-    drop(pending);
-    // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
-    tokio::join!(tasks.stop(), clusters.server().stop());
-    store.close().await;
-}
-
-/// Returns the CA fingerprint that identifies a data directory, or `None` if the directory is new or unreadable.
-fn data_dir_id(dir: &Path) -> Option<String> {
-    let identity = DataDir::inspect(dir).ok()?.identity().ok()??;
-    Some(identity.authority.certificate().fingerprint())
-}
-
-fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<&str>) -> String {
-    let path = dir.display();
-    let problem = match actual {
-        Some(actual) => format!("--data-dir {path} contains the clusters of another installation ({actual})"),
-        None => format!("--data-dir {path} contains no clusters"),
-    };
-    format!(
-        "{problem}. Use this platform's data directory ({expected}, according to annotation {DATA_DIR_ID} on Lease \
-         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation; the Clusters \
-         that it stored then stay unhealthy until you delete them"
     )
 }
 

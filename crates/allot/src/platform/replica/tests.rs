@@ -4,6 +4,7 @@
 
 use std::io::Write as _;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use allotment_api::reasons::ConditionType;
