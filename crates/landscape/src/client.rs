@@ -11,19 +11,37 @@ use tower::{ServiceExt as _, service_fn};
 
 /// Returns a client for a storage tenant that calls the server in process as `user`.
 pub fn client_of(server: &ApiServer, tenant: &Tenant, user: UserInfo) -> Client {
-    let prefix = (!tenant.is_platform()).then(|| format!("/clusters/{}", tenant.as_str()));
+    let prefix = prefix(tenant);
     let service = ApiService::new(server.clone()).map_request(move |mut request: Request<kube::client::Body>| {
-        if let Some(prefix) = &prefix {
-            let rest = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
-            // Adding this prefix to a valid path cannot make it invalid.
-            if let Ok(uri) = Uri::try_from(format!("{prefix}{rest}")) {
-                *request.uri_mut() = uri;
-            }
-        }
+        add_prefix(&mut request, prefix.as_deref());
         request.extensions_mut().insert(user.clone());
         request
     });
     Client::new(service, "default")
+}
+
+/// Returns a client for a storage tenant that sends its requests through a client for the platform API.
+pub(crate) fn client_through(platform: Client, tenant: &Tenant) -> Client {
+    let prefix = prefix(tenant);
+    let service = service_fn(move |mut request: Request<kube::client::Body>| {
+        add_prefix(&mut request, prefix.as_deref());
+        let platform = platform.clone();
+        async move { platform.send(request).await }
+    });
+    Client::new(service, "default")
+}
+
+fn prefix(tenant: &Tenant) -> Option<String> {
+    (!tenant.is_platform()).then(|| format!("/clusters/{}", tenant.as_str()))
+}
+
+fn add_prefix(request: &mut Request<kube::client::Body>, prefix: Option<&str>) {
+    let Some(prefix) = prefix else { return };
+    let rest = request.uri().path_and_query().map_or("/", PathAndQuery::as_str);
+    // Adding this prefix to a valid path cannot make it invalid.
+    if let Ok(uri) = Uri::try_from(format!("{prefix}{rest}")) {
+        *request.uri_mut() = uri;
+    }
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,5 +1,6 @@
 //! Embedded mode: the platform API, admission and the controllers in one process.
 
+mod election;
 #[cfg(test)]
 mod tests;
 
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{ApiServer, TenantConfig};
+use allotment_apiserver::status::ApiError;
 use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_controllers::framework::{Env, Tasks, supervise};
 use allotment_controllers::providers::Runner;
@@ -16,7 +18,7 @@ use allotment_controllers::providers::kind::Programs;
 use allotment_controllers::{Controllers, Settings};
 use allotment_core::placement::Strategy;
 use allotment_pki::{CertificateAuthority, KeySource, PrivateKey, ServiceAccountKeys};
-use allotment_store::{Store, Tenant};
+use allotment_store::{LockMode, Store, Tenant};
 use kube::Client;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -83,7 +85,7 @@ impl Landscape {
     /// Fails if the store is unavailable or the keys are invalid.
     pub async fn serve(config: Config) -> Result<Self, LandscapeError> {
         let Config { store, seams: env, keys, authority, service_account_key, created, url, programs } = config;
-        let admission = Arc::new(Context::new(CONTROLLERS, env.clock.clone()));
+        let admission = Arc::new(Context::new(CONTROLLERS, env.clock.clone()).with_store(&store));
         let readiness = Arc::new(ControllersSynced::default());
         let access = access(authority.bundle(), ServiceAccountKeys::new(service_account_key, &[])?, &url);
         let clusters = LogicalClustersConfig {
@@ -109,7 +111,9 @@ impl Landscape {
         clusters.server().ensure_tenant(platform).await.map_err(LandscapeError::Serve)?;
         let user = UserInfo::in_process(CONTROLLERS, &[GROUP_MASTERS]);
         // The server owns admission, so a strong reference would form a cycle.
-        admission.set_client(weak_client_of(clusters.server().downgrade(), user.clone()));
+        let weak_client = weak_client_of(clusters.server().downgrade(), user.clone());
+        clusters.set_platform_client(&weak_client);
+        admission.set_client(weak_client);
         let client = client_of(clusters.server(), &Tenant::platform(), user);
         Ok(Landscape { clusters, client, admission, readiness, runner: None, optional: OptionalAreas::default() })
     }
@@ -162,6 +166,9 @@ impl Landscape {
     /// # Errors
     /// Fails if a request to the API server fails.
     pub async fn ensure_with(&self, definitions: Definitions) -> Result<(), LandscapeError> {
+        // Replicas that start together install one after the other.
+        let lock = self.server().store().lock("install", LockMode::Exclusive).await;
+        let _lock = lock.map_err(|error| LandscapeError::Serve(ApiError::unavailable(error.to_string())))?;
         Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure(definitions).await
     }
 
@@ -169,16 +176,31 @@ impl Landscape {
     ///
     /// Several instances can run safely at once. Admission and readiness use the one that started last.
     pub fn start_controllers(&self, tasks: &Tasks, client: &Client, settings: &Settings) -> Arc<Controllers> {
-        let providers = self.clusters.providers(self.client.clone());
+        let controllers = self.spawn_controllers(tasks, client, &self.client, settings);
+        self.use_caches(&controllers);
+        controllers
+    }
+
+    /// Starts all controllers. The providers store their records through `records`.
+    fn spawn_controllers(
+        &self,
+        tasks: &Tasks,
+        client: &Client,
+        records: &Client,
+        settings: &Settings,
+    ) -> Arc<Controllers> {
+        let providers = self.clusters.providers(records.clone());
         let providers = match &self.runner {
             Some(runner) => providers.with_runner(runner.clone()),
             None => providers,
         };
-        let controllers =
-            self.clusters.start_controllers(tasks, client, providers, self.clusters.env(), settings, &self.optional);
+        self.clusters.start_controllers(tasks, client, providers, self.clusters.env(), settings, &self.optional)
+    }
+
+    fn use_caches(&self, controllers: &Arc<Controllers>) {
         self.admission.controllers.set(controllers.clone());
         self.readiness.controllers.set(controllers.clone());
-        controllers
+        self.clusters.set_controllers(controllers);
     }
 
     /// Starts all controllers and returns when they can grant requests or have failed.
@@ -204,11 +226,7 @@ impl Landscape {
                 on_start(&set);
                 async move {
                     controllers.synced().await;
-                    // A request would be denied until the providers have published their profiles.
-                    let deadline = Instant::now() + PROVIDERS_TIMEOUT;
-                    while !controllers.providers_have_status() && Instant::now() < deadline {
-                        sleep(PROVIDERS_POLL_INTERVAL).await;
-                    }
+                    wait_for_providers(&controllers).await;
                     ready.cancel();
                     std::future::pending().await
                 }
@@ -240,5 +258,13 @@ impl Landscape {
     /// Returns the API server.
     pub fn server(&self) -> &ApiServer {
         self.clusters.server()
+    }
+}
+
+/// Waits briefly for the providers to publish their profiles. A request would be denied until then.
+async fn wait_for_providers(controllers: &Controllers) {
+    let deadline = Instant::now() + PROVIDERS_TIMEOUT;
+    while !controllers.providers_have_status() && Instant::now() < deadline {
+        sleep(PROVIDERS_POLL_INTERVAL).await;
     }
 }

@@ -18,8 +18,8 @@ use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_controllers::framework::{
     DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, error_chain, error_hint, log_failure,
 };
-use allotment_controllers::providers::{Deployments, ProviderRegistry};
-use allotment_controllers::{Controllers, ControllersBuilder, Settings};
+use allotment_controllers::providers::Deployments;
+use allotment_controllers::{Controllers, Settings};
 use allotment_core::placement::Strategy;
 use allotment_machinery::backoff::exponential;
 use allotment_pki::KeySource;
@@ -280,14 +280,17 @@ impl ExternalLandscape {
 
     /// Starts the caches in `tasks` without any controllers, and gives them to admission once they have synced.
     pub async fn stand_by(&self, tasks: &Tasks) {
-        let providers = ProviderRegistry::new(Vec::new());
-        let mut builder = ControllersBuilder::watch_only(tasks, &self.client).default_areas(&self.settings, providers);
-        if self.optional.tenancy {
-            builder = builder.placement(self.optional.scheduling_strategy);
-        }
-        let controllers = Arc::new(builder.start());
+        let controllers = self.optional.watch_only(tasks, &self.client, &self.settings);
         controllers.synced().await;
         self.admission.controllers.set(controllers);
+    }
+
+    /// Gives admission's caches to `clusters`. A standby that serves a shared store calls it after [`Self::stand_by`].
+    pub fn share_caches(&self, clusters: &LogicalClusters) {
+        clusters.set_platform_client(&self.client);
+        if let Some(controllers) = self.admission.controllers.get() {
+            clusters.set_controllers(&controllers);
+        }
     }
 
     /// Stops admission from using the caches. Call it when their watches end, because they then become stale.
@@ -322,7 +325,10 @@ impl ExternalLandscape {
     }
 
     /// Starts the controllers in `tasks`. The leader calls it with its [`Self::leader_client`].
+    ///
+    /// On a shared store, pass them to [`LogicalClusters::set_controllers`] once they have synced.
     pub fn run_controllers(&self, tasks: &Tasks, client: &Client, clusters: &LogicalClusters) -> Arc<Controllers> {
+        clusters.set_platform_client(&self.client);
         let images = Deployments::new(client.clone(), self.environment.clone());
         let providers = clusters.providers(client.clone()).with_runner(Arc::new(images));
         let controllers =

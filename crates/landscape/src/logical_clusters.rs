@@ -8,15 +8,15 @@ use std::sync::{Arc, OnceLock};
 use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
-use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, bootstrap_template};
+use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, ServerOptions, bootstrap_template};
 use allotment_apiserver::tls::ServingCertificates;
 use allotment_controllers::controlplanes::{ControlPlaneOptions, Runtime};
-use allotment_controllers::framework::{Env, Tasks};
+use allotment_controllers::framework::{Env, Tasks, Term};
 use allotment_controllers::providers::ProviderRegistry;
 use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
-use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime};
+use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime, NestedTenants};
 use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Settings};
 use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
@@ -27,7 +27,7 @@ use kube::Client;
 use crate::cluster_index::ClusterIndex;
 use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
-use crate::tenants::LogicalTenants;
+use crate::tenants::{LogicalTenants, SharedTenants};
 use crate::workloads::Workloads;
 
 /// Configuration of [`LogicalClusters`].
@@ -65,6 +65,8 @@ pub struct LogicalClusters {
     workloads: Arc<Workloads>,
     fleets: OnceLock<FleetOptions>,
     tenants: Arc<LogicalTenants>,
+    /// Set if other replicas use the same store.
+    shared: Option<Arc<SharedTenants>>,
     nested: Arc<NestedLogicalRuntime>,
 }
 
@@ -75,6 +77,18 @@ pub(crate) struct OptionalAreas {
     pub(crate) control_planes: Option<ControlPlaneOptions>,
     pub(crate) tenancy: bool,
     pub(crate) scheduling_strategy: Strategy,
+}
+
+impl OptionalAreas {
+    /// Starts the caches that admission reads, without any controllers.
+    pub(crate) fn watch_only(&self, tasks: &Tasks, client: &Client, settings: &Settings) -> Arc<Controllers> {
+        let providers = ProviderRegistry::new(Vec::new());
+        let mut builder = ControllersBuilder::watch_only(tasks, client).default_areas(settings, providers);
+        if self.tenancy {
+            builder = builder.placement(self.scheduling_strategy);
+        }
+        Arc::new(builder.start())
+    }
 }
 
 impl fmt::Debug for LogicalClusters {
@@ -97,14 +111,18 @@ impl LogicalClusters {
         chain.push(prefixes.clone());
         let workloads = Arc::new(Workloads::new(index.clone()));
         chain.push(workloads.clone());
-        let server = ApiServer::start(ServerConfig {
+        let mut options = ServerOptions::default();
+        let is_shared = store.is_shared();
+        options.leader_elected = is_shared;
+        let config = ServerConfig {
             store,
             clock: env.clock.clone(),
             entropy: env.entropy.clone(),
             builtin: Registry::new(kinds()),
             admission: chain,
             readiness,
-        });
+        };
+        let server = ApiServer::start_with(config, options);
         let template = Arc::new(bootstrap_template(created));
         let quotas = Arc::new(Quotas::new(index.clone(), &template));
         server.set_quota_policy(quotas.clone());
@@ -117,6 +135,7 @@ impl LogicalClusters {
             index,
             quotas.clone(),
         ));
+        let shared = is_shared.then(|| Arc::new(SharedTenants::new(tenants.clone())));
         let nested = Arc::new(NestedLogicalRuntime::new(tenants.clone()));
         LogicalClusters {
             server,
@@ -131,6 +150,7 @@ impl LogicalClusters {
             workloads,
             fleets: OnceLock::new(),
             tenants,
+            shared,
             nested,
         }
     }
@@ -156,22 +176,54 @@ impl LogicalClusters {
         self.tenants.certificates.get_or_init(|| certificates);
     }
 
+    /// On a shared store, starts serving the clusters that any leader has created. Call it after
+    /// [`LogicalClusters::set_serving_certificates`], and before accepting connections.
+    pub fn serve_shared_clusters(&self) {
+        if let Some(shared) = &self.shared {
+            self.server.set_tenant_source(shared.follower.clone());
+        }
+    }
+
+    /// On a shared store, limits the controllers' writes to logical clusters to `term`. Call it before they start.
+    pub fn begin_term(&self, term: &Term) {
+        if let Some(shared) = &self.shared {
+            shared.begin_term(term);
+        }
+    }
+
+    /// Sets the client with which the name prefix policy confirms its cache on a shared store.
+    pub(crate) fn set_platform_client(&self, client: &Client) {
+        self.prefixes.platform.get_or_init(|| client.clone());
+    }
+
     /// Returns the runtime that hosts NestedControlPlanes in this server.
     pub fn control_plane_runtime(&self) -> Arc<dyn Runtime> {
-        self.nested.clone()
+        match &self.shared {
+            // A runtime remembers what it has applied, but another leader may have changed that since.
+            Some(shared) => Arc::new(NestedLogicalRuntime::new(shared.clone())),
+            None => self.nested.clone(),
+        }
+    }
+
+    fn backend(&self) -> Arc<dyn NestedTenants> {
+        match &self.shared {
+            Some(shared) => shared.clone(),
+            None => self.tenants.clone(),
+        }
     }
 
     /// Returns the built-in providers, which store their records through `platform`.
     pub fn providers(&self, platform: Client) -> ProviderRegistry {
         let existing = Existing::new(platform.clone(), self.env.clone());
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
-        let runtime = LogicalRuntime::new(platform, self.tenants.clone(), self.keys.clone(), self.env.clone());
+        let runtime = LogicalRuntime::new(platform, self.backend(), self.keys.clone(), self.env.clone());
         ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
             .with_fleets(self.fleets.get().cloned().unwrap_or_default())
     }
 
     /// Starts all controllers in `tasks` and connects the name prefix policy to their cache. The caller decides when
-    /// admission starts to use them.
+    /// admission starts to use them. On a shared store it does so for the policy too, which keeps the standby's cache
+    /// until then.
     pub(crate) fn start_controllers(
         &self,
         tasks: &Tasks,
@@ -203,7 +255,13 @@ impl LogicalClusters {
             }
         }
         let controllers = Arc::new(builder.start());
-        self.set_controllers(&controllers);
+        match &self.shared {
+            Some(shared) => {
+                tasks.spawn(self.server.clone().run_controllers());
+                tasks.spawn(shared.clone().run());
+            }
+            None => self.set_controllers(&controllers),
+        }
         controllers
     }
 

@@ -3,8 +3,10 @@
 //! It also keeps tenants from configuring webhooks and admission policies, and keeps those from blocking revocation.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use allotment_api::requests::Cluster;
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
@@ -12,9 +14,12 @@ use allotment_controllers::Controllers;
 use allotment_core::access::prefix_policy::POLICY_NAME;
 use allotment_core::access::{ClusterScopedWrite, NamesAllowed, is_access_object, names_allowed};
 use allotment_core::requests::owns;
+use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_store::{Key, Resource, Store};
 use async_trait::async_trait;
+use kube::{Api, Client, ResourceExt};
+use tokio::time::{sleep, timeout};
 
 use crate::cluster_index::ClusterIndex;
 use crate::controllers::CurrentControllers;
@@ -24,11 +29,16 @@ const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io
 
 const ADMISSION_GROUP: &str = "admissionregistration.k8s.io";
 
+/// How long a write waits for the cache to catch up with its Cluster, on a shared store.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+const CONFIRM_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// An admission plugin that restricts tenants to cluster-scoped names with their prefix.
 pub(crate) struct PrefixPolicy {
     index: Arc<ClusterIndex>,
     store: Arc<dyn Store>,
     controllers: CurrentControllers,
+    pub(crate) platform: OnceLock<Client>,
 }
 
 impl fmt::Debug for PrefixPolicy {
@@ -39,7 +49,7 @@ impl fmt::Debug for PrefixPolicy {
 
 impl PrefixPolicy {
     pub(crate) fn new(index: Arc<ClusterIndex>, store: Arc<dyn Store>) -> Self {
-        PrefixPolicy { index, store, controllers: CurrentControllers::default() }
+        PrefixPolicy { index, store, controllers: CurrentControllers::default(), platform: OnceLock::new() }
     }
 
     /// Sets the controllers whose cache provides the prefixes.
@@ -59,6 +69,45 @@ impl PrefixPolicy {
             None if username.starts_with("system:serviceaccount:") => NamesAllowed::Unknown,
             None => NamesAllowed::Any,
         }
+    }
+
+    /// Like [`PrefixPolicy::allowed`], but does not trust a cache that may lack a tenant which another replica added.
+    async fn allowed_on_any_replica(&self, id: &str, username: &str) -> NamesAllowed {
+        let cached = self.allowed(id, username);
+        if !self.store.is_shared() || !username.starts_with("system:serviceaccount:") {
+            return cached;
+        }
+        let Some((cluster, _)) = self.index.get(id) else { return cached };
+        // An identity keeps its prefix, and a dedicated Cluster never becomes shared.
+        let is_final = match cached {
+            NamesAllowed::Prefix { .. } => true,
+            NamesAllowed::Any => self.read_cluster(&cluster, |cluster| cluster.spec.dedicated) == Some(true),
+            NamesAllowed::Unknown => false,
+        };
+        if is_final {
+            return cached;
+        }
+        let confirmed = Box::pin(timeout(CONFIRM_TIMEOUT, self.confirm(id, username, &cluster))).await;
+        confirmed.ok().flatten().unwrap_or(NamesAllowed::Unknown)
+    }
+
+    /// Waits until the cache has the latest version of the Cluster and knows the user.
+    async fn confirm(&self, id: &str, username: &str, cluster: &ObjectKey) -> Option<NamesAllowed> {
+        let clusters = Api::<Cluster>::namespaced(self.platform.get()?.clone(), &cluster.namespace);
+        let latest = revision(&clusters.get_metadata(&cluster.name).await.ok()?)?;
+        loop {
+            if self.read_cluster(cluster, revision::<Cluster>) >= Some(latest) {
+                match self.allowed(id, username) {
+                    NamesAllowed::Unknown => {}
+                    allowed => return Some(allowed),
+                }
+            }
+            sleep(CONFIRM_POLL_INTERVAL).await;
+        }
+    }
+
+    fn read_cluster<T>(&self, key: &ObjectKey, read: impl FnOnce(&Cluster) -> Option<T>) -> Option<T> {
+        self.controllers.get()?.try_with_snapshot(|snapshot| read(snapshot.cluster(key)?))?
     }
 
     /// Returns the denial message for a write to a nested cluster that is shared. The platform's
@@ -107,7 +156,7 @@ impl InProcessAdmission for PrefixPolicy {
         let verdict = |refusal: Option<String>| {
             refusal.map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
         };
-        match self.allowed(request.tenant.as_str(), &request.user.name) {
+        match self.allowed_on_any_replica(request.tenant.as_str(), &request.user.name).await {
             NamesAllowed::Any => verdict(self.nested_refusal(request, write).await?),
             NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
                 verdict(write.refusal(&prefix).or_else(|| write.interception_refusal()))
@@ -127,6 +176,10 @@ impl InProcessAdmission for PrefixPolicy {
             }
         }
     }
+}
+
+fn revision<K: ResourceExt>(object: &K) -> Option<u64> {
+    object.resource_version()?.parse().ok()
 }
 
 /// Returns the object's name, or its `generateName`.

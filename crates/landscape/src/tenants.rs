@@ -1,5 +1,9 @@
 //! Implements logical control planes as storage tenants of the in-process API server.
 
+mod follower;
+mod record;
+mod shared;
+
 use std::sync::{Arc, OnceLock};
 
 use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, ServiceAccountIssuer, UserInfo};
@@ -20,9 +24,13 @@ use kube::Client;
 use crate::client::client_of;
 use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::quotas::Quotas;
+pub use record::RECORDS_TENANT;
+pub(crate) use shared::SharedTenants;
 
 /// The token issuer of nested control planes, as in the templates. It names no tenant, so tokens survive a migration.
 const NESTED_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+/// The user name with which the controllers write to logical clusters.
+const ADMIN: &str = "system:allotment";
 /// The writes of a copy that share one sync of the store.
 const MAX_CONCURRENT_COPIES: usize = 128;
 
@@ -75,6 +83,14 @@ impl LogicalTenants {
     fn server_url(&self, id: &str) -> String {
         format!("{}/clusters/{id}", self.base_url)
     }
+
+    /// Drops the owner and the certificate of a cluster that is no longer served.
+    fn forget(&self, id: &str) {
+        self.index.remove(id);
+        if let Some(certificates) = self.certificates.get() {
+            certificates.remove_tenant(id);
+        }
+    }
 }
 
 /// Configures authentication with client certificates from `authorities` and tokens signed with `keys`.
@@ -118,10 +134,7 @@ impl Tenants for LogicalTenants {
 
     async fn remove(&self, id: &str) -> Result<(), TenantError> {
         self.server.remove_tenant(&StorageTenant::logical(id)).await.map_err(failed)?;
-        self.index.remove(id);
-        if let Some(certificates) = self.certificates.get() {
-            certificates.remove_tenant(id);
-        }
+        self.forget(id);
         Ok(())
     }
 
@@ -138,7 +151,7 @@ impl Tenants for LogicalTenants {
     }
 
     fn admin(&self, id: &str) -> Client {
-        let user = UserInfo::in_process("system:allotment", &[GROUP_MASTERS]);
+        let user = UserInfo::in_process(ADMIN, &[GROUP_MASTERS]);
         client_of(&self.server, &StorageTenant::logical(id), user)
     }
 

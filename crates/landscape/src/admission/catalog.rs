@@ -23,6 +23,7 @@ use allotment_apiserver::status::ApiError;
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
+use allotment_store::{Entry, ListQuery, LockMode, Resource, Scope, Tenant};
 use async_trait::async_trait;
 use kube::{Api, Client};
 use tokio::sync::Mutex;
@@ -32,7 +33,7 @@ use super::locks::{self, KeyedLocks};
 use super::lookup::{
     Latest, LookupError, Permission, Resolver, failed, for_each_object, get_latest, is_allowed, resolve_all,
 };
-use super::pending_writes::PendingWrites;
+use super::pending_writes::{PendingWrites, newer_than_cache};
 
 /// Timeout for refreshing a profile's dependents, after which the cache is used as it is. It must be shorter than the
 /// lookup timeout.
@@ -115,27 +116,42 @@ impl CatalogAdmission {
 
     /// Acquires a write's locks. A private profile is always locked before its parent, which prevents deadlocks.
     async fn lock(&self, required: RequiredLocks) -> Result<Option<AdmissionGuard>, ApiError> {
-        let share_cloud = |name: String| self.locks.shared(ProfileKey::Cloud(name));
+        let share_cloud = |name: String| self.lock_profile(ProfileKey::Cloud(name), LockMode::Shared);
         Ok(Some(match required {
             RequiredLocks::None => return Ok(None),
-            RequiredLocks::Cloud(name) => self.locks.exclusive(ProfileKey::Cloud(name)).await,
+            RequiredLocks::Cloud(name) => self.lock_profile(ProfileKey::Cloud(name), LockMode::Exclusive).await?,
             // A profile whose name is not generated yet has no dependents.
-            RequiredLocks::Private(key, parent) if key.name.is_empty() => share_cloud(parent).await,
+            RequiredLocks::Private(key, parent) if key.name.is_empty() => share_cloud(parent).await?,
             RequiredLocks::Private(key, parent) => {
-                let child = self.locks.exclusive(ProfileKey::Private(key)).await;
-                Box::new((child, share_cloud(parent).await))
+                let child = self.lock_profile(ProfileKey::Private(key), LockMode::Exclusive).await?;
+                Box::new((child, share_cloud(parent).await?))
             }
-            RequiredLocks::Shoot(ProfileKey::Cloud(name)) => share_cloud(name).await,
+            RequiredLocks::Shoot(ProfileKey::Cloud(name)) => share_cloud(name).await?,
             RequiredLocks::Shoot(ProfileKey::Private(key)) => {
-                let child = self.locks.shared(ProfileKey::Private(key.clone())).await;
+                let child = self.lock_profile(ProfileKey::Private(key.clone()), LockMode::Shared).await?;
                 match self.private_profile(&key).await? {
                     Found::Private(Some(profile)) => {
-                        Box::new((child, share_cloud(profile.spec.parent.name.clone()).await))
+                        Box::new((child, share_cloud(profile.spec.parent.name.clone()).await?))
                     }
                     _ => child,
                 }
             }
         }))
+    }
+
+    async fn lock_profile(&self, key: ProfileKey, mode: LockMode) -> Result<AdmissionGuard, ApiError> {
+        let Some(store) = &self.context.shared_store else {
+            return Ok(match mode {
+                LockMode::Shared => self.locks.shared(key).await,
+                LockMode::Exclusive => self.locks.exclusive(key).await,
+            });
+        };
+        let name = match key {
+            ProfileKey::Cloud(name) => format!("cloudprofiles/{name}"),
+            ProfileKey::Private(key) => format!("{RESOURCE}/{key}"),
+        };
+        let guard = store.lock(&name, mode).await.map_err(|error| ApiError::unavailable(error.to_string()))?;
+        Ok(Box::new(guard))
     }
 
     async fn look_up(
@@ -170,8 +186,12 @@ impl CatalogAdmission {
 
     /// Refreshes the cached dependents of `profile`, then reads the cache. Returns `None` until it has synced.
     async fn read_refreshed<T>(&self, profile: &ProfileKey, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
+        let stored = match profile {
+            ProfileKey::Cloud(_) => self.stored_private_profiles().await?,
+            ProfileKey::Private(_) => Vec::new(),
+        };
         let stale = |catalog: &Catalog| match profile {
-            ProfileKey::Cloud(_) => self.pending.stale_keys(catalog),
+            ProfileKey::Cloud(_) => &self.pending.stale_keys(catalog) | &newer_than_cache(&stored, catalog),
             ProfileKey::Private(_) => BTreeSet::new(),
         };
         self.context
@@ -180,6 +200,14 @@ impl CatalogAdmission {
             .refresh_dependents(self.context.client()?, profile, stale, REFRESH_TIMEOUT)
             .await;
         self.read_cache(read)
+    }
+
+    /// Lists the private profiles of a shared store, without decoding them. This process knows only its own pending
+    /// writes. Returns `None` after an error.
+    async fn stored_private_profiles(&self) -> Option<Vec<Arc<Entry>>> {
+        let Some(store) = &self.context.shared_store else { return Some(Vec::new()) };
+        let scope = Scope { tenant: Tenant::platform(), resource: Resource::new(RESOURCE, GROUP), namespace: None };
+        store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok().map(|page| page.entries)
     }
 
     async fn cloud_profile(&self, name: &str) -> Result<Found, LookupError> {

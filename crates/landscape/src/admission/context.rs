@@ -1,6 +1,7 @@
 //! The dependencies that all plugins share, and conversions between the API server's types and the rules' types.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use allotment_admission::{Caller, Config, Denial, Operation, Write};
@@ -10,6 +11,7 @@ use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_core::controlplanes::Channels;
 use allotment_machinery::env::Clock;
 use allotment_machinery::json;
+use allotment_store::Store;
 use kube::Client;
 use serde::Serialize;
 
@@ -21,6 +23,10 @@ pub(crate) struct Context {
     pub(super) clock: Arc<dyn Clock>,
     /// The source of cached objects. It is empty during startup and restarts, so plugins must work without it.
     pub(crate) controllers: CurrentControllers,
+    /// The store, in embedded mode and only if other replicas admit writes to it too.
+    pub(super) shared_store: Option<Arc<dyn Store>>,
+    /// Whether another replica may be running the controllers, in embedded mode.
+    pub(crate) is_standby: AtomicBool,
     client: OnceLock<Client>,
     channels: OnceLock<Arc<Channels>>,
 }
@@ -39,9 +45,17 @@ impl Context {
             config,
             clock,
             controllers: CurrentControllers::default(),
+            shared_store: None,
+            is_standby: AtomicBool::new(false),
             client: OnceLock::new(),
             channels: OnceLock::new(),
         }
+    }
+
+    /// Makes the plugins coordinate with other replicas, if `store` is shared.
+    pub(crate) fn with_store(mut self, store: &Arc<dyn Store>) -> Self {
+        self.shared_store = store.is_shared().then(|| store.clone());
+        self
     }
 
     /// Sets the client for lookups, unless one is set. The embedded server needs its plugins before it has clients.

@@ -1,6 +1,7 @@
 //! Admission for the provider `gardener` and the control planes of Shoots, and the subresource `shoots/adminkubeconfig`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use allotment_api::catalog::{self, Shoot};
 use allotment_api::gardener::{self, GardenerConfig};
@@ -119,6 +120,11 @@ impl Connect for AdminKubeconfigs {
         let (Some(client), Some(controllers)) = (self.0.client(), self.0.controllers.get()) else {
             return Err(ApiError::unavailable("the controllers are starting; retry the request"));
         };
+        if self.0.is_standby.load(Ordering::Relaxed) {
+            // Only the leader has connections to the Seeds.
+            let message = "only the leader issues admin kubeconfigs; retry on a new connection, or on another replica";
+            return Err(ApiError::unavailable(message));
+        }
         let subject = || ErrorSubject { group: catalog::GROUP, resource: "shoots", name };
         let shoot = Api::<Shoot>::namespaced(client.clone(), namespace).get_metadata_opt(name).await;
         let uid = shoot.map_err(|error| ApiError::internal(error.to_string()))?.and_then(|shoot| shoot.uid());

@@ -1,7 +1,7 @@
 //! Locks that keep an object from changing between the validation and storage of a dependent object.
 //!
-//! The locks are local to this process and work only in embedded mode. A webhook cannot hold a lock until an external
-//! API server has stored the write.
+//! They work only in embedded mode: a webhook cannot hold a lock until an external API server has stored the write.
+//! [`KeyedLocks`] are local to this process. On a shared store, plugins use the store's locks instead.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -17,14 +17,14 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Read-write locks by key. Only locks that are held or awaited use memory.
 #[derive(Debug)]
-pub(super) struct KeyedLocks<K>(Mutex<HashMap<K, Weak<RwLock<()>>>>);
+pub(crate) struct KeyedLocks<K>(Mutex<HashMap<K, Weak<RwLock<()>>>>);
 
 impl<K: Eq + Hash> KeyedLocks<K> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         KeyedLocks(Mutex::default())
     }
 
-    pub(super) async fn exclusive(&self, key: K) -> AdmissionGuard {
+    pub(crate) async fn exclusive(&self, key: K) -> AdmissionGuard {
         Box::new(self.get(key).write_owned().await)
     }
 

@@ -18,6 +18,7 @@ pub(crate) mod tenancy;
 
 pub(crate) use chain::Chain;
 pub(crate) use context::Context;
+pub(crate) use locks::KeyedLocks;
 
 /// The user name of the platform's controllers in embedded mode.
 pub const CONTROLLERS: &str = "system:allotment:controllers";

@@ -4,11 +4,12 @@
 //! children would exceed the admission timeout. Tracking pending writes limits the refresh to those profiles.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use allotment_core::catalog::{Catalog, ProfileKey};
 use allotment_core::write::ObjectKey;
+use allotment_store::Entry;
 use kube::api::ObjectMeta;
 use tokio::time::Instant;
 
@@ -73,6 +74,16 @@ impl PendingWrite {
     }
 }
 
+/// Returns the stored private profiles that the cache lacks, or has in an older version.
+pub(crate) fn newer_than_cache(stored: &[Arc<Entry>], catalog: &Catalog) -> BTreeSet<ObjectKey> {
+    let newer = |entry: &Arc<Entry>| {
+        let key = ObjectKey::new(&*entry.namespace, &*entry.name);
+        let cached = metadata(catalog, &key).and_then(|cached| cached.resource_version.as_deref()?.parse::<u64>().ok());
+        (cached < Some(entry.revision.0)).then_some(key)
+    };
+    stored.iter().filter_map(newer).collect()
+}
+
 fn metadata<'a>(catalog: &'a Catalog, key: &ObjectKey) -> Option<&'a ObjectMeta> {
     let decoded = catalog.private(key).map(|profile| &profile.metadata);
     decoded.or_else(|| catalog.undecodable(&ProfileKey::Private(key.clone())).map(|profile| &profile.metadata))
@@ -80,8 +91,6 @@ fn metadata<'a>(catalog: &'a Catalog, key: &ObjectKey) -> Option<&'a ObjectMeta>
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use serde_json::{Value, json};
 
     use super::*;
