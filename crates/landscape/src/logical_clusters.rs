@@ -205,7 +205,7 @@ impl LogicalClusters {
         }
     }
 
-    fn backend(&self) -> Arc<dyn NestedTenants> {
+    pub(crate) fn backend(&self) -> Arc<dyn NestedTenants> {
         match &self.shared {
             Some(shared) => shared.clone(),
             None => self.tenants.clone(),

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 
-const PURPOSES: &str = "/apis/cluster.openmcp.cloud/v1alpha1/purposes";
-const REQUESTS: &str = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces/default/clusterrequests";
-const ACCESS: &str = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces/default/accessrequests";
+pub(super) const PURPOSES: &str = "/apis/cluster.openmcp.cloud/v1alpha1/purposes";
+pub(super) const REQUESTS: &str = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces/default/clusterrequests";
+pub(super) const ACCESS: &str = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces/default/accessrequests";
 const NOW: i64 = 1_767_225_600;
 
 #[derive(Debug, Default)]
@@ -38,25 +38,32 @@ impl Entropy for FakeEnv {
     }
 }
 
-async fn landscape() -> Landscape {
+/// Returns a function that configures replicas of one landscape on `store`.
+pub(super) fn replicas_on(store: Memory) -> impl Fn() -> Config {
     let env = Arc::<FakeEnv>::default();
     let key = || RandomKeys.generate().expect("a key");
-    let config = Config {
-        store: Arc::new(Memory::new(0, HistoryLimits::default())),
+    let authority = CertificateAuthority::new("test", key(), NOW, 10 * 365 * 24 * 3600).expect("an authority");
+    let service_account_key = key();
+    move || Config {
+        store: Arc::new(store.clone()),
         seams: Env { clock: env.clone(), entropy: env.clone() },
         keys: Arc::new(RandomKeys),
-        authority: CertificateAuthority::new("test", key(), NOW, 10 * 365 * 24 * 3600).expect("an authority"),
-        service_account_key: key(),
+        authority: authority.clone(),
+        service_account_key: service_account_key.clone(),
         created: env.now(),
         url: "https://127.0.0.1:1".to_owned(),
         programs: Arc::new(NoPrograms),
-    };
+    }
+}
+
+async fn landscape() -> Landscape {
+    let config = replicas_on(Memory::new(0, HistoryLimits::default()))();
     let landscape = Landscape::serve(config).await.expect("a landscape");
     landscape.ensure().await.expect("installation succeeds");
     landscape
 }
 
-fn settings() -> Settings {
+pub(super) fn settings() -> Settings {
     Settings {
         access_token_lifetime: Duration::from_secs(3600),
         provisioning_deadline: Duration::from_secs(3600),
@@ -105,7 +112,7 @@ fn member(landscape: &Landscape, tenant: &Tenant, group: &str) -> Client {
     crate::client_of(landscape.server(), tenant, user)
 }
 
-fn object(kind: &str, name: &str, spec: &Value) -> Value {
+pub(super) fn object(kind: &str, name: &str, spec: &Value) -> Value {
     json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::OnceCell;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::record::{self, Api, Owner, RECORDS, Record, TOMBSTONES};
+use super::record::{self, Api, NAMESPACE, Owner, RECORDS, Record, TOMBSTONES};
 use super::{LogicalTenants, failed};
 use crate::admission::KeyedLocks;
 
@@ -155,11 +155,16 @@ impl Follower {
                 () = sleep(RETRY_INTERVAL), if !due.is_empty() => None,
             };
             while let Some(event) = next {
-                if event.entry.resource.as_str() == TOMBSTONES {
+                match (&*event.entry.namespace, event.entry.resource.as_str()) {
+                    (NAMESPACE, RECORDS) => {
+                        due.insert(event.entry.name.to_string());
+                    }
                     // The server may be waiting for a stored cluster that never had a record.
-                    self.local.server.detach_tenant(&Tenant::logical(&event.entry.name)).await;
+                    (NAMESPACE, TOMBSTONES) => {
+                        self.local.server.detach_tenant(&Tenant::logical(&event.entry.name)).await;
+                    }
+                    _ => {}
                 }
-                due.insert(event.entry.name.to_string());
                 next = watch.ready()?;
             }
         }

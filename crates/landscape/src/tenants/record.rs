@@ -1,7 +1,7 @@
 //! The record that tells all replicas how to serve a logical cluster, and its place in the store.
 //!
 //! Records hold keys, so they are stored as Secrets, which the store encrypts. They are in a storage tenant that no API
-//! server serves. The controllers can rebuild every record.
+//! server serves. The controllers can rebuild every record, so backups and migrations leave them out.
 
 use allotment_apiserver::auth::AccessConfig;
 use allotment_machinery::json;
@@ -12,8 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use super::access;
 
-/// The name of the storage tenant with the records.
-pub const RECORDS_TENANT: &str = "_served";
+/// The storage tenant for what the replicas of a shared store tell each other. The ID of a logical cluster never starts
+/// with an underscore.
+pub const SYSTEM_TENANT: &str = "_system";
+pub(super) const NAMESPACE: &str = "clusters";
 pub(super) const RECORDS: &str = "secrets";
 /// The resource with one empty object for each recently removed cluster.
 pub(super) const TOMBSTONES: &str = "tombstones";
@@ -110,18 +112,18 @@ impl Server {
 }
 
 pub(super) fn tombstone(id: &str) -> Option<Encoded> {
-    Encoded::of(allotment_machinery::json!({"metadata": {"name": id, "uid": id}}).as_object()?)
+    Encoded::of(json!({"metadata": {"name": id, "uid": id}}).as_object()?)
 }
 
 pub(super) fn tenant() -> Tenant {
-    Tenant::logical(RECORDS_TENANT)
+    Tenant::logical(SYSTEM_TENANT)
 }
 
 pub(super) fn key(resource: &str, id: &str) -> Key {
-    Key { tenant: tenant(), resource: Resource::new(resource, ""), namespace: "".into(), name: id.into() }
+    Key { tenant: tenant(), resource: Resource::new(resource, ""), namespace: NAMESPACE.into(), name: id.into() }
 }
 
 pub(super) fn all(resource: &str) -> ListQuery {
-    let scope = Scope { tenant: tenant(), resource: Resource::new(resource, ""), namespace: None };
+    let scope = Scope { tenant: tenant(), resource: Resource::new(resource, ""), namespace: Some(NAMESPACE.into()) };
     ListQuery { scope, at: None, after: None, limit: 0 }
 }
