@@ -7,7 +7,7 @@ use std::time::Duration;
 use allotment_apiserver::AddressRange;
 use clap::Args;
 
-use super::{ControlPlaneFlags, address, limits, namespace, service, url};
+use super::{ControlPlaneFlags, EtcdFlags, address, limits, namespace, service, url};
 use crate::duration;
 
 /// `allot up`
@@ -18,6 +18,7 @@ Examples:
   allot up --detach
   allot up --data-dir ./platform --kubeconfig platform.kubeconfig --listen 127.0.0.1:7443
   allot up --leaf-lifetime 7d --access-token-lifetime 1h
+  allot up --etcd-servers http://127.0.0.1:2379 --listen 0.0.0.0:7443 --url https://allot.example.com
 
 Runs until you press Ctrl-C or run `allot down`. A restart with the same data directory keeps all clusters and the \
 address.")]
@@ -35,6 +36,15 @@ pub(crate) struct Up {
     /// previous address, or 127.0.0.1:7443]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<SocketAddr>,
+    /// URL that clients use, such as that of a load balancer in front of all replicas [default: the URL stored in etcd,
+    /// or the --listen address]
+    #[arg(long, value_name = "URL", value_parser = url)]
+    pub(crate) url: Option<String>,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
+    /// Duration of the leader election Lease of replicas on etcd. Failover takes this long, plus a few seconds
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) lease_duration: Duration,
     /// Write the process ID to this file when the platform is ready
     #[arg(long, value_name = "FILE")]
     pub(crate) pid_file: Option<PathBuf>,
@@ -45,6 +55,8 @@ pub(crate) struct Up {
     /// Environment name to pass to providers
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = namespace)]
     pub(crate) environment: String,
+    #[command(flatten)]
+    pub(crate) encryption: super::EncryptionFlags,
     #[command(flatten)]
     pub(crate) control_planes: ControlPlaneFlags,
     #[command(flatten)]
@@ -83,16 +95,20 @@ Examples:
 Connects using --kubeconfig, $KUBECONFIG or the in-cluster configuration. All replicas serve the webhooks, and \
 only the leader runs the controllers. For the required permissions, see docs/operations/run-on-kubernetes.md.")]
 pub(crate) struct Controllers {
-    /// Directory that stores the clusters of the `local` provider. Only the leader uses it
+    /// Directory that stores the clusters of the `local` provider. Only the leader uses it. With --etcd-servers, each
+    /// replica needs its own, which holds no data
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: PathBuf,
     /// Address to serve the `local` clusters on. Port 0 picks a free port and reuses it after a restart [default: the
     /// previous address, or 127.0.0.1:7443]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) listen: Option<SocketAddr>,
-    /// URL that clients use to reach the `local` clusters [default: the --listen address]
+    /// URL that clients use to reach the `local` clusters [default: the URL stored in etcd, or the --listen
+    /// address]
     #[arg(long, value_name = "URL", value_parser = url)]
     pub(crate) url: Option<String>,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
     /// Address to serve admission webhooks on
     #[arg(long, value_name = "HOST:PORT", value_parser = address, default_value = "127.0.0.1:0")]
     pub(crate) webhook_listen: SocketAddr,
@@ -114,6 +130,8 @@ pub(crate) struct Controllers {
     /// Do not install or manage CloudProfiles, PrivateCloudProfiles and Shoots
     #[arg(long)]
     pub(crate) without_catalog: bool,
+    #[command(flatten)]
+    pub(crate) encryption: super::EncryptionFlags,
     #[command(flatten)]
     pub(crate) control_planes: ControlPlaneFlags,
     #[command(flatten)]

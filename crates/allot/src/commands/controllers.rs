@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_controllers::Settings;
 use allotment_landscape::webhook::WebhookAddress;
+use allotment_store::Keyring;
 use anyhow::{Context as _, anyhow};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
@@ -23,9 +24,10 @@ const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 /// Runs one replica until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     check(&arguments)?;
+    let keyring = arguments.encryption.keyring()?;
     let pid_file = arguments.pid_file.clone();
     let rejections = client::Rejections::default();
-    let options = options(client::connect_external(target, rejections.clone()).await?, rejections, arguments);
+    let options = options(client::connect_external(target, rejections.clone()).await?, rejections, keyring, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
         biased;
@@ -83,7 +85,7 @@ pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-fn options(client: Client, rejections: client::Rejections, arguments: Controllers) -> ReplicaOptions {
+fn options(client: Client, rejections: client::Rejections, keyring: Option<Keyring>, arguments: Controllers) -> ReplicaOptions {
     let (service, url) = (arguments.webhook_service, arguments.webhook_url);
     let service = service.map(|service| WebhookAddress::Service {
         namespace: service.namespace,
@@ -94,11 +96,13 @@ fn options(client: Client, rejections: client::Rejections, arguments: Controller
         client,
         rejections,
         data_dir: arguments.data_dir,
+        keyring,
         listen: arguments.listen,
         control_planes: arguments.control_planes,
         url: arguments.url,
         webhook_listen: arguments.webhook_listen,
         webhook_address: service.or(url.map(WebhookAddress::Url)),
+        etcd: arguments.etcd,
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
         tenant_limits: arguments.limits.into(),

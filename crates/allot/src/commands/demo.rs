@@ -91,6 +91,7 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
     let mut steps = Steps { last: start };
     let options = Options {
         data_dir: dir.join("data"),
+        keyring: None,
         listen: Some(([127, 0, 0, 1], 0).into()),
         control_planes: Default::default(),
         access_token_lifetime: Duration::from_secs(12 * 3600),
@@ -101,6 +102,9 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
         leaf_lifetime: Duration::from_secs(24 * 3600),
         kubeconfig: None,
         provider_dir: None,
+        url: None,
+        etcd: Default::default(),
+        lease_duration: Duration::from_secs(10),
         environment: "demo".to_owned(),
     };
     let platform = Platform::start(options, failure_signal.clone()).await?;

@@ -26,6 +26,12 @@ const MAX_LEAF_LIFETIME: Duration = Duration::from_secs(3650 * 24 * 3600);
 pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     let started = tokio::time::Instant::now();
     check_lifetimes(arguments.lifetimes)?;
+    super::controllers::check_lease_duration(arguments.lease_duration)?;
+    if arguments.provider_dir.is_some() && !arguments.etcd.etcd_servers.is_empty() {
+        let message = "--provider-dir cannot be used with --etcd-servers, because provider processes keep their data \
+                       on one machine; run providers as Deployments with `allot controllers`";
+        return Err(Failure::new(Code::Usage, message));
+    }
     if let Some(path) = &arguments.pid_file {
         check_output_path("--pid-file", path)?;
     }
@@ -42,6 +48,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     }
     let stop = stop_signal()?;
     let options = Options {
+        keyring: arguments.encryption.keyring()?,
         data_dir,
         listen: arguments.listen,
         control_planes: arguments.control_planes,
@@ -53,6 +60,9 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         leaf_lifetime: arguments.lifetimes.leaf_lifetime,
         kubeconfig: target.kubeconfig.clone(),
         provider_dir: arguments.provider_dir,
+        url: arguments.url,
+        etcd: arguments.etcd,
+        lease_duration: arguments.lease_duration,
         environment: arguments.environment,
     };
     let failure_signal = FailureSignal::default();
@@ -130,7 +140,11 @@ fn announce(platform: &Platform, elapsed: std::time::Duration) {
         platform.url(),
         if platform.is_loopback() { "only this machine can reach it" } else { "other machines can reach it" }
     ));
-    note(&format!("  data         {}  (store and keys; readable only by you)", platform.data_dir().display()));
+    if platform.is_replica() {
+        note("  data         etcd  (store and keys; shared by all replicas)");
+    } else {
+        note(&format!("  data         {}  (store and keys; readable only by you)", platform.data_dir().display()));
+    }
     note("  providers    local (logical clusters), nested (control planes); see `allot top providers`");
     note(&format!("  kubeconfig   {kubeconfig}"));
     note(&format!("ready in {}; press Ctrl-C to stop", crate::duration::human(elapsed)));

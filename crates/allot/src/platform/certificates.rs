@@ -3,12 +3,14 @@
 //! Renewal needs no restart. Existing connections stay open, and new connections get the new certificate.
 
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_apiserver::tls::ServingCertificates;
 use allotment_controllers::framework::Env;
+use allotment_landscape::webhook::WebhookAddress;
 use allotment_pki::{CertificateAuthority, CertificatePair, KeySource as _, Leaf, LeafUsage, RandomKeys, SubjectName};
 use jiff::Timestamp;
 use tracing::{info, warn};
@@ -70,6 +72,11 @@ impl Issuer {
         let leaf = Leaf { common_name: name.to_owned(), organization, usage, names, lifetime_secs };
         Ok(self.ca.issue(&leaf, RandomKeys.generate()?, now.as_second())?)
     }
+}
+
+/// Returns the names under which clients reach a server: the host of its URL, and its own IP address.
+pub(super) fn server_names(url: &str, address: SocketAddr) -> [SubjectName; 2] {
+    [WebhookAddress::Url(url.to_owned()).server_name().as_str().into(), SubjectName::Ip(address.ip())]
 }
 
 /// Renews the serving certificate forever, calling `on_renewal` each time and retrying failures.

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use allotment_apiserver::server::ApiServer;
 use allotment_controllers::framework::{FailureSignal, Tasks};
-use allotment_store::Embedded;
 use futures::FutureExt as _;
 
+use super::storage::Storage;
 use crate::exit::{Code, Failure, Outcome};
 
 /// Time for the remaining tasks to stop after a fatal error.
 pub(super) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Triggers the failure signal of `tasks` when the API server fails or the store's writer stops.
-pub(super) fn monitor(tasks: &Tasks, server: &ApiServer, store: &Embedded) {
+pub(super) fn monitor(tasks: &Tasks, server: &ApiServer, store: &Storage) {
     let (failure_signal, server, store) = (tasks.failure_signal().clone(), server.clone(), store.clone());
     tasks.spawn(async move {
         let cause = tokio::select! {
@@ -94,6 +94,7 @@ mod tests {
         let dir = temp.path();
         let options = || Options {
             data_dir: dir.join("data"),
+            keyring: None,
             listen: Some(([127, 0, 0, 1], 0).into()),
             control_planes: Default::default(),
             access_token_lifetime: Duration::from_secs(3600),
@@ -104,6 +105,9 @@ mod tests {
             leaf_lifetime: Duration::from_secs(3600),
             kubeconfig: None,
             provider_dir: None,
+            url: None,
+            etcd: Default::default(),
+            lease_duration: Duration::from_secs(10),
             environment: "test".to_owned(),
         };
         let failure_signal = FailureSignal::default();

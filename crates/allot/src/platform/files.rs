@@ -4,6 +4,7 @@
 //! - `pki/`: the platform's CA and service account key.
 //! - `providers/`: the working directories of provider processes.
 //! - `address`: the last listen address.
+//! - `etcd`: the marker of a replica on etcd, which has an empty `store/` and no `pki/`.
 //! - `kubeconfig`: the admin kubeconfig, in embedded mode only.
 //! - `server.lock`, `server.log`: the lock of a ready `allot up`, and its log if it runs in the background.
 //! - `platform`: the identity of the external API server. In external mode, the store holds only logical clusters.
@@ -28,7 +29,7 @@ const PROVIDERS: &str = "providers";
 /// A directory at the root of every new ext4 volume.
 const LOST_AND_FOUND: &str = "lost+found";
 /// The CA's lifetime: ten years, as in kubeadm.
-const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
+pub(super) const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 
 /// A data directory.
 #[derive(Clone, Debug)]
@@ -80,6 +81,10 @@ impl DataDir {
                 ),
             )),
         }
+    }
+
+    pub(super) fn has_initialized_store(&self) -> bool {
+        self.store().join(STORE_FORMAT).exists()
     }
 
     /// Returns whether `store/` is empty or has a format marker.

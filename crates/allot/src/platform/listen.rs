@@ -38,12 +38,20 @@ pub(super) async fn claim(
     }
     let previous = dir.address()?;
     let store = open(dir).await?;
+    Ok((rebind(requested, previous, on_conflict).await?, store))
+}
+
+/// Binds the requested or the previous address.
+pub(super) async fn rebind(
+    requested: Option<SocketAddr>,
+    previous: Option<SocketAddr>,
+    on_conflict: PortConflict,
+) -> Result<TcpListener, Failure> {
     let fallback = requested.filter(|address| address.port() == 0 && on_conflict == PortConflict::PickAnother);
-    let listener = match (bind(choose_address(requested, previous)).await, fallback) {
-        (Err(failure), Some(any_port)) if failure.code == Code::AddressInUse => bind(any_port).await?,
-        (result, _) => result?,
-    };
-    Ok((listener, store))
+    match (bind(choose_address(requested, previous)).await, fallback) {
+        (Err(failure), Some(any_port)) if failure.code == Code::AddressInUse => bind(any_port).await,
+        (result, _) => result,
+    }
 }
 
 /// Chooses the listen address. Reuses the previous one if none is requested, or if port 0 is requested on the same IP.

@@ -19,6 +19,7 @@ mod programs;
 mod replica;
 mod service;
 pub(crate) mod shared_identity;
+mod storage;
 mod usage;
 mod webhooks;
 
@@ -32,15 +33,15 @@ use allotment_apiserver::AddressRange;
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
-use allotment_controllers::framework::{FailureSignal, Tasks};
+use allotment_controllers::framework::{FailureSignal, LeaseTiming, Tasks};
 use allotment_core::quota::TenantLimits;
 use allotment_landscape::{Config, Definitions, Landscape};
-use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys, SubjectName};
-use allotment_store::{Embedded, OpenError};
+use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys};
+use allotment_store::{Keyring, OpenError};
 use anyhow::Context as _;
 use tracing::warn;
 
-use crate::cli::ControlPlaneFlags;
+use crate::cli::{ControlPlaneFlags, EtcdFlags};
 use crate::exit::{Code, Failure};
 use certificates::Issuer;
 use children::{Children, ChildrenConfig};
@@ -52,6 +53,7 @@ pub(crate) use files::{DataDir, private_temp_dir, write_private};
 pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
 pub(crate) use service::serve as serve_api;
+use storage::{Claimed, Storage};
 
 /// The platform's cluster name in kubeconfigs.
 pub(crate) const CLUSTER_NAME: &str = "allotment";
@@ -60,6 +62,8 @@ pub(crate) const CLUSTER_NAME: &str = "allotment";
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) data_dir: PathBuf,
+    /// The keys for encryption at rest.
+    pub(crate) keyring: Option<Keyring>,
     /// The listen address. If unset, the previous address or the default is used.
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) control_planes: ControlPlaneFlags,
@@ -77,6 +81,11 @@ pub(crate) struct Options {
     pub(crate) kubeconfig: Option<PathBuf>,
     /// The directory of allowed provider executables. If unset, none may run.
     pub(crate) provider_dir: Option<PathBuf>,
+    /// The advertised `https://HOST[:PORT]`. Defaults to the one in etcd, and then to the listen address.
+    pub(crate) url: Option<String>,
+    pub(crate) etcd: EtcdFlags,
+    /// The duration of the leader's Lease, on etcd.
+    pub(crate) lease_duration: Duration,
     /// The environment name to pass to providers.
     pub(crate) environment: String,
 }
@@ -88,8 +97,10 @@ pub(crate) struct Platform {
     address: SocketAddr,
     url: String,
     server: ApiServer,
-    store: Embedded,
+    store: Storage,
     tasks: Tasks,
+    /// The leader election and the controllers, on etcd.
+    election: Tasks,
 }
 
 impl Platform {
@@ -104,41 +115,48 @@ impl Platform {
         let provider_dir = options.provider_dir.as_deref().map(children::provider_dir).transpose()?;
         let dir = DataDir::inspect(&options.data_dir)?;
         dir.check_embedded()?;
+        let uses_etcd = !options.etcd.etcd_servers.is_empty();
+        dir.check_storage(uses_etcd)?;
         dir.undo_fs_group();
-        let control_planes =
-            controlplanes::options(&options.control_planes, RuntimeKind::Logical, dir.root(), options.leaf_lifetime)?;
+        let control_planes = controlplanes::options(
+            &options.control_planes,
+            RuntimeKind::Logical,
+            dir.root(),
+            options.leaf_lifetime,
+            uses_etcd,
+        )?;
         let env = system_env();
-        // Validate the keys first. Opening the store can write, and an unusable directory must stay unchanged.
-        let existing = dir.identity()?;
-        let (listener, store) = listen::claim(&dir, options.listen, listen::PortConflict::PickAnother).await?;
-        let address = listener.local_addr().context("cannot determine the listen address")?;
-        if let Some(previous) = dir.address()?.filter(|previous| *previous != address) {
+        let Claimed { listener, storage: store, identity, url: public_url } = claim(&dir, &options).await?;
+        let address = storage::local_address(&listener)?;
+        let own_url = format!("https://{address}");
+        if let Some(previous) = dir.address()?.filter(|previous| *previous != address && public_url == own_url) {
             warn!("{}", address_change(previous, address));
         }
         dir.set_address(address)?;
         let now = env.now();
-        let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, now.as_second()), Ok)?;
-        let url = format!("https://{address}");
-        let issuer = Issuer::new(&identity.authority, &[SubjectName::Ip(address.ip())], options.leaf_lifetime);
+        // Without --url, the stored URL may be the address of another replica.
+        let url = if options.url.is_some() || address.ip().is_unspecified() { public_url.clone() } else { own_url };
+        let names = certificates::server_names(&public_url, address);
+        let issuer = Issuer::new(&identity.authority, &names, options.leaf_lifetime);
         let (serving, admin) = (issuer.serving(now)?, issuer.admin(now)?);
         let root_ca_pem: Arc<str> = identity.authority.certificate().to_pem().into();
 
         let config = Config {
-            store: Arc::new(store.clone()),
+            store: store.store(),
             seams: env.clone(),
             keys: Arc::new(RandomKeys),
             authority: identity.authority.clone(),
             service_account_key: identity.service_account_key.clone(),
             created: identity.created()?,
-            url: url.clone(),
-            programs: Arc::new(programs::MachinePrograms),
+            url: public_url,
+            programs: store.programs(),
         };
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         let server = landscape.server().clone();
         server.start_event_expiry();
         server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
 
-        let tasks = Tasks::with_failure_signal(failure_signal);
+        let tasks = Tasks::with_failure_signal(failure_signal.clone());
         fatal::monitor(&tasks, &server, &store);
         let children = Children::new(ChildrenConfig {
             provider_dir,
@@ -161,6 +179,7 @@ impl Platform {
         server.set_webhook_allowed_addresses(options.webhook_allowed_addresses.clone());
         landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());
+        landscape.clusters().serve_shared_clusters();
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
         let definitions = definitions.await.context("cannot generate the CRDs")?;
         landscape.ensure_with(definitions).await.map_err(anyhow::Error::from)?;
@@ -169,7 +188,13 @@ impl Platform {
             provisioning_deadline: options.provisioning_deadline,
             without_catalog: false,
         };
-        landscape.supervise_controllers(&tasks, settings).await;
+        let election = Tasks::with_failure_signal(failure_signal);
+        if uses_etcd {
+            let timing = LeaseTiming::new(options.lease_duration);
+            landscape.run_replica(&election, settings, replica::lease_identity(&env), timing).await;
+        } else {
+            landscape.supervise_controllers(&tasks, settings).await;
+        }
 
         let default_path = dir.kubeconfig();
         let paths: Vec<PathBuf> =
@@ -189,7 +214,7 @@ impl Platform {
         let write = move |now| std::future::ready(kubeconfigs.write(now));
         tasks.spawn(certificates::renew(issuer, certificates, env, now, write));
         let kubeconfig = options.kubeconfig.unwrap_or(default_path);
-        Ok(Platform { dir, kubeconfig, address, url, server, store, tasks })
+        Ok(Platform { dir, kubeconfig, address, url, server, store, tasks, election })
     }
 
     /// Returns the path of the admin kubeconfig.
@@ -200,6 +225,11 @@ impl Platform {
     /// Returns the API server's URL.
     pub(crate) fn url(&self) -> &str {
         &self.url
+    }
+
+    /// Returns whether the store is etcd, which other replicas may use too.
+    pub(crate) fn is_replica(&self) -> bool {
+        self.store.is_shared()
     }
 
     pub(crate) fn data_dir(&self) -> &Path {
@@ -213,10 +243,23 @@ impl Platform {
 
     /// Stops the controllers and the API server, then closes the store.
     pub(crate) async fn stop(self) {
+        // Releasing the Lease needs the API server.
+        self.election.stop().await;
         // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
         tokio::join!(self.tasks.stop(), self.server.stop());
         self.store.close().await;
     }
+}
+
+/// Opens the store, binds the address and loads the keys.
+async fn claim(dir: &DataDir, options: &Options) -> Result<Claimed, Failure> {
+    if let Some(etcd) = options.etcd.open(options.keyring.clone()).await? {
+        return Claimed::etcd(dir, etcd, options.listen, options.url.clone(), None).await;
+    }
+    // Validate the keys first. Opening the store can write, and an unusable directory must stay unchanged.
+    let existing = dir.identity()?;
+    let opened = listen::claim(dir, options.listen, listen::PortConflict::PickAnother).await?;
+    Claimed::embedded(dir, opened, existing, options.url.clone())
 }
 
 /// The admin kubeconfig files, which are rewritten on certificate renewal.

@@ -17,6 +17,18 @@ use tokio::time::timeout;
 
 use super::private_temp_dir;
 
+/// The [`Programs`] of a replica on etcd. The next leader could not find what they create on this machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RefusedPrograms;
+
+#[async_trait]
+impl Programs for RefusedPrograms {
+    async fn run(&self, program: &str, _: &[String], _: &str, _: Duration) -> Result<ProgramOutput, ProgramError> {
+        let why = "it is disabled with --etcd-servers, because its clusters exist on only one machine".to_owned();
+        Err(ProgramError::NotRun { program: program.to_owned(), why })
+    }
+}
+
 /// A [`Programs`] implementation that starts real processes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct MachinePrograms;

@@ -9,6 +9,8 @@
 //! The data directory's lock, not the Lease, determines which replica serves logical clusters. A store has only one
 //! process, and tenant requests do not involve the external API server. Logical clusters therefore stay available
 //! during an API server outage. Scheduling and revocation resume when the outage ends.
+//!
+//! With etcd as the store, every replica serves the logical clusters, whatever its role.
 
 mod cluster_server;
 #[cfg(test)]
@@ -24,11 +26,14 @@ use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_apiserver::AddressRange;
 use allotment_controllers::Settings;
-use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
+use allotment_controllers::framework::{
+    Acquired, DataDirId, Env, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise,
+};
 use allotment_core::quota::TenantLimits;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_landscape::{ExternalConfig, ExternalLandscape};
 use allotment_pki::{RandomKeys, SubjectName};
+use allotment_store::Keyring;
 use anyhow::Context as _;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
@@ -38,11 +43,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use super::metrics::Metrics;
+use super::storage::Claimed;
 use super::webhooks::Webhooks;
 use super::{DataDir, controlplanes, fatal, system_env};
-use crate::cli::ControlPlaneFlags;
+use crate::cli::{ControlPlaneFlags, EtcdFlags};
 use crate::exit::{Code, Failure};
-use cluster_server::{ClusterServer, close, data_dir_id, wrong_data_dir_message};
+use cluster_server::{ClusterServer, close, data_dir_id, wrong_data_dir_message, wrong_etcd_message};
 
 /// Time to wait for the Lease before starting as a standby.
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
@@ -59,6 +65,7 @@ pub(crate) struct ReplicaOptions {
     pub(crate) rejections: crate::client::Rejections,
     /// The directory that stores logical clusters.
     pub(crate) data_dir: PathBuf,
+    pub(crate) keyring: Option<Keyring>,
     /// The listen address for logical clusters. If unset, the previous address or the default is used.
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) control_planes: ControlPlaneFlags,
@@ -67,6 +74,7 @@ pub(crate) struct ReplicaOptions {
     pub(crate) webhook_listen: SocketAddr,
     /// The advertised address of the webhooks. Defaults to `webhook_listen`.
     pub(crate) webhook_address: Option<WebhookAddress>,
+    pub(crate) etcd: EtcdFlags,
     pub(crate) lease_duration: Duration,
     /// The environment name to pass to providers.
     pub(crate) environment: String,
@@ -97,6 +105,8 @@ pub(crate) struct Replica {
     platform: String,
     listen: Option<SocketAddr>,
     url: Option<String>,
+    /// The server for the logical clusters in etcd, which runs in every role.
+    shared: Option<ClusterServer>,
     lease_duration: Duration,
     leaf_lifetime: Duration,
     tenant_limits: TenantLimits,
@@ -124,17 +134,23 @@ impl Replica {
         let dir = DataDir::inspect(&options.data_dir)?;
         dir.check_platform(None)?;
         dir.undo_fs_group();
-        dir.identity()?;
+        let uses_etcd = !options.etcd.etcd_servers.is_empty();
+        dir.check_storage(uses_etcd)?;
+        if !uses_etcd {
+            dir.identity()?;
+        }
         let control_planes = controlplanes::options(
             &options.control_planes,
             RuntimeKind::Kubernetes,
             dir.root(),
             options.leaf_lifetime,
+            uses_etcd,
         )?;
         if options.webhook_address.is_none() {
             check_reachable("--webhook-listen", options.webhook_listen, "--webhook-url or --webhook-service")?;
         }
         if options.url.is_none()
+            && !uses_etcd
             && let Some(listen) = options.listen
         {
             check_reachable("--listen", listen, "--url")?;
@@ -148,7 +164,7 @@ impl Replica {
         let address = listener.local_addr().context("cannot determine the webhook listen address")?;
         let advertised = options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
         let env = system_env();
-        let identity = format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), env.entropy.uid());
+        let identity = lease_identity(&env);
         let names = [advertised.server_name().as_str().into(), SubjectName::Ip(address.ip())];
         let config = ExternalConfig {
             client: options.client.clone(),
@@ -172,19 +188,31 @@ impl Replica {
         external.namespaces().await.map_err(anyhow::Error::from)?;
         let system = Api::<Namespace>::all(options.client).get("kube-system").await;
         let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
-        let data_dir = options.data_dir.clone();
-        let elector =
-            external.leader_elector(LeaseTiming::new(options.lease_duration), Arc::new(move || data_dir_id(&data_dir)));
+        let platform = platform.metadata.uid.unwrap_or_default();
+        let claimed = match options.etcd.open(options.keyring).await? {
+            Some(etcd) => Some(Claimed::etcd(&dir, etcd, options.listen, options.url.clone(), Some(&platform)).await?),
+            None => None,
+        };
+        let store_id: DataDirId = match &claimed {
+            Some(claimed) => {
+                dir.set_address(super::storage::local_address(&claimed.listener)?)?;
+                let id = claimed.identity.authority.certificate().fingerprint();
+                Arc::new(move || Some(id.clone()))
+            }
+            None => Arc::new(move || data_dir_id(dir.root())),
+        };
+        let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
         let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
         let webhooks =
             Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
-        Ok(Replica {
+        let mut replica = Replica {
             external,
             elector,
             dir: options.data_dir,
-            platform: platform.metadata.uid.unwrap_or_default(),
+            platform,
             listen: options.listen,
             url: options.url,
+            shared: None,
             lease_duration: options.lease_duration,
             leaf_lifetime: options.leaf_lifetime,
             tenant_limits: options.tenant_limits,
@@ -194,7 +222,14 @@ impl Replica {
             metrics,
             tasks,
             stop,
-        })
+        };
+        if let Some(claimed) = claimed {
+            let server = replica.start_server(claimed)?;
+            server.expect_stored_clusters().await?;
+            server.clusters.serve_shared_clusters();
+            replica.shared = Some(server);
+        }
+        Ok(replica)
     }
 
     /// Takes part in leader election until the replica is stopped or fails. Calls `on_role` after each role change.
@@ -203,7 +238,7 @@ impl Replica {
         fatal::run_supervised(&failure_signal, self.election_loop(on_role)).await
     }
 
-    async fn election_loop(self, mut on_role: impl FnMut(Role)) -> Result<(), Failure> {
+    async fn election_loop(mut self, mut on_role: impl FnMut(Role)) -> Result<(), Failure> {
         let (mut served, mut backoff, mut elector) = (None, RestartBackoff::default(), self.elector.clone());
         let result = loop {
             let mut term = match self.stand_by(&elector, &mut served, &mut on_role).await {
@@ -244,7 +279,7 @@ impl Replica {
                 }
             }
         };
-        close(served.take()).await;
+        close(served.or(self.shared.take())).await;
         self.tasks.stop().await;
         result
     }
@@ -274,6 +309,10 @@ impl Replica {
                     let synced = synced.clone();
                     async move {
                         self.external.stand_by(&group).await;
+                        if let Some(server) = &self.shared {
+                            self.external.share_caches(&server.clusters);
+                            server.listen(&self.metrics);
+                        }
                         synced.cancel();
                         std::future::pending::<Infallible>().await
                     }
@@ -304,8 +343,8 @@ impl Replica {
                 other_leader.cancelled().await;
                 if served.is_some() {
                     info!("another replica is the leader, releasing the logical clusters");
+                    self.metrics.set_serving(false);
                 }
-                self.metrics.set_serving(false);
                 close(served.take()).await;
             });
             let mut released = false;
@@ -341,6 +380,9 @@ impl Replica {
             }
             Acquired::Term(term) => Ok(Some(*term)),
             Acquired::Stopped => Ok(None),
+            Acquired::Elsewhere { theirs, .. } if self.shared.is_some() => {
+                Err(Failure::new(Code::DataDirForeign, wrong_etcd_message(&theirs)))
+            }
             Acquired::Elsewhere { theirs, own } => {
                 // An unreadable directory has no ID either, and must not be reported as empty.
                 DataDir::inspect(&self.dir)?.identity()?;
@@ -358,6 +400,9 @@ impl Replica {
         on_role: &mut impl FnMut(Role),
     ) -> TermEnd {
         let client = self.external.leader_client(term);
+        if let Some(server) = &self.shared {
+            server.clusters.begin_term(term);
+        }
         let end = {
             let leading = async {
                 let started = self.start_term(&client, tasks, served).await;
@@ -404,18 +449,21 @@ impl Replica {
         };
         let serve = async {
             // Reuse the server from an earlier term. It has held the directory lock ever since.
-            if served.is_none() {
-                let server = served.insert(self.serve(self.claim().await?)?).clusters.server();
-                server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
+            if served.is_none() && self.shared.is_none() {
+                let server = served.insert(self.start_server(self.claim().await?)?);
+                server.expect_stored_clusters().await?;
             }
             Ok(())
         };
         futures::future::try_join(install, serve).await?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
-        let server = served.as_mut().ok_or_else(not_running)?;
+        let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
         let clusters = &server.clusters;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         controllers.synced().await;
+        if self.shared.is_some() {
+            clusters.set_controllers(&controllers);
+        }
         // Delay new connections until the first reconciles finish. Otherwise requests would be denied briefly
         // because no provider is ready.
         let start = Instant::now();
@@ -427,8 +475,14 @@ impl Replica {
             tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;
         }
         tasks.spawn(super::usage::publish(client.clone(), clusters.server().clone()));
-        server.listen(&self.metrics)
+        server.listen(&self.metrics);
+        Ok(())
     }
+}
+
+/// Returns a new identity for leader election.
+pub(super) fn lease_identity(env: &Env) -> String {
+    format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), env.entropy.uid())
 }
 
 /// Rejects a wildcard address, which cannot be advertised to clients.

@@ -13,8 +13,8 @@ use anyhow::Context as _;
 
 use super::files::Identity;
 
-/// The storage tenant. The ID of a logical cluster never starts with an underscore.
-pub(crate) const TENANT: &str = "_system";
+/// The storage tenant.
+pub(crate) const TENANT: &str = allotment_landscape::SYSTEM_TENANT;
 
 /// The settings on which all replicas of a platform agree.
 pub(crate) struct SharedIdentity {

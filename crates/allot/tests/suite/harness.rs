@@ -239,16 +239,21 @@ impl Server {
         Server::launch(env, command, log).await
     }
 
-    async fn launch(env: &TestEnv, mut command: Command, log: &str) -> Server {
+    async fn launch(env: &TestEnv, command: Command, log: &str) -> Server {
+        Server::launch_at(env, command, log, env.port, &env.data()).await
+    }
+
+    /// Starts a server with its own port and data directory, and waits until it is ready.
+    pub(crate) async fn launch_at(env: &TestEnv, mut command: Command, log: &str, port: u16, data: &Path) -> Server {
         let pid_file = env.path().join(format!("{log}.pid"));
         let _ = std::fs::remove_file(&pid_file);
         let log = env.path().join(log);
         let log_offset = std::fs::read(&log).map_or(0, |text| text.len());
         let file = std::fs::OpenOptions::new().create(true).append(true).open(&log).expect("a log");
         let child = command
-            .args(["--listen", &format!("127.0.0.1:{}", env.port)])
+            .args(["--listen", &format!("127.0.0.1:{port}")])
             .arg("--data-dir")
-            .arg(env.data())
+            .arg(data)
             .arg("--pid-file")
             .arg(&pid_file)
             .stdin(Stdio::null())

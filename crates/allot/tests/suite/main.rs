@@ -29,6 +29,7 @@ mod fleets;
 mod garden;
 mod gardener_manifests;
 mod harness;
+mod high_availability;
 mod kind;
 mod kube_rs;
 mod kubeconfigs;

@@ -1,16 +1,14 @@
 //! The store and the listener with which an `allot controllers` replica serves logical clusters.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::framework::Tasks;
-use allotment_landscape::webhook::WebhookAddress;
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
-use allotment_pki::{RandomKeys, SubjectName};
-use allotment_store::Embedded;
+use allotment_pki::RandomKeys;
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -20,32 +18,26 @@ use super::{Replica, check_reachable};
 use crate::exit::{Code, Failure};
 use crate::platform::certificates::{self, Issuer};
 use crate::platform::metrics::Metrics;
-use crate::platform::programs::MachinePrograms;
+use crate::platform::storage::{Claimed, Storage, local_address};
 use crate::platform::{DataDir, fatal, fleets, listen, service, system_env};
 
 /// Delay between attempts to acquire a data directory or address that the previous leader still holds.
 const CLAIM_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The resources that the leader holds exclusively.
-pub(super) struct Claimed {
-    dir: DataDir,
-    listener: TcpListener,
-    store: Embedded,
-}
-
 /// The server for logical clusters.
 pub(super) struct ClusterServer {
     pub(super) clusters: LogicalClusters,
-    store: Embedded,
+    store: Storage,
     /// The tasks for the listener and its connections.
     tasks: Tasks,
     /// The listener, until it starts accepting connections.
-    pending: Option<PendingListener>,
+    pending: Mutex<Option<PendingListener>>,
 }
 
 /// A bound listener that does not accept connections yet, and its certificates.
 struct PendingListener {
     listener: TcpListener,
+    tls: Arc<rustls::ServerConfig>,
     certificates: Arc<ServingCertificates>,
     issuer: Issuer,
     since: jiff::Timestamp,
@@ -53,30 +45,22 @@ struct PendingListener {
 
 impl Replica {
     /// Starts the logical cluster server, without accepting connections yet.
-    pub(super) fn serve(&self, claimed: Claimed) -> Result<ClusterServer, Failure> {
-        let Claimed { dir, listener, store } = claimed;
-        let address = listener.local_addr().context("cannot determine the listen address")?;
-        if self.url.is_none() {
-            check_reachable("the previous listen address", address, "--url")?;
-        }
-        let url = self.url.clone().unwrap_or_else(|| format!("https://{address}"));
+    pub(super) fn start_server(&self, claimed: Claimed) -> Result<ClusterServer, Failure> {
+        let Claimed { listener, storage: store, identity, url } = claimed;
         let env = system_env();
         let since = env.now();
-        let existing = dir.identity()?;
-        let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, since.as_second()), Ok)?;
-        let name = WebhookAddress::Url(url.clone()).server_name();
-        let names = [name.as_str().into(), SubjectName::Ip(address.ip())];
+        let names = certificates::server_names(&url, local_address(&listener)?);
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
         let config = LogicalClustersConfig {
-            store: Arc::new(store.clone()),
+            store: store.store(),
             seams: env,
             keys: Arc::new(RandomKeys),
             root_ca_pem: identity.authority.certificate().to_pem().into(),
             created: identity.created()?,
             url,
             home: identity.authority.certificate().fingerprint(),
-            programs: Arc::new(MachinePrograms),
+            programs: store.programs(),
         };
         let clusters = LogicalClusters::serve(config, None, Vec::new());
         clusters.set_tenant_limits(self.tenant_limits);
@@ -86,12 +70,9 @@ impl Replica {
         clusters.set_serving_certificates(certificates.clone());
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
         fatal::monitor(&tasks, clusters.server(), &store);
-        Ok(ClusterServer {
-            clusters,
-            store,
-            tasks,
-            pending: Some(PendingListener { listener, certificates, issuer, since }),
-        })
+        let tls = server_config(certificates.clone())?;
+        let pending = Mutex::new(Some(PendingListener { listener, tls, certificates, issuer, since }));
+        Ok(ClusterServer { clusters, store, tasks, pending })
     }
 
     /// Acquires the data directory and address, retrying while the previous leader shuts down.
@@ -105,8 +86,12 @@ impl Replica {
             match listen::claim(&dir, self.listen, listen::PortConflict::Fail).await {
                 Ok((listener, store)) => {
                     dir.set_platform(&self.platform)?;
-                    dir.set_address(listener.local_addr().context("cannot determine the listen address")?)?;
-                    return Ok(Claimed { dir, listener, store });
+                    let address = local_address(&listener)?;
+                    dir.set_address(address)?;
+                    if self.url.is_none() {
+                        check_reachable("the previous listen address", address, "--url")?;
+                    }
+                    return Claimed::embedded(&dir, (listener, store), dir.identity()?, self.url.clone());
                 }
                 Err(failure)
                     if matches!(failure.code, Code::DataDirInUse | Code::AddressInUse) && start.elapsed() < limit =>
@@ -123,17 +108,19 @@ impl Replica {
 }
 
 impl ClusterServer {
+    pub(super) async fn expect_stored_clusters(&self) -> anyhow::Result<()> {
+        self.clusters.server().expect_stored_tenants().await.context("cannot list the stored clusters")
+    }
+
     /// Starts accepting connections, unless the server already does.
-    pub(super) fn listen(&mut self, metrics: &Metrics) -> Result<(), Failure> {
-        let Some(PendingListener { listener, certificates, issuer, since }) = self.pending.take() else {
-            return Ok(());
-        };
-        service::serve(&self.tasks, listener, server_config(certificates.clone())?, self.clusters.server());
+    pub(super) fn listen(&self, metrics: &Metrics) {
+        let pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some(PendingListener { listener, tls, certificates, issuer, since }) = pending else { return };
+        service::serve(&self.tasks, listener, tls, self.clusters.server());
         // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.
         let renewed = |_| std::future::ready(Ok(()));
         metrics.set_serving(true);
         self.tasks.spawn(certificates::renew(issuer, certificates, system_env(), since, renewed));
-        Ok(())
     }
 }
 
@@ -150,6 +137,14 @@ pub(super) async fn close(served: Option<ClusterServer>) {
 pub(super) fn data_dir_id(dir: &Path) -> Option<String> {
     let identity = DataDir::inspect(dir).ok()?.identity().ok()??;
     Some(identity.authority.certificate().fingerprint())
+}
+
+pub(super) fn wrong_etcd_message(expected: &str) -> String {
+    format!(
+        "etcd does not hold this platform's clusters ({expected}, according to annotation {DATA_DIR_ID} on Lease \
+         {SYSTEM_NAMESPACE}/{LEASE}). Check --etcd-servers and --etcd-prefix, or move the clusters with \
+         `allot store migrate`"
+    )
 }
 
 pub(super) fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<&str>) -> String {

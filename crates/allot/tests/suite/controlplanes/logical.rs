@@ -24,14 +24,14 @@ use crate::harness::{
 use crate::quotas::{add, fill};
 
 /// A logical control plane in the `default` namespace. Its components have the same name.
-struct Plane {
+pub(crate) struct Plane {
     admin: Client,
     api: Api<NestedControlPlane>,
     name: String,
 }
 
 impl Plane {
-    async fn create(admin: &Client, name: &str) -> Plane {
+    pub(crate) async fn create(admin: &Client, name: &str) -> Plane {
         let plane =
             Plane { admin: admin.clone(), api: Api::namespaced(admin.clone(), "default"), name: name.to_owned() };
         let mut spec = json!({});
@@ -63,7 +63,7 @@ impl Plane {
         .await;
     }
 
-    async fn secret(&self, suffix: &str, key: &str) -> String {
+    pub(crate) async fn secret(&self, suffix: &str, key: &str) -> String {
         let secrets = Api::<Secret>::namespaced(self.admin.clone(), "default");
         let secret = secrets.get(&format!("{}-{suffix}", self.name)).await.expect("the Secret exists");
         String::from_utf8_lossy(&secret.data.expect("data")[key].0).into_owned()
@@ -97,7 +97,7 @@ impl Plane {
         }
     }
 
-    async fn delete(&self) {
+    pub(crate) async fn delete(&self) {
         self.api.delete(&self.name, &DeleteParams::default()).await.expect("the control plane exists");
         wait_for_deletion(&self.api, &self.name).await;
     }

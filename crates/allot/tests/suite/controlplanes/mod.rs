@@ -5,6 +5,6 @@ mod commands;
 mod external;
 mod kubernetes;
 mod lifecycle;
-mod logical;
+pub(crate) mod logical;
 mod nested;
 mod process;

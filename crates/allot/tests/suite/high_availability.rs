@@ -1,0 +1,182 @@
+//! Several replicas on one etcd, in both modes.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use allotment_api::requests::ClusterRequest;
+use allotment_testkit::ports;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
+use kube::config::Kubeconfig;
+use kube::{Api, Client};
+use serde_json::json;
+
+use crate::access::setup_access;
+use crate::controlplanes::logical::Plane;
+use crate::etcd::EtcdCluster;
+use crate::harness::{
+    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create, embedded_only,
+    external_only, is_external, wait_for_deletion,
+};
+
+/// The host of the public URL, which no replica listens on.
+const PUBLIC_HOST: &str = "127.0.0.2";
+
+/// The etcd and the public URL of a platform. Tests stand in for its load balancer, by changing the URL in kubeconfigs.
+struct Installation {
+    env: TestEnv,
+    etcd: EtcdCluster,
+    url: String,
+    _reserved: TcpListener,
+}
+
+struct Replica {
+    server: Server,
+    public_url: String,
+    own_url: String,
+}
+
+impl Installation {
+    async fn new() -> Self {
+        let reserved = TcpListener::bind((PUBLIC_HOST, 0)).expect("a port");
+        let url = format!("https://{}", reserved.local_addr().expect("an address"));
+        Installation { env: TestEnv::new(), etcd: EtcdCluster::start().await, url, _reserved: reserved }
+    }
+
+    /// Starts a leader and a standby with `arguments`. Only the leader is told the public URL.
+    async fn start(&self, arguments: &[&str]) -> [Replica; 2] {
+        // A long Lease keeps the roles stable on a busy machine.
+        let first = [arguments, &["--url", &self.url, "--lease-duration", "1m"]].concat();
+        [self.start_replica("first", &first).await, self.start_replica("second", arguments).await]
+    }
+
+    async fn start_replica(&self, name: &str, arguments: &[&str]) -> Replica {
+        let (mut command, [port]) = (allot(&self.env), ports::unused().expect("a port"));
+        command.args(arguments).args(self.etcd.flags());
+        let (log, data) = (format!("{name}.log"), self.env.path().join(name));
+        let server = Server::launch_at(&self.env, command, &log, port, &data).await;
+        Replica { server, public_url: self.url.clone(), own_url: format!("https://127.0.0.1:{port}") }
+    }
+}
+
+impl Replica {
+    /// Connects with an issued kubeconfig. The serving certificate must cover the public URL.
+    async fn connect(&self, kubeconfig: &str) -> Client {
+        assert!(kubeconfig.contains(&self.public_url), "the kubeconfig does not name {}", self.public_url);
+        let mut config = Kubeconfig::from_yaml(&kubeconfig.replace(&self.public_url, &self.own_url)).expect("YAML");
+        let cluster = config.clusters[0].cluster.as_mut().expect("a cluster");
+        cluster.tls_server_name.get_or_insert_with(|| PUBLIC_HOST.to_owned());
+        client_from(&serde_json::to_string(&config).expect("JSON")).await
+    }
+}
+
+async fn list(client: &Client) -> u16 {
+    code(Api::<Namespace>::all(client.clone()).list(&ListParams::default()).await)
+}
+
+async fn wait_for_code(client: &Client, expected: u16) {
+    let reached = async {
+        while list(client).await != expected {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, reached).await.unwrap_or_else(|_| panic!("the response never became {expected}"));
+}
+
+/// Grants, uses and revokes access across two replicas. Then kills the leader and grants again.
+async fn check_failover(admin: &Client, leader: Replica, standby: &Replica) {
+    let (access, kubeconfig) = setup_access(admin, "revoked").await;
+    let clients = [standby.connect(&kubeconfig).await, leader.connect(&kubeconfig).await];
+    let maps = clients.clone().map(|client| Api::<ConfigMap>::namespaced(client, "default"));
+    create(&maps[0], json!({"metadata": {"name": "m"}})).await;
+    assert_eq!(code(maps[1].get("m").await), 200);
+    access.delete("a", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&access, "a").await;
+    assert_eq!([list(&clients[0]).await, list(&clients[1]).await], [401, 401]);
+    let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "revoked");
+    requests.delete("r", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_code(&clients[0], 404).await;
+    assert_eq!(list(&clients[1]).await, 404);
+
+    let kept = standby.connect(&setup_access(admin, "kept").await.1).await;
+    leader.server.kill();
+    assert_eq!(list(&kept).await, 200, "the standby serves without a leader");
+    shorten_lease(admin).await;
+    if is_external() {
+        // Admission resumes when the new leader has registered its own webhook address.
+        standby.server.wait_for_log(LEADER_MESSAGE).await;
+    }
+    let (_, kubeconfig) = setup_access(admin, "after").await;
+    assert_eq!([list(&standby.connect(&kubeconfig).await).await, list(&kept).await], [200, 200]);
+}
+
+/// Makes the Lease of a killed leader expire soon.
+async fn shorten_lease(admin: &Client) {
+    let leases = Api::<Lease>::namespaced(admin.clone(), "allot-system");
+    let patch = Patch::Merge(json!({"spec": {"leaseDurationSeconds": 1}}));
+    leases.patch("allot-controllers", &PatchParams::default(), &patch).await.expect("the Lease exists");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn replicas_of_allot_up_share_clusters_and_fail_over() {
+    embedded_only!("tests `allot up`");
+    let installation = Installation::new().await;
+    let (env, [leader, standby]) = (&installation.env, installation.start(&["up"]).await);
+    let admin = client(&env.path().join("second/kubeconfig")).await;
+    let readiness = http::Request::get("/readyz").body(Vec::new()).expect("a request");
+    assert_eq!(admin.request_text(readiness).await.expect("the standby is ready"), "ok");
+
+    // A nested control plane is selected by its TLS server name.
+    let plane = Plane::create(&admin, "nested").await;
+    let nested = standby.connect(&plane.secret("kubeconfig", "value").await).await;
+    assert_eq!(list(&nested).await, 200);
+    check_failover(&admin, leader, &standby).await;
+    assert_eq!(list(&nested).await, 200);
+    plane.delete().await;
+    assert_eq!(list(&nested).await, 404);
+
+    assert!(standby.server.interrupt().await.success());
+    let mut command = allot(env);
+    command.args(["up", "--listen", "127.0.0.1:0", "--data-dir"]).arg(env.path().join("second"));
+    let output = command.output().expect("allot runs");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(11) && text.contains("pass --etcd-servers"), "{text}");
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver"]
+async fn replicas_of_allot_controllers_share_clusters_and_fail_over() {
+    external_only!("tests `allot controllers`");
+    let installation = Installation::new().await;
+    let env = &installation.env;
+    env.kubernetes().await;
+    let kubeconfig = env.controller_kubeconfig();
+    let [leader, standby] =
+        installation.start(&["controllers", "--kubeconfig", kubeconfig.to_str().expect("a path")]).await;
+    assert!(standby.server.log().contains(STANDBY_MESSAGE), "{}", standby.server.log());
+    let admin = client(&env.kubeconfig()).await;
+    check_failover(&admin, leader, &standby).await;
+}
+
+#[tokio::test]
+async fn rejects_local_state_together_with_etcd() {
+    embedded_only!("tests `allot up`");
+    let env = TestEnv::new();
+    assert!(Server::start(&env).await.interrupt().await.success());
+    // Each check fails before the command connects.
+    let unused = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let servers = format!("http://{}", unused.local_addr().expect("an address"));
+    let check = |data: &str, flags: &[&str], exit_code: i32, message: &str| {
+        let mut command = allot(&env);
+        command.args(["up", "--listen", "127.0.0.1:0", "--etcd-servers", &servers, "--data-dir"]);
+        command.arg(env.path().join(data));
+        let output = command.args(flags).output().expect("allot runs");
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(exit_code) && text.contains(message), "{text}");
+    };
+    check("data", &[], 11, "holds an embedded store");
+    check("new", &["--provider-dir", "."], 64, "provider processes keep their data on one machine");
+    check("new", &["--controlplane-runtime", "process"], 64, "keep their data on one machine");
+}
