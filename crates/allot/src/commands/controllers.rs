@@ -85,7 +85,12 @@ pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-fn options(client: Client, rejections: client::Rejections, keyring: Option<Keyring>, arguments: Controllers) -> ReplicaOptions {
+fn options(
+    client: Client,
+    rejections: client::Rejections,
+    keyring: Option<Keyring>,
+    arguments: Controllers,
+) -> ReplicaOptions {
     let (service, url) = (arguments.webhook_service, arguments.webhook_url);
     let service = service.map(|service| WebhookAddress::Service {
         namespace: service.namespace,

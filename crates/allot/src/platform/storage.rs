@@ -94,7 +94,10 @@ impl DataDir {
         let marker = self.root().join(ETCD_MARKER);
         try_lock(&marker).map_err(|error| unusable("lock", &marker, &error))?.ok_or_else(|| {
             let root = self.root().display();
-            Failure::new(Code::DataDirInUse, format!("{root} is in use by another replica; give each its own --data-dir"))
+            Failure::new(
+                Code::DataDirInUse,
+                format!("{root} is in use by another replica; give each its own --data-dir"),
+            )
         })
     }
 }
@@ -148,7 +151,8 @@ async fn join(
             return Err(Failure::new(Code::DataDirForeign, message));
         }
         None if url.is_none() && address.ip().is_unspecified() => {
-            let message = format!("--listen: cannot advertise the wildcard address {address} to clients; also pass --url");
+            let message =
+                format!("--listen: cannot advertise the wildcard address {address} to clients; also pass --url");
             return Err(Failure::new(Code::Usage, message));
         }
         None => {

@@ -37,8 +37,15 @@ pub(super) struct Record {
 pub(super) enum Owner {
     #[default]
     None,
-    Cluster { key: String, uid: String },
-    ControlPlane { key: String, cluster: Option<String>, max_bytes: Option<u64> },
+    Cluster {
+        key: String,
+        uid: String,
+    },
+    ControlPlane {
+        key: String,
+        cluster: Option<String>,
+        max_bytes: Option<u64>,
+    },
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -17,8 +17,8 @@ use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::embedded::tests::{ACCESS, PURPOSES, REQUESTS, object, replicas_on, settings};
 use crate::embedded::Config;
+use crate::embedded::tests::{ACCESS, PURPOSES, REQUESTS, object, replicas_on, settings};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const GARDEN: &str = "/apis/core.gardener.cloud/v1beta1";
@@ -147,12 +147,12 @@ fn named(name: &str) -> Value {
     json!({"metadata": {"name": name}})
 }
 
-/// Sends all objects at once, alternating between the callers. Returns the responses of the successful creates.
-async fn race(callers: &[Caller; 2], path: &str, objects: impl Iterator<Item = Value>, denial: u16) -> Vec<Value> {
+/// Sends all objects at once, alternating between the callers. Returns how many were created.
+async fn race(callers: &[Caller; 2], path: &str, objects: impl Iterator<Item = Value>, denial: u16) -> usize {
     let creates = objects.zip(callers.iter().cycle()).map(|(object, caller)| caller.send("POST", path, object));
     let responses = join_all(creates).await;
     assert!(responses.iter().all(|(code, _)| [201, denial].contains(code)), "{responses:?}");
-    responses.into_iter().filter(|(code, _)| *code == 201).map(|(_, object)| object).collect()
+    responses.iter().filter(|(code, _)| *code == 201).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,6 +171,7 @@ async fn every_replica_serves_a_cluster_until_it_is_revoked_and_deleted() {
     assert!(events.contains("ERROR") && !events.contains("after-revocation"), "{events}");
 
     standby.admin().delete(&format!("{REQUESTS}/a")).await;
+    standby.admin().succeed("DELETE", &REQUESTS.replace("clusterrequests", "clusters"), Value::Null).await;
     leader.admin().wait_for(&format!("{}/version", grant.path), |code, _| code == 404).await;
     assert_eq!(standby.admin().get(&format!("{}/version", grant.path)).await, 404);
     let tenant = Tenant::logical(grant.path.trim_start_matches("/clusters/"));
@@ -267,19 +268,20 @@ async fn addresses_names_and_resource_quotas_are_assigned_once() {
             json!({"metadata": {"name": format!("s{round}-{side}")},
                 "spec": {"clusterIP": format!("10.0.1.{round}"), "ports": [{"port": 80}]}})
         };
-        assert_eq!(race(&admins, "/api/v1/namespaces/default/services", (0..2).map(service), 422).await.len(), 1);
+        assert_eq!(race(&admins, "/api/v1/namespaces/default/services", (0..2).map(service), 422).await, 1);
 
         let definition = |side| crd(&format!("things{round}x{side}"), &format!("Thing{round}"));
-        let created = race(&admins, CRDS, (0..2).map(definition), 201).await;
+        race(&admins, CRDS, (0..2).map(definition), 201).await;
+        let (_, stored) = admins[0].send("GET", CRDS, Value::Null).await;
         let has_kind = |crd: &&Value| crd["status"]["acceptedNames"]["kind"] == format!("Thing{round}");
-        assert_eq!(created.iter().filter(has_kind).count(), 1, "{created:?}");
+        assert_eq!(stored["items"].as_array().expect("a list").iter().filter(has_kind).count(), 1);
 
         let quota = json!({"metadata": {"name": format!("q{round}")}, "spec": {"hard": {"secrets": "1"}}});
         let namespace = format!("/api/v1/namespaces/n{round}");
         admins[0].create("/api/v1/namespaces", named(&format!("n{round}"))).await;
         admins[0].create(&format!("{namespace}/resourcequotas"), quota).await;
         let secrets = (0..4).map(|number| named(&format!("s{number}")));
-        assert_eq!(race(&admins, &format!("{namespace}/secrets"), secrets, 403).await.len(), 1);
+        assert_eq!(race(&admins, &format!("{namespace}/secrets"), secrets, 403).await, 1);
     }
 }
 
@@ -300,16 +302,14 @@ async fn tenants_have_one_prefix_and_one_limit_on_all_replicas() {
         admin.wait_for(&format!("/api/v1/namespaces/shop-a/{default}"), |code, _| code == 200).await;
     }
     let maps = (0..8).map(|number| named(&format!("m{number}")));
-    assert_eq!(race(&tenants, "/api/v1/namespaces/shop-a/configmaps", maps, 403).await.len(), 2);
+    assert_eq!(race(&tenants, "/api/v1/namespaces/shop-a/configmaps", maps, 403).await, 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_profile_and_its_dependents_are_validated_against_each_other() {
     let (_store, [first, second]) = start().await;
     let (first, second) = (first.admin(), second.admin());
-    let garden = |kind: &str, name: &str, spec: Value| {
-        json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec})
-    };
+    let garden = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec});
     let old = |expires: &str| json!({"version": "1.30.1", "expirationDate": expires});
     let both = json!({"versions": [old("2026-06-01T00:00:00Z"), {"version": "1.31.0"}]});
     let profile = json!({"type": "local", "kubernetes": both,
