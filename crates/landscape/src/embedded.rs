@@ -167,8 +167,12 @@ impl Landscape {
     /// Fails if a request to the API server fails.
     pub async fn ensure_with(&self, definitions: Definitions) -> Result<(), LandscapeError> {
         // Replicas that start together install one after the other.
-        let lock = self.server().store().lock("install", LockMode::Exclusive).await;
-        let _lock = lock.map_err(|error| LandscapeError::Serve(ApiError::unavailable(error.to_string())))?;
+        let _lock = match self.server().store().lock("install", LockMode::Exclusive).await {
+            Ok(lock) => Some(lock),
+            // A full store grants no locks, but must be served so that objects can be deleted.
+            Err(error) if error.is_disk_full() => None,
+            Err(error) => return Err(LandscapeError::Serve(ApiError::unavailable(error.to_string()))),
+        };
         Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure(definitions).await
     }
 

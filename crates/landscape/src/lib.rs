@@ -31,4 +31,4 @@ pub use error::LandscapeError;
 pub use external::{ExternalConfig, ExternalLandscape, LEASE};
 pub use install::definitions::Definitions;
 pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};
-pub use tenants::SYSTEM_TENANT;
+pub use tenants::{SYSTEM_TENANT, clear_cluster_records};

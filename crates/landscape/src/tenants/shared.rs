@@ -16,7 +16,7 @@ use allotment_controllers::framework::{ObjectKey, Term};
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 use allotment_pki::{CertificatePair, PublicKey};
-use allotment_store::{Entry, Expect, LockGuard, LockMode, Revision, StoreError, Tenant as StorageTenant, Write};
+use allotment_store::{Expect, LockGuard, LockMode, Revision, StoreError, Tenant as StorageTenant, Write};
 use async_trait::async_trait;
 use futures::future::{join, join_all};
 use kube::Client;
@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::follower::{Follower, RETRY_INTERVAL, decode, undecodable};
-use super::record::{self, Api, Owner, Patch, RECORDS, Record, Server, TOMBSTONES};
+use super::record::{self, Api, Owner, Patch, RECORDS, Record, Server, TOMBSTONES, deletion};
 use super::{ADMIN, LogicalTenants, NESTED_ISSUER, failed};
 use crate::admission::KeyedLocks;
 use crate::client::{client_of, client_through};
@@ -188,10 +188,6 @@ impl SharedTenants {
             self.follower.log_failure("publish a logical cluster", &error);
         }
     }
-}
-
-fn deletion(entry: &Entry) -> Write {
-    Write::Delete { key: entry.key(&record::tenant()), expect: entry.revision, last: None }
 }
 
 #[async_trait]

@@ -232,6 +232,11 @@ async fn a_lagging_replica_follows_suspension_and_cannot_restore_a_removed_clust
     let error = second.backend.serve("c", server()).await.expect_err("the cluster has a tombstone");
     assert!(error.message.contains("was removed"), "{error}");
     assert!(!store.tenants().await.expect("a list").contains(&Tenant::logical("c")));
+
+    first.backend.serve("d", server()).await.expect("the cluster is served");
+    crate::clear_cluster_records(&store).await.expect("the records are deleted");
+    assert_eq!(second.admin().get("/clusters/d/version").await, 404);
+    second.backend.serve("c", server()).await.expect("the tombstone is gone");
 }
 
 #[tokio::test(start_paused = true)]
@@ -249,6 +254,10 @@ async fn rbac_and_crd_changes_apply_to_the_next_request_on_another_replica() {
         admin.create(CRDS, crd(&format!("things{round}"), &format!("Thing{round}"))).await;
         assert_eq!(second.admin().get(&format!("/apis/example.com/v1/things{round}")).await, 200);
     }
+}
+
+fn garden(kind: &str, name: &str, spec: Value) -> Value {
+    json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
 fn crd(plural: &str, kind: &str) -> Value {
@@ -309,7 +318,6 @@ async fn tenants_have_one_prefix_and_one_limit_on_all_replicas() {
 async fn a_profile_and_its_dependents_are_validated_against_each_other() {
     let (_store, [first, second]) = start().await;
     let (first, second) = (first.admin(), second.admin());
-    let garden = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec});
     let old = |expires: &str| json!({"version": "1.30.1", "expirationDate": expires});
     let both = json!({"versions": [old("2026-06-01T00:00:00Z"), {"version": "1.31.0"}]});
     let profile = json!({"type": "local", "kubernetes": both,
