@@ -12,7 +12,7 @@ use allotment_store::Entry;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use futures::Stream;
+use futures::{Stream, StreamExt as _};
 use http_body::{Body, Frame, SizeHint};
 
 /// Target chunk size in bytes. A list of small objects needs few writes, and a large list is never copied at once.
@@ -24,6 +24,7 @@ type FrameStream = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
 pub struct ResponseBody(Inner);
 
 /// A part of a body.
+#[derive(Clone)]
 pub(crate) enum Segment {
     Bytes(Bytes),
     /// A stored object, starting at a byte offset. It is decompressed just before it is sent, so a long list of large
@@ -99,6 +100,22 @@ impl ResponseBody {
             Inner::Segments(_, remaining) => Some(*remaining),
             Inner::Gzip(..) | Inner::Stream(_) => None,
         }
+    }
+
+    /// Returns a copy of the content, unless it is a stream or longer than `max_bytes`.
+    pub(crate) fn copy(&self, max_bytes: usize) -> Option<Vec<u8>> {
+        let Inner::Segments(segments, remaining) = &self.0 else { return None };
+        (*remaining <= max_bytes)
+            .then(|| segments.iter().map(|segment| segment.clone().into_bytes()).collect::<Vec<_>>().concat())
+    }
+
+    /// Keeps `guard` until a stream is dropped. Any other body drops it at once.
+    #[must_use]
+    pub(crate) fn holding(self, guard: impl Send + 'static) -> Self {
+        let Inner::Stream(frames) = self.0 else { return self };
+        ResponseBody::stream(frames.inspect(move |_| {
+            let _held = &guard;
+        }))
     }
 
     /// Compresses the body with gzip (RFC 1952) as it is sent. Streams are not compressed.

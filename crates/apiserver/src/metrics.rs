@@ -1,19 +1,40 @@
-//! Server metrics in the Prometheus text format. The only labels are the verb and the status class, so clients cannot
-//! increase cardinality.
+//! Server metrics in the Prometheus text format. Every label has a fixed set of values, so clients cannot increase
+//! cardinality.
 
-use std::fmt::Write;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use allotment_store::Usage;
+use prometheus_client::encoding::prometheus_text;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+
+use crate::server::ApiServer;
 
 const VERBS: [&str; 9] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "other"];
-/// Status codes by their first digit: 2xx, 3xx, 4xx, 5xx.
-const CLASSES: usize = 4;
+const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
+/// The status codes that an operator needs to tell apart from other client errors.
+const REJECTIONS: [(u16, &str); 3] = [(401, "Unauthorized"), (403, "Forbidden"), (429, "TooManyRequests")];
+/// In seconds. Most reads take less than a millisecond, and a webhook can take 30 seconds.
+const DURATION_BUCKETS: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0, 30.0];
+/// Maximum time that a scrape waits for the store. Metrics matter most when it is unreachable.
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The server's counters.
-#[derive(Debug, Default)]
+type Labels<const N: usize> = [(&'static str, &'static str); N];
+type Source = Box<dyn Fn() -> String + Send + Sync>;
+
+/// The server's counters. Requests use handles that are created in advance, and look up no labels.
 pub(crate) struct Metrics {
-    requests: [[AtomicU64; CLASSES]; VERBS.len()],
-    in_flight: AtomicI64,
-    panics: AtomicU64,
+    registry: Registry,
+    requests: [[Counter; CLASSES.len()]; VERBS.len()],
+    durations: [Histogram; VERBS.len()],
+    rejections: [Counter; REJECTIONS.len()],
+    in_flight: Gauge,
+    panics: Counter,
+    sources: Mutex<Vec<Source>>,
 }
 
 /// A guard that counts a request as in flight until it is dropped.
@@ -21,87 +42,113 @@ pub(crate) struct InFlight<'a>(&'a Metrics);
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.dec();
+    }
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        let requests = Family::<Labels<2>, Counter>::default();
+        let durations = Family::<Labels<1>, Histogram>::new_with_constructor(|| Histogram::new(DURATION_BUCKETS));
+        let rejections = Family::<Labels<1>, Counter>::default();
+        let mut metrics = Metrics {
+            registry: Registry::with_prefix("apiserver"),
+            requests: VERBS
+                .map(|verb| CLASSES.map(|code| requests.get_or_create_owned(&[("verb", verb), ("code", code)]))),
+            durations: VERBS.map(|verb| durations.get_or_create_owned(&[("verb", verb)])),
+            rejections: REJECTIONS.map(|(_, reason)| rejections.get_or_create_owned(&[("reason", reason)])),
+            in_flight: Gauge::default(),
+            panics: Counter::default(),
+            sources: Mutex::default(),
+        };
+        let Metrics { registry, in_flight, panics, .. } = &mut metrics;
+        registry.register("request", "Requests answered, by verb and class of status code", requests);
+        registry.register("request_duration_seconds", "Time until the response starts, by verb", durations);
+        registry.register("request_rejections", "Requests answered with 401, 403 or 429", rejections);
+        registry.register("current_inflight_requests", "Requests being answered", in_flight.clone());
+        registry.register("request_panics", "Requests whose handling failed unexpectedly", panics.clone());
+        metrics
     }
 }
 
 impl Metrics {
     /// Records the start of a request.
     pub(crate) fn begin(&self) -> InFlight<'_> {
-        self.in_flight.fetch_add(1, Ordering::Relaxed);
+        self.in_flight.inc();
         InFlight(self)
     }
 
     /// Records a completed request.
-    pub(crate) fn record_response(&self, verb: &str, code: u16) {
+    pub(crate) fn record_response(&self, verb: &str, code: u16, duration: Duration) {
         let verb = VERBS.iter().position(|candidate| *candidate == verb).unwrap_or(VERBS.len() - 1);
-        let class = usize::from(code / 100).clamp(2, CLASSES + 1) - 2;
-        self.requests[verb][class].fetch_add(1, Ordering::Relaxed);
+        let class = usize::from(code / 100).clamp(2, CLASSES.len() + 1) - 2;
+        self.requests[verb][class].inc();
+        self.durations[verb].observe(duration.as_secs_f64());
+        if let Some(index) = REJECTIONS.iter().position(|(candidate, _)| *candidate == code) {
+            self.rejections[index].inc();
+        }
     }
 
     /// Records a request whose handler panicked.
     pub(crate) fn panicked(&self) {
-        self.panics.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Renders all metrics in the Prometheus text format.
-    pub(crate) fn text(&self, tenants: usize, revision: u64) -> String {
-        let mut out = String::new();
-        let mut line = |text: std::fmt::Arguments<'_>| {
-            // Writing into a string cannot fail.
-            let _ = writeln!(out, "{text}");
-        };
-        line(format_args!("# HELP apiserver_request_total Requests answered, by verb and class of status code."));
-        line(format_args!("# TYPE apiserver_request_total counter"));
-        for (verb, classes) in VERBS.iter().zip(&self.requests) {
-            for (class, count) in
-                classes.iter().enumerate().map(|(class, count)| (class + 2, count.load(Ordering::Relaxed)))
-            {
-                if count > 0 {
-                    line(format_args!("apiserver_request_total{{verb=\"{verb}\",code=\"{class}xx\"}} {count}"));
-                }
-            }
-        }
-        let gauges = [
-            ("apiserver_current_inflight_requests", "Requests being answered.", self.in_flight.load(Ordering::Relaxed)),
-            ("apiserver_tenants", "Tenants served.", i64::try_from(tenants).unwrap_or(i64::MAX)),
-            ("apiserver_store_revision", "The newest revision.", i64::try_from(revision).unwrap_or(i64::MAX)),
-        ];
-        for (name, help, value) in gauges {
-            line(format_args!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}"));
-        }
-        let panics = self.panics.load(Ordering::Relaxed);
-        let name = "apiserver_request_panics_total";
-        line(format_args!(
-            "# HELP {name} Requests whose handling failed unexpectedly.\n# TYPE {name} counter\n{name} {panics}"
-        ));
-        out
+        self.panics.inc();
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl ApiServer {
+    /// Adds the output of `render` to the server's metrics. It must be in the Prometheus text format.
+    pub fn add_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
+        self.metrics().sources.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(render));
+    }
 
-    #[test]
-    fn counts_requests_by_verb_and_class() {
-        let metrics = Metrics::default();
-        metrics.record_response("get", 200);
-        metrics.record_response("get", 404);
-        metrics.record_response("brew", 599);
-        let running = metrics.begin();
-        let text = metrics.text(3, 7);
-        for line in [
-            "apiserver_request_total{verb=\"get\",code=\"2xx\"} 1",
-            "apiserver_request_total{verb=\"get\",code=\"4xx\"} 1",
-            "apiserver_request_total{verb=\"other\",code=\"5xx\"} 1",
-            "apiserver_current_inflight_requests 1",
-            "apiserver_tenants 3",
-            "apiserver_store_revision 7",
-        ] {
-            assert!(text.lines().any(|candidate| candidate == line), "{line} in\n{text}");
+    /// Renders the metrics in the Prometheus text format. They cover all tenants, so no tenant may see them.
+    pub async fn render_metrics(&self) -> String {
+        let mut current = Registry::with_prefix("apiserver");
+        self.observe_store(&mut current).await;
+        if let Some(log) = self.audit_log() {
+            current.register("audit_event", "Audit events generated", ConstCounter::new(log.generated()));
+            current.register("audit_error", "Audit events that were not written", ConstCounter::new(log.lost()));
         }
-        drop(running);
-        assert!(metrics.text(0, 0).contains("inflight_requests 0"));
+        if let Some(oidc) = self.oidc_authenticator() {
+            let help = "Whether the latest fetch of the OIDC issuer's keys succeeded";
+            current.register("oidc_issuer_up", help, ConstGauge::new(i64::from(oidc.is_issuer_reachable())));
+        }
+        let mut text = String::new();
+        for registry in [&self.metrics().registry, &current] {
+            // Writing into a string cannot fail.
+            let _ = prometheus_text::encode(&mut text, registry);
+        }
+        let sources = self.metrics().sources.lock().unwrap_or_else(PoisonError::into_inner);
+        text.extend(sources.iter().map(|render| render()));
+        text
+    }
+
+    async fn observe_store(&self, registry: &mut Registry) {
+        let store = self.store();
+        let state = async { (store.revision().await.ok(), store.writable().await.is_ok()) };
+        let (revision, is_writable) = tokio::time::timeout(STORE_TIMEOUT, state).await.unwrap_or_default();
+        if let Some(revision) = revision {
+            registry.register("store_revision", "The newest revision", ConstGauge::new(revision.0));
+        }
+        let writable = ConstGauge::new(i64::from(is_writable));
+        registry.register("store_writable", "Whether the store accepts new data", writable);
+
+        let tenants = self.tenants();
+        registry.register("tenants", "Tenants served", ConstGauge::new(tenants.len()));
+        let [objects, bytes] = [(); 2].map(|()| Family::<Labels<1>, Gauge>::default());
+        for (owner, is_platform) in [("platform", true), ("clusters", false)] {
+            let owned = tenants.iter().filter(|state| state.tenant.is_platform() == is_platform);
+            let usage = owned.fold(Usage::default(), |sum, state| sum + store.usage(&state.tenant, &[]));
+            objects.get_or_create(&[("owner", owner)]).set(usage.objects.cast_signed());
+            bytes.get_or_create(&[("owner", owner)]).set(usage.bytes.cast_signed());
+        }
+        registry.register("store_objects", "Stored objects of the platform and of all served clusters", objects);
+        registry.register("store_size_bytes", "Size of the stored objects as uncompressed JSON", bytes);
+
+        if let Some(space) = store.disk_space() {
+            let (available, reserved) = (ConstGauge::new(space.available), ConstGauge::new(space.reserved));
+            registry.register("store_disk_available_bytes", "Disk space that the store can still use", available);
+            registry.register("store_disk_reserved_bytes", "Disk space below which new data is rejected", reserved);
+        }
     }
 }

@@ -216,8 +216,7 @@ fn paths(cx: &Context) -> Value {
 }
 
 async fn metrics(cx: &Context) -> Response<ResponseBody> {
-    let revision = cx.server.store().revision().await.unwrap_or_default();
-    let text = cx.server.metrics().text(cx.server.tenants().len(), revision.0);
+    let text = cx.server.render_metrics().await;
     response(200, "text/plain; version=0.0.4; charset=utf-8", ResponseBody::full(text))
 }
 

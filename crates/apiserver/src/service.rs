@@ -24,8 +24,10 @@ use http::{Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::BodyExt;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use crate::audit::{AUDIT_ID, Audit, audit_id};
 use crate::auth::{self, Attributes, Decision, UserInfo};
 use crate::body::ResponseBody;
 use crate::endpoints::render::{Rendered, encoded};
@@ -171,7 +173,7 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let _running = server.metrics().begin();
+    let (_running, started) = (server.metrics().begin(), Instant::now());
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let is_shared = server.store().is_shared();
@@ -185,19 +187,20 @@ where
         server.wait_for_startup(&tenant).await;
         state = server.tenant(&tenant);
     }
+    let mut audit = Audit::begin(server, &tenant, &parts, &info);
     let mut response = match (caught_up, state) {
         (Err(error), _) => status_response(&error, errors_accept(&parts)),
         (Ok(()), None) => not_served(server, &tenant, &parts),
         (Ok(()), Some(state)) => {
-            let work = serve_tenant(server, Arc::clone(&state), &parts, info, &query, body);
+            let work = serve_tenant(server, Arc::clone(&state), &parts, info, &query, body, &mut audit);
             state.run_until_removed(work).await.unwrap_or_else(|| not_served(server, &tenant, &parts))
         }
     };
     if is_shared {
         response = Box::pin(replicas::confirm(server, &tenant, &parts, response)).await;
     }
-    server.metrics().record_response(verb, response.status().as_u16());
-    finish(server, &parts, response)
+    server.metrics().record_response(verb, response.status().as_u16(), started.elapsed());
+    finish(server, &parts, audit.responded(response))
 }
 
 /// Returns a request's tenant and the remaining path. Returns `None` if the connection is bound to another tenant.
@@ -246,12 +249,13 @@ async fn serve_tenant<B>(
     info: RequestInfo,
     query: &Query,
     body: B,
+    audit: &mut Audit,
 ) -> Response<ResponseBody>
 where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let user = match authenticate_and_authorize(server, &tenant, parts, &info).await {
+    let user = match authenticate_and_authorize(server, &tenant, parts, &info, audit).await {
         Ok(user) => user,
         Err(error) => return status_response(&error, errors_accept(parts)),
     };
@@ -259,7 +263,7 @@ where
     let user_agent = text(&parts.headers, &header::USER_AGENT).unwrap_or_default();
     cx.manager = endpoints::manager_name(query.text("fieldManager"), user_agent);
     let mut response = if cx.info.is_resource {
-        match serve_resource(&cx, parts, query, body).await {
+        match serve_resource(&cx, parts, query, body, audit).await {
             Ok(response) => response,
             Err(ResourceError::UnknownPath) => plain_not_found(),
             Err(ResourceError::Status(error)) => status_response(&error, errors_accept(parts)),
@@ -277,20 +281,27 @@ pub(crate) async fn authenticate_and_authorize(
     tenant: &TenantState,
     parts: &Parts,
     info: &RequestInfo,
+    audit: &mut Audit,
 ) -> Result<Arc<UserInfo>, ApiError> {
     let authenticated = match parts.extensions.get::<UserInfo>() {
-        Some(user) => Arc::new(user.clone()),
-        None => auth::authenticate(server, tenant, parts).await?.ok_or_else(ApiError::unauthorized)?,
+        Some(user) => Ok(Arc::new(user.clone())),
+        None => {
+            auth::authenticate(server, tenant, parts).await.and_then(|user| user.ok_or_else(ApiError::unauthorized))
+        }
     };
+    audit.authenticated(authenticated.as_deref().ok(), info);
+    let authenticated = authenticated?;
     // An authenticated user counts even if authorization fails. An anonymous user never does.
     if authenticated.name != auth::USER_ANONYMOUS
         && let Some(connection) = parts.extensions.get::<Arc<ConnectionState>>()
     {
         connection.mark_authenticated();
     }
-    let user = auth::impersonate(server, tenant, authenticated, parts, info).await?;
+    let user = auth::impersonate(server, tenant, authenticated, parts, info, audit).await?;
     let attributes = Attributes { user: &user, request: info, verb: info.verb };
-    match auth::authorize(server, tenant, &attributes).await {
+    let decision = auth::authorize(server, tenant, &attributes).await;
+    audit.authorized(&decision);
+    match decision {
         Decision::Allow { .. } => Ok(user),
         Decision::NoOpinion { reason } => Err(auth::forbidden(&attributes, &reason)),
     }
@@ -315,6 +326,7 @@ async fn serve_resource<B>(
     parts: &Parts,
     query: &Query,
     body: B,
+    audit: &mut Audit,
 ) -> Result<Response<ResponseBody>, ResourceError>
 where
     B: Body<Data = Bytes> + Send + 'static,
@@ -342,6 +354,7 @@ where
     let call = Call { cx, parts, resource: &resource, query, accept, content_type, body };
     endpoints::wait_for_default_account(cx, &resource).await?;
     cx.slot.hold(acquire_seat(cx).await?);
+    audit.received_body(&call);
     let Rendered { code, content_type, body } = endpoints::handle(&call).await?;
     Ok(response(code, content_type, body))
 }
@@ -477,10 +490,10 @@ pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
 fn finish(server: &ApiServer, parts: &Parts, response: Response<ResponseBody>) -> Response<ResponseBody> {
     let (mut head, mut body) = response.into_parts();
     let headers = &mut head.headers;
-    if let Ok(mut id) = HeaderValue::from_str(&server.entropy().uid()) {
+    if let Some(mut id) = headers.remove(AUDIT_ID).or_else(|| audit_id(server, parts)) {
         // The ID is not secret, but it never repeats. Keep it from evicting useful HPACK table entries (RFC 7541).
         id.set_sensitive(true);
-        headers.insert(HeaderName::from_static("audit-id"), id);
+        headers.insert(AUDIT_ID, id);
     }
     if !headers.contains_key(header::CACHE_CONTROL) {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache, private"));

@@ -3,6 +3,7 @@
 
 mod admission;
 mod api_services;
+mod audit;
 mod authorization;
 mod background;
 mod certificates;
@@ -13,6 +14,8 @@ mod fixture;
 mod flow_control;
 mod hostile;
 mod kinds;
+mod metrics;
+mod oidc;
 mod openapi;
 mod quota;
 mod resource_quota;

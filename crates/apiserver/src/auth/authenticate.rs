@@ -1,4 +1,4 @@
-//! Authenticates requests by client certificate, static token or service account token.
+//! Authenticates requests by client certificate, static token, service account token or ID token.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +13,7 @@ use http::request::Parts;
 use jiff::Timestamp;
 
 use super::user::GROUP_AUTHENTICATED;
-use super::{PeerCertificates, ServiceAccountIssuer, UserInfo};
+use super::{PeerCertificates, ServiceAccountIssuer, UserInfo, oidc};
 use crate::server::{ApiServer, TenantState};
 use crate::status::ApiError;
 
@@ -37,7 +37,7 @@ const MAX_PAYLOAD: usize = 64 * 1024;
 pub(super) enum TokenRejection {
     /// No authenticator recognizes the token.
     Unknown,
-    /// The token is a service account token but is not valid.
+    /// The token is a service account token or an ID token but is not valid.
     Invalid(String),
     /// A store lookup failed.
     Failed(ApiError),
@@ -165,6 +165,7 @@ pub(super) async fn next_expiry(
             seconds.extend(object.and_then(|object| object.deleted_at).map(|at| at + DELETION_LEEWAY_SECS + 1));
         }
     }
+    seconds.extend(bearer_token(parts).and_then(|token| oidc::expiry(server, tenant, token)));
     let times = seconds.into_iter().filter_map(|second| Timestamp::from_second(second).ok());
     Ok(times.filter(|time| *time > now).min().unwrap_or(Timestamp::MAX))
 }
@@ -231,6 +232,19 @@ pub(super) async fn authenticate_token(
     if let Some(user) = tenant.access.static_token(token) {
         return Ok(AuthenticatedToken { user: user.clone(), audiences: audiences.to_vec() });
     }
+    match authenticate_service_account(server, tenant, token, audiences).await {
+        // Boxed, so that the futures of other requests stay small.
+        Err(TokenRejection::Unknown) => Box::pin(oidc::authenticate(server, tenant, token, audiences)).await,
+        result => result,
+    }
+}
+
+async fn authenticate_service_account(
+    server: &ApiServer,
+    tenant: &TenantState,
+    token: &str,
+    audiences: &[String],
+) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
     let claims = verified_claims(tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.

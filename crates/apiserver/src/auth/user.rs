@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use allotment_machinery::json::{Map, Value};
+
 /// The group of all authenticated users.
 pub const GROUP_AUTHENTICATED: &str = "system:authenticated";
 /// The group of unauthenticated users.
@@ -68,6 +70,26 @@ impl UserInfo {
     /// Returns whether the user belongs to `group`.
     pub fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|name| name == group)
+    }
+
+    /// Renders the identity as an `authentication.k8s.io/v1` UserInfo.
+    pub(crate) fn to_object(&self) -> Map {
+        let list = |items: &[String]| Value::Array(items.iter().map(|item| item.as_str().into()).collect());
+        let mut out = Map::new();
+        for (field, text) in [("username", &self.name), ("uid", &self.uid)] {
+            if !text.is_empty() {
+                out.insert(field, text.as_str());
+            }
+        }
+        if !self.groups.is_empty() {
+            out.insert("groups", list(&self.groups));
+        }
+        let visible = self.extra.iter().filter(|(key, _)| *key != EXTRA_IN_PROCESS);
+        let extra: Map = visible.map(|(key, values)| (key.clone(), list(values))).collect();
+        if !extra.is_empty() {
+            out.insert("extra", extra);
+        }
+        out
     }
 
     pub(crate) fn add_group(&mut self, group: &str) {

@@ -16,6 +16,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::authenticate::{bound_objects, next_expiry, token_claims};
 use super::watchers::{Dependency, Subscription};
 use super::{PeerCertificates, UserInfo};
+use crate::audit::Audit;
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, TenantState};
 use crate::service::authenticate_and_authorize;
@@ -92,7 +93,7 @@ impl WatchGuard {
         // Read the clock first, so that an expiry during the check causes another one.
         let now = server.clock().now();
         let check = async {
-            authenticate_and_authorize(server, tenant, credentials, info).await?;
+            authenticate_and_authorize(server, tenant, credentials, info, &mut Audit::default()).await?;
             next_expiry(server, tenant, credentials, now).await
         };
         let removed = || ApiError::unavailable("the cluster is no longer served");

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -32,6 +33,8 @@ pub struct ConnectionState {
     unread: Duration,
     /// Cancelled to free the slot for a new connection.
     pub(super) evicted: CancellationToken,
+    /// The client's address, once the connection has been accepted.
+    pub(super) peer: OnceLock<IpAddr>,
     state: Mutex<State>,
     /// Counts against the connection limit.
     _permit: OwnedSemaphorePermit,
@@ -84,6 +87,7 @@ impl ConnectionState {
             body: limits.body,
             unread: limits.unread,
             evicted: CancellationToken::new(),
+            peer: OnceLock::new(),
             state: Mutex::new(State {
                 authenticated: false,
                 idle_since: opened,
@@ -102,6 +106,10 @@ impl ConnectionState {
     /// evicted after unauthenticated ones.
     pub fn mark_authenticated(&self) {
         self.lock().authenticated = true;
+    }
+
+    pub(crate) fn peer(&self) -> Option<IpAddr> {
+        self.peer.get().copied()
     }
 
     /// Returns the timeout for reading a request body.

@@ -167,6 +167,7 @@ struct Server<A> {
 
 impl<A: RequestHandler> Server<A> {
     async fn serve_connection(&self, stream: TcpStream, from: SocketAddr, slot: Slot) {
+        slot.state.peer.get_or_init(|| from.ip().to_canonical());
         // Disable Nagle's algorithm, so small responses are not delayed.
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, self.limits.stalled);

@@ -4,6 +4,7 @@ mod admission;
 mod cache_sync;
 mod context;
 mod flow_control;
+mod hooks;
 mod lifecycle;
 mod options;
 mod quota;
@@ -115,6 +116,7 @@ struct Shared {
     /// Deduplicates CRD schemas across tenants.
     interner: Arc<Interner>,
     metrics: Metrics,
+    hooks: hooks::Hooks,
     aggregation: Aggregation,
     /// The cached OpenAPI documents of all tenants.
     documents: DocumentCache,
@@ -157,6 +159,7 @@ impl ApiServer {
                 synced: cache_sync::SyncedRevision::default(),
                 interner: Arc::default(),
                 metrics: Metrics::default(),
+                hooks: hooks::Hooks::default(),
                 aggregation: Aggregation::default(),
                 documents: DocumentCache::default(),
                 discovery_cache: discovery::DocumentCache::default(),
@@ -226,6 +229,7 @@ impl ApiServer {
         if tokio::time::timeout(STOP_TIMEOUT, self.shared.tasks.wait()).await.is_err() {
             tracing::warn!(tasks = self.shared.tasks.len(), "the server stopped while requests were still running");
         }
+        self.flush_audit_log().await;
     }
 
     pub(crate) fn options(&self) -> &ServerOptions {

@@ -186,7 +186,7 @@ async fn handler_panic_returns_500_and_is_isolated() {
     for name in ["one", "two"] {
         assert_eq!(service.handle(create(name)).await.expect("infallible").status(), 201, "{name}");
     }
-    assert!(server.metrics().text(1, 1).contains("apiserver_request_panics_total 2"));
+    assert!(server.render_metrics().await.contains("apiserver_request_panics_total 2"));
     let fatal_error = tokio::time::timeout(Duration::from_millis(10), server.fatal_error()).await;
     assert!(fatal_error.is_err(), "the server must keep running: {fatal_error:?}");
     tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");

@@ -14,7 +14,7 @@ static SYSTEM_ROOTS: LazyLock<Arc<RootCertStore>> =
     LazyLock::new(|| root_store(&rustls_native_certs::load_native_certs().certs));
 
 /// Builds the configuration that trusts the PEM certificates in `ca_bundle`, or the host's CAs if it is blank.
-pub(super) fn client_config(ca_bundle: &[u8]) -> Result<Arc<ClientConfig>, &'static str> {
+pub(crate) fn client_config(ca_bundle: &[u8]) -> Result<Arc<ClientConfig>, &'static str> {
     let bundle: Vec<_> = CertificateDer::pem_slice_iter(ca_bundle).map_while(Result::ok).collect();
     let (roots, no_roots) = if ca_bundle.trim_ascii().is_empty() {
         (Arc::clone(&SYSTEM_ROOTS), "clientConfig has no caBundle, and the API server's host has no root certificates")

@@ -17,6 +17,7 @@ use super::user::{
     service_account_groups, split_service_account,
 };
 use super::{Attributes, Decision, UserInfo, authorize, forbidden};
+use crate::audit::Audit;
 use crate::builtin::{Errors, validate_domain_prefixed_path};
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, TenantState};
@@ -35,6 +36,7 @@ pub(crate) async fn impersonate(
     user: Arc<UserInfo>,
     parts: &Parts,
     info: &RequestInfo,
+    audit: &mut Audit,
 ) -> Result<Arc<UserInfo>, ApiError> {
     let Some(requested) = headers::requested_user(&parts.headers)? else { return Ok(user) };
     let cache = &tenant.access.impersonation_modes;
@@ -50,7 +52,9 @@ pub(crate) async fn impersonate(
             }
             Ok(()) => {
                 cache.set(&user.name, mode);
-                return Ok(Arc::new(with_implied_groups(requested, mode)));
+                let impersonated = with_implied_groups(requested, mode);
+                audit.impersonated(&impersonated, mode.is_constrained().then(|| mode.verb()));
+                return Ok(Arc::new(impersonated));
             }
             Err(error) => first_error = first_error.or(Some(error)),
         }

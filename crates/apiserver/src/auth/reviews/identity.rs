@@ -4,10 +4,8 @@ use allotment_machinery::json::{Map, Value};
 use async_trait::async_trait;
 
 use super::{AUTHENTICATION, list, review_response, strings, text};
-use crate::auth::UserInfo;
 use crate::auth::authenticate::{TokenRejection, authenticate_token};
 use crate::auth::token::format_time;
-use crate::auth::user::EXTRA_IN_PROCESS;
 use crate::registry::Connect;
 use crate::server::Context;
 use crate::status::ApiError;
@@ -22,7 +20,7 @@ impl Connect for SelfSubjectReview {
         let mut metadata = Map::new();
         metadata.insert("creationTimestamp", format_time(cx.server.clock().now()));
         let mut status = Map::new();
-        status.insert("userInfo", user_info(&cx.user));
+        status.insert("userInfo", cx.user.to_object());
         let mut object = Map::new();
         object.insert("metadata", metadata);
         Ok(review_response("SelfSubjectReview", AUTHENTICATION, &Value::Object(object), status))
@@ -50,7 +48,7 @@ impl Connect for TokenReview {
         match authenticate_token(&cx.server, &cx.tenant, token, &audiences).await {
             Ok(authenticated) => {
                 status.insert("authenticated", true);
-                status.insert("user", user_info(&authenticated.user));
+                status.insert("user", authenticated.user.to_object());
                 if !authenticated.audiences.is_empty() {
                     status.insert("audiences", list(authenticated.audiences));
                 }
@@ -63,22 +61,4 @@ impl Connect for TokenReview {
         }
         Ok(review_response("TokenReview", AUTHENTICATION, &object, status))
     }
-}
-
-fn user_info(user: &UserInfo) -> Map {
-    let mut out = Map::new();
-    for (field, text) in [("username", &user.name), ("uid", &user.uid)] {
-        if !text.is_empty() {
-            out.insert(field, text.as_str());
-        }
-    }
-    if !user.groups.is_empty() {
-        out.insert("groups", list(user.groups.iter().cloned()));
-    }
-    let visible = user.extra.iter().filter(|(key, _)| *key != EXTRA_IN_PROCESS);
-    let extra: Map = visible.map(|(key, values)| (key.clone(), Value::Array(list(values.iter().cloned())))).collect();
-    if !extra.is_empty() {
-        out.insert("extra", extra);
-    }
-    out
 }

@@ -80,7 +80,7 @@ fn failures(policy: &Policy, evaluator: &mut Evaluator<'_>) -> Result<Vec<Failur
             Err(error) => failures.extend(Failure::of_error(policy, error, false)),
         }
     }
-    // There is no audit log, so only the errors of these expressions have an effect.
+    // Audit events do not include these annotations, so only the errors of these expressions have an effect.
     for annotation in &policy.audit_annotations {
         failures.extend(evaluator.value(annotation).err().and_then(|error| Failure::of_error(policy, error, true)));
     }

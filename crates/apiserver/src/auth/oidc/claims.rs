@@ -1,0 +1,76 @@
+//! Validates the claims of an ID token and maps them to a user.
+
+use allotment_machinery::json::Value;
+
+use super::OidcConfig;
+use crate::auth::{GROUP_AUTHENTICATED, UserInfo};
+
+/// How far the issuer's clock may be ahead for the `nbf` claim, as in kube-apiserver. `exp` has no leeway.
+const NOT_BEFORE_LEEWAY_SECS: i64 = 60;
+/// The prefixes of the users and groups to which Kubernetes and kubeadm give privileges.
+const RESERVED_PREFIXES: [&str; 2] = ["system:", "kubeadm:"];
+
+/// Returns the user of a token whose issuer and signature have been verified. Errors quote no claim's value.
+pub(super) fn user(config: &OidcConfig, claims: &Value, now: i64) -> Result<UserInfo, String> {
+    validate(config, claims, now)?;
+    let claim = config.username_claim.as_str();
+    let value = claims.get(claim).and_then(Value::as_str).filter(|value| !value.is_empty());
+    let name =
+        config.username(value.ok_or_else(|| format!("the user name claim {claim:?} is missing or not a string"))?);
+    if claim == "email" && claims.get("email_verified").is_some_and(|verified| verified.as_bool() != Some(true)) {
+        return Err("email not verified".to_owned());
+    }
+    if is_reserved(&name) {
+        return Err("the user name has a reserved prefix".to_owned());
+    }
+    let mut user = UserInfo { name, groups: groups(config, claims)?, ..UserInfo::default() };
+    user.add_group(GROUP_AUTHENTICATED);
+    Ok(user)
+}
+
+pub(super) fn is_reserved(name: &str) -> bool {
+    RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Reads a NumericDate, which may have a fraction.
+pub(super) fn seconds(value: &Value) -> Option<i64> {
+    match value {
+        Value::Number(number) => Some(number.as_f64() as i64),
+        _ => None,
+    }
+}
+
+fn validate(config: &OidcConfig, claims: &Value, now: i64) -> Result<(), String> {
+    if !claims.get("aud").and_then(strings).is_some_and(|audiences| audiences.contains(&config.client_id.as_str())) {
+        return Err(format!("the token is not for the audience {:?}", config.client_id));
+    }
+    if claims.get("exp").and_then(seconds).is_none_or(|expiry| expiry <= now) {
+        return Err("the token has expired".to_owned());
+    }
+    if claims.get("nbf").is_some_and(|nbf| seconds(nbf).is_none_or(|start| start > now + NOT_BEFORE_LEEWAY_SECS)) {
+        return Err("the token is not valid yet".to_owned());
+    }
+    for (claim, value) in &config.required_claims {
+        if claims.get(claim).and_then(Value::as_str) != Some(value.as_str()) {
+            return Err(format!("the required claim {claim:?} is missing or has another value"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the prefixed groups. Reserved ones are dropped, so adding a user to such a group cannot lock them out.
+fn groups(config: &OidcConfig, claims: &Value) -> Result<Vec<String>, String> {
+    let claim = config.groups_claim.as_str();
+    let Some(value) = claims.get(claim).filter(|value| !claim.is_empty() && !value.is_null()) else {
+        return Ok(Vec::new());
+    };
+    let names =
+        strings(value).ok_or_else(|| format!("the groups claim {claim:?} is not a string or a list of strings"))?;
+    let prefixed = names.into_iter().map(|name| format!("{}{name}", config.groups_prefix));
+    Ok(prefixed.filter(|group| !is_reserved(group)).collect())
+}
+
+/// Reads a string or a list of strings.
+fn strings(value: &Value) -> Option<Vec<&str>> {
+    value.as_array().unwrap_or(std::slice::from_ref(value)).iter().map(Value::as_str).collect()
+}

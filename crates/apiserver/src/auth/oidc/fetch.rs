@@ -1,0 +1,102 @@
+//! Fetches the issuer's discovery document and key set over HTTPS.
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_machinery::json::{self, Value};
+use bytes::Bytes;
+use http::{Request, Uri, header};
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use rustls_pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::{OidcConfig, OidcConfigError};
+use crate::webhook;
+
+/// Maximum time for one document, from name resolution to the last byte.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum size of a document. Real ones have a few kilobytes.
+const MAX_DOCUMENT_BYTES: usize = 1 << 20;
+const HTTPS_PORT: u16 = 443;
+
+type Cause = Box<dyn Error + Send + Sync>;
+
+/// A failure to obtain the issuer's keys.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FetchError {
+    #[error("GET {url}: {cause}")]
+    Request { url: String, cause: Cause },
+    #[error("the issuer calls itself {0:?}; --oidc-issuer-url must be exactly that")]
+    OtherIssuer(String),
+    #[error("the discovery document has no jwks_uri that starts with https://")]
+    NoKeysUrl,
+}
+
+/// A client for the issuer. The operator chooses the issuer, so its address is not restricted like a webhook's.
+#[derive(Debug)]
+pub(super) struct IssuerClient {
+    issuer_url: String,
+    tls: Arc<ClientConfig>,
+}
+
+impl IssuerClient {
+    pub(super) fn new(config: &OidcConfig) -> Result<Self, OidcConfigError> {
+        let (tls, cause) = match &config.ca_pem {
+            // A blank bundle would select the host's CAs.
+            Some(pem) if pem.trim_ascii().is_empty() => (None, "the file is empty"),
+            Some(pem) => (webhook::client_config(pem).ok(), "the file contains no PEM certificate"),
+            None => (webhook::client_config(&[]).ok(), "is required, because this host has no root certificates"),
+        };
+        let tls = tls.ok_or_else(|| OidcConfigError { flag: "ca-file", cause: cause.to_owned() })?;
+        Ok(IssuerClient { issuer_url: config.issuer_url.clone(), tls })
+    }
+
+    /// Returns the JSON Web Key Set. Discovery runs every time, so the issuer can move its keys.
+    pub(super) async fn fetch_keys(&self) -> Result<Value, FetchError> {
+        let base = self.issuer_url.trim_end_matches('/');
+        let discovery = self.get(&format!("{base}/.well-known/openid-configuration")).await?;
+        let field = |name: &str| discovery.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+        match (field("issuer"), field("jwks_uri")) {
+            (issuer, _) if issuer != self.issuer_url => Err(FetchError::OtherIssuer(issuer)),
+            (_, url) if url.starts_with("https://") => self.get(&url).await,
+            _ => Err(FetchError::NoKeysUrl),
+        }
+    }
+
+    async fn get(&self, url: &str) -> Result<Value, FetchError> {
+        let result = tokio::time::timeout(FETCH_TIMEOUT, self.exchange(url)).await;
+        let result = result.unwrap_or_else(|_| Err("timed out".into()));
+        result.map_err(|cause| FetchError::Request { url: url.to_owned(), cause })
+    }
+
+    async fn exchange(&self, url: &str) -> Result<Value, Cause> {
+        let uri: Uri = url.parse()?;
+        let host = webhook::host(&uri);
+        let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(HTTPS_PORT))).await?;
+        let name = ServerName::try_from(host.to_owned())?;
+        let stream = TlsConnector::from(Arc::clone(&self.tls)).connect(name, stream).await?;
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        let request = Request::get(uri.path_and_query().map_or("/", |target| target.as_str()))
+            .header(header::HOST, uri.authority().map_or("", |authority| authority.as_str()))
+            .header(header::USER_AGENT, "allot")
+            .header(header::ACCEPT, "application/json, application/jwk-set+json")
+            .body(Empty::<Bytes>::new())?;
+        let document = async {
+            let response = sender.send_request(request).await?;
+            if !response.status().is_success() {
+                return Err(Cause::from(format!("the issuer responded with {}", response.status())));
+            }
+            let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES).collect().await?.to_bytes();
+            json::parse(&body).map_err(|_| Cause::from("the response is not JSON"))
+        };
+        tokio::select! {
+            biased;
+            document = document => document,
+            Err(error) = connection => Err(error.into()),
+        }
+    }
+}

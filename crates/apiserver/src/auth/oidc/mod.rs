@@ -1,0 +1,139 @@
+//! Authenticates OpenID Connect ID tokens, as kube-apiserver does with its `--oidc-*` flags.
+//!
+//! # Guarantees
+//! - Only the platform accepts ID tokens. A logical cluster never does.
+//! - A token never yields a user or group that Kubernetes reserves, such as `system:masters`.
+//! - Keys are fetched in the background. Only a request whose token matches no known key waits for the issuer.
+
+mod claims;
+mod config;
+mod fetch;
+mod keys;
+
+use std::sync::Arc;
+
+use allotment_machinery::json::{self, Value};
+use allotment_store::Tenant;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::Algorithm;
+
+pub use config::{OidcConfig, OidcConfigError};
+use fetch::IssuerClient;
+use keys::KeySet;
+
+use super::UserInfo;
+use super::authenticate::{AuthenticatedToken, TokenRejection};
+use crate::server::{ApiServer, TenantState};
+
+/// Maximum length of a token, in bytes. It leaves room for about a thousand groups.
+const MAX_TOKEN_BYTES: usize = 64 * 1024;
+
+/// The authenticator for the ID tokens of one issuer.
+#[derive(Debug)]
+pub struct OidcAuthenticator {
+    config: OidcConfig,
+    algorithms: Vec<Algorithm>,
+    keys: KeySet,
+}
+
+impl OidcAuthenticator {
+    /// Creates an authenticator without contacting the issuer.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid.
+    pub fn new(config: OidcConfig) -> Result<Self, OidcConfigError> {
+        config.validate()?;
+        let algorithms = config.algorithms()?;
+        let keys = KeySet::new(IssuerClient::new(&config)?);
+        Ok(OidcAuthenticator { config, algorithms, keys })
+    }
+
+    /// Keeps the issuer's keys current until the server stops.
+    pub(crate) async fn run(self: Arc<Self>, server: ApiServer) {
+        // A watch must end if the key of its token was withdrawn.
+        let on_change = || {
+            if let Some(platform) = server.tenant(&Tenant::platform()) {
+                platform.access.watchers.notify_all();
+            }
+        };
+        server.stopping().run_until_cancelled(self.keys.run(server.clock().as_ref(), on_change)).await;
+    }
+
+    /// Returns whether the latest attempt to fetch the issuer's keys succeeded.
+    pub(crate) fn is_issuer_reachable(&self) -> bool {
+        self.keys.is_current()
+    }
+
+    async fn verify(&self, server: &ApiServer, token: &Jwt<'_>) -> Result<UserInfo, String> {
+        let algorithm = token.header.get("alg").and_then(Value::as_str).and_then(|name| name.parse().ok());
+        let Some(algorithm) = algorithm.filter(|algorithm| self.algorithms.contains(algorithm)) else {
+            return Err(format!("the signing algorithm is not one of --oidc-signing-algs {:?}", self.algorithms));
+        };
+        if token.header.get("crit").is_some() {
+            return Err("the token requires JWS extensions, which are not supported".to_owned());
+        }
+        if !self.keys.verifies(token, algorithm) {
+            self.keys.refresh(server.clock().as_ref()).await;
+            if !self.keys.verifies(token, algorithm) {
+                return Err(match self.keys.is_current() {
+                    true => "no key of the issuer matches the signature".to_owned(),
+                    false => "the issuer's keys cannot be fetched; see the server's log".to_owned(),
+                });
+            }
+        }
+        claims::user(&self.config, &token.claims, server.clock().now().as_second())
+    }
+}
+
+/// Authenticates an ID token. Like every token without a Kubernetes audience, it is valid for the API audiences.
+pub(super) async fn authenticate(
+    server: &ApiServer,
+    tenant: &TenantState,
+    token: &str,
+    audiences: &[String],
+) -> Result<AuthenticatedToken, TokenRejection> {
+    let (authenticator, token) = claimed_by(server, tenant, token).ok_or(TokenRejection::Unknown)?;
+    let own = tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences()).unwrap_or_default();
+    let matching: Vec<String> = audiences.iter().filter(|audience| own.contains(audience)).cloned().collect();
+    if matching.is_empty() && !audiences.is_empty() {
+        return Err(TokenRejection::Unknown);
+    }
+    let user = authenticator.verify(server, &token).await;
+    let user = user.map_err(|cause| TokenRejection::Invalid(format!("oidc: {cause}")))?;
+    Ok(AuthenticatedToken { user, audiences: matching })
+}
+
+/// Returns the Unix second at which an ID token claims to expire.
+pub(super) fn expiry(server: &ApiServer, tenant: &TenantState, token: &str) -> Option<i64> {
+    claims::seconds(claimed_by(server, tenant, token)?.1.claims.get("exp")?)
+}
+
+/// Returns the authenticator and the parsed token if the tenant trusts the issuer that the token names.
+fn claimed_by<'a>(
+    server: &'a ApiServer,
+    tenant: &TenantState,
+    token: &'a str,
+) -> Option<(&'a OidcAuthenticator, Jwt<'a>)> {
+    let authenticator = server.oidc_authenticator().filter(|_| tenant.tenant.is_platform())?;
+    let token = Jwt::parse(token)?;
+    (token.claims.get("iss")?.as_str()? == authenticator.config.issuer_url).then_some((authenticator, token))
+}
+
+/// A JSON Web Token whose signature has not been verified.
+struct Jwt<'a> {
+    header: Value,
+    claims: Value,
+    /// The encoded header and claims, which the signature covers.
+    signed: &'a str,
+    signature: &'a str,
+}
+
+impl<'a> Jwt<'a> {
+    fn parse(token: &'a str) -> Option<Self> {
+        let (signed, signature) = token.rsplit_once('.').filter(|_| token.len() <= MAX_TOKEN_BYTES)?;
+        let (header, claims) = signed.split_once('.')?;
+        let decode = |part: &str| json::parse(&URL_SAFE_NO_PAD.decode(part).ok()?).ok();
+        Some(Jwt { header: decode(header)?, claims: decode(claims)?, signed, signature })
+    }
+}

@@ -1,0 +1,58 @@
+//! The optional parts of a server that its owner sets before it accepts connections.
+
+use std::sync::{Arc, OnceLock};
+
+use allotment_store::Tenant;
+
+use super::ApiServer;
+use crate::audit::AuditLog;
+use crate::auth::OidcAuthenticator;
+
+type TenantNames = Box<dyn Fn(&Tenant) -> Option<String> + Send + Sync>;
+
+#[derive(Default)]
+pub(super) struct Hooks {
+    oidc: OnceLock<Arc<OidcAuthenticator>>,
+    audit_log: OnceLock<Option<AuditLog>>,
+    tenant_names: OnceLock<TenantNames>,
+}
+
+impl ApiServer {
+    /// Makes the platform accept ID tokens, and starts fetching the issuer's keys. Only the first authenticator is used.
+    pub fn set_oidc_authenticator(&self, authenticator: Option<Arc<OidcAuthenticator>>) {
+        if let Some(authenticator) = authenticator
+            && self.shared.hooks.oidc.set(Arc::clone(&authenticator)).is_ok()
+        {
+            self.spawn_critical("the OIDC key refresh", authenticator.run(self.clone()));
+        }
+    }
+
+    /// Sets the audit log of all tenants, if there is one. Only the first call has an effect.
+    pub fn set_audit_log(&self, log: Option<AuditLog>) {
+        self.shared.hooks.audit_log.get_or_init(|| log);
+    }
+
+    /// Sets the source of the names that audit events give logical clusters. Only the first call has an effect.
+    pub fn set_tenant_names(&self, name: impl Fn(&Tenant) -> Option<String> + Send + Sync + 'static) {
+        self.shared.hooks.tenant_names.get_or_init(|| Box::new(name));
+    }
+
+    /// Waits until the audit events so far are written. [`ApiServer::stop`] does this too.
+    pub async fn flush_audit_log(&self) {
+        if let Some(log) = self.audit_log() {
+            log.flush().await;
+        }
+    }
+
+    pub(crate) fn oidc_authenticator(&self) -> Option<&OidcAuthenticator> {
+        self.shared.hooks.oidc.get().map(Arc::as_ref)
+    }
+
+    pub(crate) fn audit_log(&self) -> Option<&AuditLog> {
+        self.shared.hooks.audit_log.get()?.as_ref()
+    }
+
+    pub(crate) fn tenant_name(&self, tenant: &Tenant) -> Option<String> {
+        self.shared.hooks.tenant_names.get()?(tenant)
+    }
+}
