@@ -5,6 +5,7 @@ use std::sync::Arc;
 use allotment_core::placement::Strategy;
 use allotment_pki::KeySource;
 use kube::Client;
+use prometheus_client::encoding::prometheus_text;
 
 use crate::controlplanes::{self, ControlPlaneOptions};
 use crate::framework::{Controllers, Env, Registry, Tasks};
@@ -94,6 +95,18 @@ impl ControllersBuilder {
     pub fn default_areas(self, settings: &Settings, providers: ProviderRegistry) -> Self {
         let builder = self.requests(settings, providers);
         if settings.without_catalog { builder } else { builder.catalog() }
+    }
+}
+
+impl Controllers {
+    /// Renders the metrics of the controllers and of the objects in their caches, in the Prometheus text format.
+    pub fn render_metrics(&self) -> String {
+        let (mut registry, mut text) = (prometheus_client::registry::Registry::with_prefix("allot"), String::new());
+        self.observe_reconciles(&mut registry);
+        requests::metrics::observe(self, &mut registry);
+        // Writing into a string cannot fail.
+        let _ = prometheus_text::encode(&mut text, &registry);
+        text
     }
 }
 

@@ -54,6 +54,13 @@ impl ClusterIndex {
         self.read().nested.get(id).cloned()
     }
 
+    /// Returns `NAMESPACE/NAME` of a logical cluster's Cluster, or of its control plane if that is standalone.
+    pub(crate) fn name(&self, id: &str) -> Option<String> {
+        let maps = self.read();
+        let nested = || maps.nested.get(id).map(|owner| owner.cluster.as_ref().unwrap_or(&owner.key));
+        maps.by_id.get(id).map(|(cluster, _)| cluster).or_else(nested).map(ToString::to_string)
+    }
+
     pub(crate) fn clusters(&self) -> Vec<ObjectKey> {
         self.read().by_key.iter().map(|(cluster, _)| cluster.clone()).collect()
     }

@@ -100,6 +100,8 @@ impl Landscape {
         };
         let chain = Arc::new(areas::admission_chain(areas::ALL, &admission));
         let clusters = LogicalClusters::serve(clusters, Some(chain), vec![readiness.clone()]);
+        let metrics = clusters.metrics.clone();
+        clusters.server().add_metrics(move || metrics.render_leadership());
         let platform = TenantConfig {
             tenant: Tenant::platform(),
             version: PLATFORM_VERSION.to_owned(),

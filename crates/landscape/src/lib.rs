@@ -16,6 +16,7 @@ mod error;
 mod external;
 mod install;
 mod logical_clusters;
+mod metrics;
 mod prefixes;
 mod quotas;
 mod readiness;

@@ -25,6 +25,7 @@ use allotment_store::{Store, Template};
 use kube::Client;
 
 use crate::cluster_index::ClusterIndex;
+use crate::metrics::ControllerMetrics;
 use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
 use crate::tenants::{LogicalTenants, SharedTenants};
@@ -63,6 +64,7 @@ pub struct LogicalClusters {
     prefixes: Arc<PrefixPolicy>,
     quotas: Arc<Quotas>,
     workloads: Arc<Workloads>,
+    pub(crate) metrics: Arc<ControllerMetrics>,
     fleets: OnceLock<FleetOptions>,
     tenants: Arc<LogicalTenants>,
     /// Set if other replicas use the same store.
@@ -126,6 +128,10 @@ impl LogicalClusters {
         let template = Arc::new(bootstrap_template(created));
         let quotas = Arc::new(Quotas::new(index.clone(), &template));
         server.set_quota_policy(quotas.clone());
+        let metrics = Arc::<ControllerMetrics>::default();
+        let (source, names) = (metrics.clone(), index.clone());
+        server.add_metrics(move || source.render());
+        server.set_tenant_names(move |tenant| names.name(tenant.as_str()));
         let tenants = Arc::new(LogicalTenants::new(
             server.clone(),
             template.clone(),
@@ -148,6 +154,7 @@ impl LogicalClusters {
             prefixes,
             quotas,
             workloads,
+            metrics,
             fleets: OnceLock::new(),
             tenants,
             shared,
@@ -262,6 +269,7 @@ impl LogicalClusters {
             }
             None => self.set_controllers(&controllers),
         }
+        self.metrics.started(controllers.clone(), tasks.stopping());
         controllers
     }
 

@@ -13,11 +13,13 @@ use allotment_core::decisions::Decision;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Client, Resource};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tracing::{info, warn};
 
 use super::events::{emit, new_event};
-use super::{Change, Env, LogThrottle, Registry, redacted_error, with_timeout};
+use super::{Change, Env, Labels, LogThrottle, Registry, redacted_error, with_timeout};
 
 /// Capacity of each queue. A record takes less than 1 KiB.
 const MAX_QUEUED: usize = 16_384;
@@ -25,6 +27,8 @@ const MAX_QUEUED: usize = 16_384;
 const MAX_DELETED: usize = 256;
 const MAX_ATTEMPTS: usize = 3;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const KINDS: [&str; 2] = ["ClusterRequest", "AccessRequest"];
+const OUTCOMES: [EventReason; 3] = [EventReason::Granted, EventReason::Denied, EventReason::Revoked];
 
 #[derive(Debug)]
 struct Record {
@@ -37,6 +41,7 @@ struct Record {
 pub(crate) struct DecisionLog {
     records: Sender<Record>,
     dropped: Arc<AtomicU64>,
+    counts: Family<Labels<2>, Counter>,
     /// UIDs of recently deleted requests. A lagging watch adds them to the cache again and replays their changes.
     deleted: Mutex<VecDeque<Option<String>>>,
 }
@@ -49,7 +54,19 @@ impl DecisionLog {
         let dropped = Arc::<AtomicU64>::default();
         registry.task(log_records(to_log, events, dropped.clone(), env));
         registry.task(emit_events(to_emit, registry.client.clone()));
-        DecisionLog { records, dropped, deleted: Mutex::default() }
+        let counts = Family::<Labels<2>, Counter>::default();
+        // A series must start at zero, or a rate would miss its first decision.
+        for kind in KINDS {
+            for outcome in OUTCOMES {
+                counts.get_or_create_owned(&labels(kind, outcome));
+            }
+        }
+        DecisionLog { records, dropped, counts, deleted: Mutex::default() }
+    }
+
+    /// Returns the number of decisions by kind and outcome.
+    pub(crate) fn counts(&self) -> Family<Labels<2>, Counter> {
+        self.counts.clone()
     }
 
     /// Records the decision that `decision_of` finds in a change, without blocking. Ignores newly cached objects, so a
@@ -69,10 +86,17 @@ impl DecisionLog {
             deleted.push_front(before.meta().uid.clone());
             deleted.truncate(MAX_DELETED);
         }
+        if let Some(kind) = KINDS.into_iter().find(|kind| K::kind(&()) == *kind) {
+            self.counts.get_or_create(&labels(kind, decision.outcome)).inc();
+        }
         if self.records.try_send(Record { object: before.object_ref(&()), decision }).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
+}
+
+fn labels(kind: &'static str, outcome: EventReason) -> Labels<2> {
+    [("kind", kind), ("outcome", outcome.as_str())]
 }
 
 async fn log_records(

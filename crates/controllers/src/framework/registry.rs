@@ -5,7 +5,7 @@
 
 use std::any::{Any, type_name};
 use std::fmt::Debug;
-use std::panic::RefUnwindSafe;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -15,6 +15,7 @@ use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 
 use super::cache::SyncBarrier;
+use super::metrics::ReconcileMetrics;
 use super::watch_set::WatchSet;
 use super::{
     Cache, CacheState, Cached, Env, MAX_CONCURRENCY, ObjectKey, Queue, Reconcile, Tasks, WatchOptions, run_controller,
@@ -33,7 +34,7 @@ pub(crate) struct Registry {
 
 impl Registry {
     pub(crate) fn new(tasks: Tasks, client: Client, env: Option<Env>) -> Self {
-        let handle = Controllers { caches: Vec::new(), queues: Vec::new() };
+        let handle = Controllers { caches: Vec::new(), queues: Vec::new(), metrics: AssertUnwindSafe::default() };
         Registry { tasks, client, env, watches: WatchSet::default(), workers: Vec::new(), handle }
     }
 
@@ -100,6 +101,7 @@ impl Registry {
     {
         let (cache, queue) = (cache.clone(), queue.clone());
         self.handle.queues.push(queue.clone());
+        let controller = self.handle.metrics.measure(controller, queue.clone());
         self.task(async move {
             // On a partial cache, objects that have not been listed yet would appear to be deleted.
             cache.barrier.wait().await;
@@ -139,6 +141,8 @@ async fn requeue_after_clock_jumps(env: Env, queues: Vec<Arc<dyn AnyQueue>>) {
 pub struct Controllers {
     caches: Vec<Arc<dyn AnyCache>>,
     queues: Vec<Arc<dyn AnyQueue>>,
+    /// A panic cannot leave counters inconsistent.
+    metrics: AssertUnwindSafe<ReconcileMetrics>,
 }
 
 impl Controllers {
@@ -164,6 +168,11 @@ impl Controllers {
         self.queues.iter().map(|queue| queue.panics()).sum()
     }
 
+    /// Adds the metrics of reconciles and queues to `registry`.
+    pub(crate) fn observe_reconciles(&self, registry: &mut prometheus_client::registry::Registry) {
+        self.metrics.observe(registry);
+    }
+
     /// Returns an area's cache, or `None` if the area is disabled. Areas build their public accessors on this.
     pub(crate) fn cache<S: CacheState>(&self) -> Option<&Cache<S>> {
         self.caches.iter().find_map(|cache| (cache.as_ref() as &dyn Any).downcast_ref())
@@ -182,13 +191,18 @@ impl<S: CacheState> AnyCache for Cache<S> {
 }
 
 /// A [`Queue`] with its rank type erased.
-trait AnyQueue: Debug + Send + Sync + RefUnwindSafe {
+pub(super) trait AnyQueue: Debug + Send + Sync + RefUnwindSafe {
+    fn depth(&self) -> usize;
     fn is_empty(&self) -> bool;
     fn panics(&self) -> u64;
     fn end_delays(&self);
 }
 
 impl<R: Clone + Debug + Default + Ord + Send> AnyQueue for Queue<ObjectKey, R> {
+    fn depth(&self) -> usize {
+        self.len()
+    }
+
     fn is_empty(&self) -> bool {
         Queue::is_empty(self)
     }

@@ -31,7 +31,7 @@ pub(crate) const MAX_CONCURRENCY: usize = 16;
 
 impl ReconcileError {
     /// Returns whether the error is a lost race that the next reconcile will probably resolve.
-    fn is_race(&self) -> bool {
+    pub(super) fn is_race(&self) -> bool {
         match self {
             ReconcileError::Api(error) => is_conflict(error) || is_not_found(error) || is_namespace_terminating(error),
             ReconcileError::Behind { .. } => true,

@@ -1,5 +1,6 @@
 //! Controllers for ClusterRequests and spare Clusters. They apply the plans of `allotment_core::requests`.
 
+pub(crate) mod metrics;
 mod scheduler;
 mod setup;
 mod spares;
