@@ -1,6 +1,7 @@
 //! Command-line definitions. The doc comments on commands and arguments are the help text.
 
 mod assets;
+mod audit;
 mod backup;
 mod catalog;
 mod clusters;
@@ -12,6 +13,7 @@ mod etcd;
 mod inspect;
 mod limits;
 mod local;
+mod oidc;
 mod placement;
 #[cfg(test)]
 mod reference;

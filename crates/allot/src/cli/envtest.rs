@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use allotment_apiserver::server::ServiceRange;
 use clap::{Arg, ArgAction, Args};
 
+use super::audit::AuditFlags;
+use super::oidc::OidcFlags;
 use super::{EncryptionFlags, EtcdFlags};
 
 /// Flags of kube-apiserver that only tune its performance, logs or network setup.
@@ -100,6 +102,10 @@ pub(crate) struct Apiserver {
     /// Audiences that tokens must be issued for [default: the issuer]
     #[arg(long, value_name = "AUDIENCES", value_delimiter = ',')]
     pub(crate) api_audiences: Vec<String>,
+    #[command(flatten)]
+    pub(crate) oidc: OidcFlags,
+    #[command(flatten)]
+    pub(crate) audit: AuditFlags,
     /// IPv4 range of cluster IPs
     #[arg(long, value_name = "CIDR", default_value = "10.0.0.0/24")]
     pub(crate) service_cluster_ip_range: ServiceRange,

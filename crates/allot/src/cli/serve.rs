@@ -7,6 +7,8 @@ use std::time::Duration;
 use allotment_apiserver::AddressRange;
 use clap::Args;
 
+use super::audit::AuditFlags;
+use super::oidc::OidcFlags;
 use super::{ControlPlaneFlags, EtcdFlags, address, limits, namespace, service, url};
 use crate::duration;
 
@@ -63,6 +65,10 @@ pub(crate) struct Up {
     pub(crate) lifetimes: Lifetimes,
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
+    #[command(flatten)]
+    pub(crate) oidc: OidcFlags,
+    #[command(flatten)]
+    pub(crate) audit: AuditFlags,
     /// Make workloads in all logical clusters report ready, although nothing runs
     #[arg(long)]
     pub(crate) simulate_rollouts: bool,
@@ -138,6 +144,8 @@ pub(crate) struct Controllers {
     pub(crate) lifetimes: Lifetimes,
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
+    #[command(flatten)]
+    pub(crate) audit: AuditFlags,
     /// Make workloads in all logical clusters report ready, although nothing runs
     #[arg(long)]
     pub(crate) simulate_rollouts: bool,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_apiserver::audit::AuditLog;
 use allotment_controllers::Settings;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_store::Keyring;
@@ -27,7 +28,9 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     let keyring = arguments.encryption.keyring()?;
     let pid_file = arguments.pid_file.clone();
     let rejections = client::Rejections::default();
-    let options = options(client::connect_external(target, rejections.clone()).await?, rejections, keyring, arguments);
+    let audit_log = arguments.audit.open(Some(&arguments.data_dir))?;
+    let options =
+        options(client::connect_external(target, rejections.clone()).await?, rejections, keyring, audit_log, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
         biased;
@@ -89,6 +92,7 @@ fn options(
     client: Client,
     rejections: client::Rejections,
     keyring: Option<Keyring>,
+    audit_log: Option<AuditLog>,
     arguments: Controllers,
 ) -> ReplicaOptions {
     let (service, url) = (arguments.webhook_service, arguments.webhook_url);
@@ -110,6 +114,7 @@ fn options(
         etcd: arguments.etcd,
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
+        audit_log,
         tenant_limits: arguments.limits.into(),
         simulate_rollouts: arguments.simulate_rollouts,
         webhook_allowed_addresses: arguments.webhook_allowed_addresses,

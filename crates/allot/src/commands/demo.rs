@@ -96,6 +96,8 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
         control_planes: Default::default(),
         access_token_lifetime: Duration::from_secs(12 * 3600),
         provisioning_deadline: Duration::from_secs(30 * 60),
+        oidc: None,
+        audit_log: None,
         tenant_limits: Default::default(),
         simulate_rollouts: arguments.garden,
         webhook_allowed_addresses: Vec::new(),

@@ -47,6 +47,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         return super::local::detach(&daemon).await;
     }
     let stop = stop_signal()?;
+    let (oidc, audit_log) = (arguments.oidc.authenticator()?, arguments.audit.open(Some(&data_dir))?);
     let options = Options {
         keyring: arguments.encryption.keyring()?,
         data_dir,
@@ -54,6 +55,8 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         control_planes: arguments.control_planes,
         access_token_lifetime: arguments.lifetimes.access_token_lifetime,
         provisioning_deadline: arguments.lifetimes.provisioning_deadline,
+        oidc,
+        audit_log,
         tenant_limits: arguments.limits.into(),
         simulate_rollouts: arguments.simulate_rollouts,
         webhook_allowed_addresses: arguments.webhook_allowed_addresses,

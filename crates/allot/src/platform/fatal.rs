@@ -99,6 +99,8 @@ mod tests {
             control_planes: Default::default(),
             access_token_lifetime: Duration::from_secs(3600),
             provisioning_deadline: Duration::from_secs(60),
+            oidc: None,
+            audit_log: None,
             tenant_limits: Default::default(),
             simulate_rollouts: false,
             webhook_allowed_addresses: Vec::new(),

@@ -2,8 +2,15 @@
 //!
 //! These endpoints are unauthenticated, so they expose only numbers and no object names.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use allotment_apiserver::server::{ApiServer, WeakApiServer};
+use prometheus_client::encoding::prometheus_text;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
 
 use crate::client::Rejections;
 
@@ -20,6 +27,7 @@ struct Counts {
     undecodable: AtomicU64,
     panics: AtomicU64,
     rejections: Rejections,
+    server: Mutex<Option<WeakApiServer>>,
 }
 
 impl Metrics {
@@ -61,30 +69,42 @@ impl Metrics {
         self.0.panics.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Sets the server of the logical clusters, which also reports the metrics of the controllers.
+    pub(super) fn set_server(&self, server: &ApiServer) {
+        *self.0.server.lock().unwrap_or_else(PoisonError::into_inner) = Some(server.downgrade());
+    }
+
     /// Renders the metrics in the Prometheus text format.
-    pub(super) fn render(&self) -> String {
+    pub(super) async fn render(&self) -> String {
+        let server =
+            self.0.server.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(WeakApiServer::upgrade);
+        match server.filter(|server| !server.stopping().is_cancelled()) {
+            Some(server) => server.render_metrics().await + &self.render_own(),
+            None => self.render_own(),
+        }
+    }
+
+    fn render_own(&self) -> String {
         let Counts { leader, serving, terms, decoded, undecodable, panics, .. } = &*self.0;
-        let gauge = |value: &AtomicBool| u8::from(value.load(Ordering::Relaxed));
-        let count = |value: &AtomicU64| value.load(Ordering::Relaxed);
-        format!(
-            "# HELP allot_controllers_leads Whether this replica is the leader.\n\
-             # TYPE allot_controllers_leads gauge\nallot_controllers_leads {}\n\
-             # HELP allot_controllers_serves_clusters Whether this replica serves logical clusters.\n\
-             # TYPE allot_controllers_serves_clusters gauge\nallot_controllers_serves_clusters {}\n\
-             # HELP allot_controllers_terms_total Number of times that this replica became the leader.\n\
-             # TYPE allot_controllers_terms_total counter\nallot_controllers_terms_total {}\n\
-             # HELP allot_reviews_total Admission reviews, by whether they could be decoded.\n\
-             # TYPE allot_reviews_total counter\nallot_reviews_total{{read=\"true\"}} {}\n\
-             allot_reviews_total{{read=\"false\"}} {}\n\
-             # HELP allot_review_panics_total Admission reviews whose handler panicked.\n\
-             # TYPE allot_review_panics_total counter\nallot_review_panics_total {}\n",
-            gauge(leader),
+        let gauge = |value: &AtomicBool| ConstGauge::new(i64::from(value.load(Ordering::Relaxed)));
+        let counter = |value: &AtomicU64| ConstCounter::new(value.load(Ordering::Relaxed));
+        let reviews = Family::<[(&str, &str); 1], Counter>::default();
+        for (read, count) in [("true", decoded), ("false", undecodable)] {
+            reviews.get_or_create(&[("read", read)]).inc_by(count.load(Ordering::Relaxed));
+        }
+        let (mut registry, mut text) = (Registry::with_prefix("allot"), String::new());
+        registry.register("controllers_leads", "Whether this replica is the leader", gauge(leader));
+        registry.register(
+            "controllers_serves_clusters",
+            "Whether this replica serves logical clusters",
             gauge(serving),
-            count(terms),
-            count(decoded),
-            count(undecodable),
-            count(panics),
-        )
+        );
+        registry.register("controllers_terms", "Number of times that this replica became the leader", counter(terms));
+        registry.register("reviews", "Admission reviews, by whether they could be decoded", reviews);
+        registry.register("review_panics", "Admission reviews whose handler panicked", counter(panics));
+        // Writing into a string cannot fail.
+        let _ = prometheus_text::encode(&mut text, &registry);
+        text
     }
 }
 
@@ -100,7 +120,7 @@ mod tests {
         metrics.set_leader(false);
         metrics.set_serving(true);
         metrics.reviewed(true);
-        let text = metrics.render();
+        let text = metrics.render_own();
         for line in [
             "allot_controllers_leads 0",
             "allot_controllers_serves_clusters 1",

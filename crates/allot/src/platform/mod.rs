@@ -30,6 +30,8 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_apiserver::AddressRange;
+use allotment_apiserver::audit::AuditLog;
+use allotment_apiserver::auth::OidcAuthenticator;
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
@@ -73,6 +75,8 @@ pub(crate) struct Options {
     pub(crate) provisioning_deadline: Duration,
     /// The lifetime of the serving and admin certificates. They are reissued at startup and before they expire.
     pub(crate) leaf_lifetime: Duration,
+    pub(crate) oidc: Option<Arc<OidcAuthenticator>>,
+    pub(crate) audit_log: Option<AuditLog>,
     /// The default storage quota of logical clusters.
     pub(crate) tenant_limits: TenantLimits,
     pub(crate) simulate_rollouts: bool,
@@ -177,6 +181,8 @@ impl Platform {
         landscape.clusters().set_tenant_limits(options.tenant_limits);
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);
         server.set_webhook_allowed_addresses(options.webhook_allowed_addresses.clone());
+        server.set_oidc_authenticator(options.oidc.clone());
+        server.set_audit_log(options.audit_log.clone());
         landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());
         landscape.clusters().serve_shared_clusters();

@@ -25,6 +25,7 @@ use std::time::Duration;
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_apiserver::AddressRange;
+use allotment_apiserver::audit::AuditLog;
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{
     Acquired, DataDirId, Env, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise,
@@ -80,6 +81,7 @@ pub(crate) struct ReplicaOptions {
     pub(crate) environment: String,
     /// The lifetime of the serving certificate for logical clusters.
     pub(crate) leaf_lifetime: Duration,
+    pub(crate) audit_log: Option<AuditLog>,
     /// The default storage quota of logical clusters.
     pub(crate) tenant_limits: TenantLimits,
     pub(crate) simulate_rollouts: bool,
@@ -112,6 +114,7 @@ pub(crate) struct Replica {
     tenant_limits: TenantLimits,
     simulate_rollouts: bool,
     webhook_allowed_addresses: Vec<AddressRange>,
+    audit_log: Option<AuditLog>,
     webhooks: Webhooks,
     metrics: Metrics,
     tasks: Tasks,
@@ -218,6 +221,7 @@ impl Replica {
             tenant_limits: options.tenant_limits,
             simulate_rollouts: options.simulate_rollouts,
             webhook_allowed_addresses: options.webhook_allowed_addresses,
+            audit_log: options.audit_log,
             webhooks,
             metrics,
             tasks,

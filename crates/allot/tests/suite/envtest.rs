@@ -70,7 +70,7 @@ async fn rejects_flags_that_it_cannot_honor() {
     let env = TestEnv::new();
     install(&env);
     for (flag, code, message) in [
-        ("--audit-log-path=-", 64, "supports only some flags of kube-apiserver"),
+        ("--audit-webhook-mode=batch", 64, "supports only some flags of kube-apiserver"),
         ("--enable-admission-plugins=PodSecurity", 64, "PodSecurity is not implemented"),
         ("--disable-admission-plugins=CertificateApproval", 64, "CertificateApproval cannot be disabled"),
         ("--disable-admission-plugins=ServiceAccount,Odd", 64, "Odd is not an admission plugin"),

@@ -25,6 +25,7 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     let certificate = authentication::serving_certificate(&flags)?;
     let tls = server_config(Arc::new(ServingCertificates::new(&certificate)?))?;
     let access = authentication::access(&flags)?;
+    let (oidc, audit_log) = (flags.oidc.authenticator()?, flags.audit.open(None)?);
     let stop = stop_signal()?;
     // A client that connects from now on waits for its response instead of polling again.
     let socket = super::bind("--secure-port", SocketAddr::new(flags.bind_address, flags.secure_port)).await?;
@@ -40,6 +41,8 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     let (clock, entropy) = (env.clock, env.entropy);
     let config = ServerConfig { store, clock, entropy, builtin, admission: Vec::new(), readiness: Vec::new() };
     let server = ApiServer::start_with(config, options);
+    server.set_oidc_authenticator(oidc);
+    server.set_audit_log(audit_log);
     // A test suite serves its webhooks on loopback.
     server.set_webhook_allowed_addresses(vec!["127.0.0.0/8".parse()?, "::1/128".parse()?]);
     let tenant = TenantConfig {
@@ -61,6 +64,7 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
         cause = server.fatal_error() => Err(Failure::new(Code::Internal, format!("internal error: {cause}"))),
         () = stop => Ok(()),
     };
+    server.flush_audit_log().await;
     if let Some(etcd) = etcd {
         etcd.close().await;
     }

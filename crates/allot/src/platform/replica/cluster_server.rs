@@ -66,6 +66,8 @@ impl Replica {
         clusters.set_tenant_limits(self.tenant_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
         clusters.server().set_webhook_allowed_addresses(self.webhook_allowed_addresses.clone());
+        clusters.server().set_audit_log(self.audit_log.clone());
+        self.metrics.set_server(clusters.server());
         clusters.set_fleet_options(fleets::options());
         clusters.set_serving_certificates(certificates.clone());
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());

@@ -62,6 +62,7 @@ impl TestReplica {
             etcd: Default::default(),
             lease_duration: Duration::from_secs(3),
             environment: "test".to_owned(),
+            audit_log: None,
             tenant_limits: Default::default(),
             simulate_rollouts: false,
             webhook_allowed_addresses: Vec::new(),

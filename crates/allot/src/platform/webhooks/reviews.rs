@@ -109,7 +109,9 @@ impl RequestHandler for Reviews {
                 plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is not serving clusters")
             }
             (&Method::GET, "/readyz/clusters") => response(StatusCode::OK, "text/plain", "ok"),
-            (&Method::GET, "/metrics") => response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render()),
+            (&Method::GET, "/metrics") => {
+                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render().await)
+            }
             (&Method::GET, "/livez" | "/readyz" | "/healthz") => response(StatusCode::OK, "text/plain", "ok"),
             (&Method::POST, MUTATE_PATH) => self.review(Stage::Mutate, request).await,
             (&Method::POST, VALIDATE_PATH) => self.review(Stage::Validate, request).await,

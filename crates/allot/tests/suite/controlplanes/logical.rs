@@ -248,12 +248,11 @@ async fn deleted_control_planes_leave_nothing_behind() {
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
-    // Request counters appear on first use, and their labels are bounded.
     let series = async || -> BTreeSet<String> {
         let text = get(&admin, "/metrics").await.expect("metrics");
         assert!(text.contains("\napiserver_tenants 1\n"), "{text}");
         let names = text.lines().filter_map(|line| line.split(' ').next());
-        names.filter(|name| !name.starts_with("apiserver_request_total{")).map(str::to_owned).collect()
+        names.map(str::to_owned).collect()
     };
     let resident_pages = || -> Option<u64> {
         std::fs::read_to_string(format!("/proc/{}/statm", server.id())).ok()?.split(' ').nth(1)?.parse().ok()

@@ -1,0 +1,72 @@
+//! The flags of OIDC login, which are those of kube-apiserver.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use allotment_apiserver::auth::{OidcAuthenticator, OidcConfig};
+use anyhow::Context as _;
+use clap::Args;
+
+use crate::exit::{Code, Failure};
+
+/// OIDC settings shared by `allot up` and `allot apiserver`.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OidcFlags {
+    /// Accept the ID tokens of this OpenID Connect issuer. Must use https
+    #[arg(long, value_name = "URL", requires = "oidc_client_id")]
+    oidc_issuer_url: Option<String>,
+    /// Client ID that tokens must be issued for
+    #[arg(long, value_name = "ID", requires = "oidc_issuer_url")]
+    oidc_client_id: Option<String>,
+    /// CAs that verify the issuer [default: the host's CAs]
+    #[arg(long, value_name = "FILE", requires = "oidc_issuer_url")]
+    oidc_ca_file: Option<PathBuf>,
+    /// Claim to use as the user name [default: sub]
+    #[arg(long, value_name = "CLAIM", requires = "oidc_issuer_url")]
+    oidc_username_claim: Option<String>,
+    /// Prefix of user names, or `-` for none [default: the issuer's URL and `#`, or none for the claim `email`]
+    #[arg(long, value_name = "PREFIX", requires = "oidc_issuer_url")]
+    oidc_username_prefix: Option<String>,
+    /// Claim to use as the user's groups
+    #[arg(long, value_name = "CLAIM", requires = "oidc_issuer_url")]
+    oidc_groups_claim: Option<String>,
+    /// Prefix of group names
+    #[arg(long, value_name = "PREFIX", requires = "oidc_issuer_url")]
+    oidc_groups_prefix: Option<String>,
+    /// Claim that tokens must have with this value. Repeatable
+    #[arg(long, value_name = "CLAIM=VALUE", requires = "oidc_issuer_url", value_parser = claim)]
+    oidc_required_claim: Vec<(String, String)>,
+    /// Accepted signing algorithms [default: RS256]
+    #[arg(long, value_name = "ALGORITHMS", requires = "oidc_issuer_url", value_delimiter = ',')]
+    oidc_signing_algs: Vec<String>,
+}
+
+impl OidcFlags {
+    /// Returns the authenticator if the flags name an issuer. Does not contact the issuer.
+    pub(crate) fn authenticator(&self) -> Result<Option<Arc<OidcAuthenticator>>, Failure> {
+        let (Some(issuer), Some(client)) = (&self.oidc_issuer_url, &self.oidc_client_id) else { return Ok(None) };
+        let mut config = OidcConfig::new(issuer, client);
+        if let Some(path) = &self.oidc_ca_file {
+            let pem = std::fs::read(path).with_context(|| format!("--oidc-ca-file: cannot read {}", path.display()))?;
+            config.ca_pem = Some(pem);
+        }
+        if let Some(claim) = &self.oidc_username_claim {
+            config.username_claim.clone_from(claim);
+        }
+        if !self.oidc_signing_algs.is_empty() {
+            config.signing_algs.clone_from(&self.oidc_signing_algs);
+        }
+        config.username_prefix = self.oidc_username_prefix.clone().unwrap_or_default();
+        config.groups_claim = self.oidc_groups_claim.clone().unwrap_or_default();
+        config.groups_prefix = self.oidc_groups_prefix.clone().unwrap_or_default();
+        config.required_claims = self.oidc_required_claim.iter().cloned().collect();
+        let authenticator = OidcAuthenticator::new(config).map_err(|error| Failure::new(Code::Usage, error))?;
+        Ok(Some(Arc::new(authenticator)))
+    }
+}
+
+fn claim(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) =
+        text.split_once('=').filter(|(name, _)| !name.trim().is_empty()).ok_or("expected CLAIM=VALUE")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
