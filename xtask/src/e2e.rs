@@ -5,7 +5,7 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::{artifacts, assets, node};
+use crate::{artifacts, assets, node, npm};
 
 /// The API server that stores the platform's objects during the tests.
 #[derive(Clone, Copy)]
@@ -20,8 +20,8 @@ pub(crate) enum Mode {
 pub(crate) fn run_suite(mode: Mode) -> Result<()> {
     let assets = assets::install()?;
     let python_dir = assets.python.parent().context("the Python executable has no parent directory")?.to_owned();
-    let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&inherited)))?;
+    let (issuer, promtool) = (npm::Package::install(npm::OIDC)?, assets::node::promtool()?);
+    let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&issuer.path)))?;
 
     let kubernetes = assets::kubernetes()?;
     let registry = assets::node::registry()?;
@@ -33,6 +33,7 @@ pub(crate) fn run_suite(mode: Mode) -> Result<()> {
         command.envs(assets.kubectl.last().map(|(_, path)| ("KUBECTL", path)));
         command.env("PATH", &path).env("ALLOTMENT_KUBERNETES", &kubernetes).env("ALLOTMENT_REGISTRY", &registry);
         command.envs(packaged.as_ref().map(|dir| ("ALLOTMENT_PACKAGED_KUBERNETES", dir)));
+        command.env("PROMTOOL", &promtool);
         // A starting kube-apiserver uses most of a core.
         command.arg("--test-threads=2");
         match mode {

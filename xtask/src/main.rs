@@ -13,6 +13,7 @@ mod go_suite;
 mod golden;
 mod live;
 mod node;
+mod npm;
 mod openapi;
 mod run;
 mod server;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use crate::npm::{OIDC, Package};
 use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
 use crate::{artifacts, assets, clients, e2e, edges, envtest, faults, generate, golden, live, node, openapi, tidy};
 
@@ -22,6 +23,7 @@ pub(crate) fn quick() -> Result<()> {
 pub(crate) fn full(soak: bool) -> Result<()> {
     check_sources()?;
     step("shell scripts", node::lint_scripts)?;
+    step("OIDC issuer scripts", || Package::install(OIDC)?.lint())?;
     step("generated files", || generate::types(true))?;
     let programs = || {
         step("Kubernetes programs", || assets::kubernetes().map(drop))?;
@@ -114,7 +116,9 @@ fn soak_tests() -> Result<()> {
         let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
         let programs = assets::kubernetes()?;
         let kubectl = assets::install()?.kubectl.pop().map(|(_, path)| ("KUBECTL", path));
-        run(cargo().args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
+        let mut command = cargo();
+        command.env("PROMTOOL", assets::node::promtool()?).env("PATH", Package::install(OIDC)?.path);
+        run(command.args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
     })?;
     step("comparison with kube-apiserver", live::soak)
 }

@@ -31,11 +31,35 @@ pub(crate) fn packaged_kubernetes() -> Result<PathBuf> {
     Ok(dir)
 }
 
+/// Unpacks promtool if it is missing, and returns its path.
+pub(crate) fn promtool() -> Result<PathBuf> {
+    if let Some(program) = std::env::var_os("PROMTOOL") {
+        return Ok(program.into());
+    }
+    let dir = assets_dir()?.join("promtool");
+    let program = dir.join("usr/bin/promtool");
+    // Debian 12 has it in the server's package, and later releases in its own.
+    for package in ["prometheus", "promtool"] {
+        if !program.is_file() {
+            ensure_installed(&dir, &[package], unpack_debian)
+                .context("cannot unpack Debian's promtool; set PROMTOOL to the path of a promtool binary")?;
+        }
+    }
+    Ok(program)
+}
+
 /// Installs ShellCheck if it is missing, and returns its path.
 pub(crate) fn shellcheck() -> Result<PathBuf> {
     let dir = assets_dir()?.join("shellcheck");
     ensure_installed(&dir, &["shellcheck=0.11.0"], unpack_conda)?;
     Ok(dir.join("bin/shellcheck"))
+}
+
+/// Installs Node.js if it is missing, and returns the directory of `node` and `npm`.
+pub(crate) fn nodejs() -> Result<PathBuf> {
+    let dir = assets_dir()?.join("nodejs");
+    ensure_installed(&dir, &["nodejs=22"], unpack_conda)?;
+    Ok(dir.join("bin"))
 }
 
 /// Unpacks the OCI registry if it is missing, and returns its path. Installing the package would start a service.

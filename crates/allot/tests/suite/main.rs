@@ -6,6 +6,7 @@
 mod access;
 mod admission;
 mod agent;
+mod audit;
 mod catalog;
 mod catalog_admission;
 mod catalog_apply;
@@ -34,7 +35,9 @@ mod kind;
 mod kube_rs;
 mod kubeconfigs;
 mod local_platform;
+mod login;
 mod merge;
+mod monitoring;
 mod oidc;
 mod operators;
 mod payloads;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
+use allotment_testkit::ports;
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -34,7 +35,9 @@ async fn failover_grants_each_request_once() {
     external_only!("tests `allot controllers`");
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
-    let second = Server::replica(&env, "second", &[]).await;
+    let ([port], audit_log) = (ports::unused().expect("a port"), env.path().join("audit.log"));
+    let flags = [format!("--webhook-listen=127.0.0.1:{port}"), format!("--audit-log-path={}", audit_log.display())];
+    let second = Server::replica(&env, "second", &[&flags[0], &flags[1]]).await;
     assert!(
         first.log().contains(LEADER_MESSAGE) && second.log().contains(STANDBY_MESSAGE),
         "{}\n{}",
@@ -73,6 +76,8 @@ async fn failover_grants_each_request_once() {
     }
     let target = Api::<Namespace>::all(client_from(&kubeconfig).await);
     assert_eq!(code(target.list(&ListParams::default()).await), 200, "earlier kubeconfigs must keep working");
+    crate::audit::check_denial(&audit_log, &admin, "before", target.into_client()).await;
+    crate::monitoring::check_leader(port).await;
 }
 
 #[tokio::test]

@@ -35,7 +35,7 @@ fn object(kind: &str, name: &str, spec: &Value) -> Value {
     json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
-async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
+pub(crate) async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
     let started = tokio::time::Instant::now();
     while !condition().await {
         assert!(started.elapsed() < TIMEOUT, "timed out waiting until {what}");

@@ -1,0 +1,52 @@
+//! Installs the dependencies of an npm package in the repository, and runs its scripts.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::assets;
+use crate::node::is_installed;
+use crate::run::{info, output, root, run};
+
+/// The OIDC issuer of the end-to-end tests.
+pub(crate) const OIDC: &str = "tests/oidc";
+
+/// A package whose dependencies are installed.
+pub(crate) struct Package {
+    pub(crate) dir: PathBuf,
+    /// A search path that has Node.js.
+    pub(crate) path: OsString,
+}
+
+impl Package {
+    /// Installs Node.js and the locked dependencies if they are missing.
+    pub(crate) fn install(dir: &str) -> Result<Self> {
+        let inherited = std::env::var_os("PATH").unwrap_or_default();
+        let nodejs = (!is_installed("npm")).then(assets::node::nodejs).transpose()?;
+        let path = std::env::join_paths(nodejs.into_iter().chain(std::env::split_paths(&inherited)))?;
+        let package = Package { dir: root().join(dir), path };
+
+        let locked = fs::read(package.dir.join("package-lock.json"))?;
+        let stamp = package.dir.join("node_modules/.installed");
+        if !fs::read(&stamp).is_ok_and(|installed| installed == locked) {
+            info(&format!("installing the npm packages of {dir}"));
+            output(package.npm().args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"]))?;
+            fs::write(&stamp, locked)?;
+        }
+        Ok(package)
+    }
+
+    /// Runs TypeScript and ESLint.
+    pub(crate) fn lint(&self) -> Result<()> {
+        run(self.npm().args(["run", "--silent", "lint"]))
+    }
+
+    fn npm(&self) -> Command {
+        let mut command = Command::new("npm");
+        command.current_dir(&self.dir).env("PATH", &self.path).env("NPM_CONFIG_UPDATE_NOTIFIER", "false");
+        command
+    }
+}
