@@ -152,6 +152,11 @@ impl Body {
         Content::Plain(encoded.unwrap_or_else(|| Encoded { bytes: self.raw.to_vec(), splice: self.splice as usize }))
     }
 
+    /// Returns the JSON without its `resourceVersion`, or `None` if that is not where the splice offset says.
+    pub(crate) fn encoded(&self, revision: Revision) -> Option<Encoded> {
+        strip_revision(&self.json(revision), self.splice, revision)
+    }
+
     /// Returns the length of the JSON at `revision`.
     pub(crate) fn len(&self, revision: Revision) -> usize {
         if self.uncompressed_len == 0 {

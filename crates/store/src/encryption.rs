@@ -100,7 +100,7 @@ impl Keyring {
         Zeroizing::new(format!("{} # key {}\n", encoded.as_str(), KeyId::of(bytes.as_slice())))
     }
 
-    /// Returns whether backends encrypt the objects of `resource`.
+    /// Returns whether the objects of `resource` must be encrypted. A backend may encrypt other objects too.
     pub fn covers(&self, resource: &Resource) -> bool {
         resource.as_str() == "secrets"
     }

@@ -12,6 +12,7 @@ mod deprecated;
 mod embedded;
 mod encryption;
 mod etcd;
+mod export;
 mod historical_list;
 mod history;
 mod key;
@@ -32,10 +33,11 @@ pub use deprecated::*;
 pub use embedded::simulated::{Disk, DiskFaults};
 pub use embedded::{
     Capacity, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport, check,
-    plan_repair, repair,
+    check_with, plan_repair, plan_repair_with, repair, repair_with,
 };
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
+pub use export::{ArchiveError, Export, verify_archive};
 pub use history::{EVENT_COST, HistoryLimits};
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};

@@ -248,6 +248,10 @@ impl Store for Memory {
         self.read_with_faults(|shared| Ok(shared.read().tenants())).await
     }
 
+    async fn export(&self) -> Result<crate::Export, StoreError> {
+        self.read_with_faults(|shared| Ok(crate::Export::capture(&shared.read()))).await
+    }
+
     async fn resources(&self, tenant: &Tenant) -> Result<Vec<(Resource, usize)>, StoreError> {
         self.read_with_faults(|shared| Ok(shared.read().resources(tenant))).await
     }

@@ -183,6 +183,11 @@ pub trait Store: Debug + Send + Sync + 'static {
 
     /// Returns the tenant's non-empty collections and their object counts, sorted by resource.
     async fn resources(&self, tenant: &Tenant) -> Result<Vec<(Resource, usize)>, StoreError>;
+
+    /// Returns the objects of all tenants at one revision, which reflects all acknowledged writes.
+    async fn export(&self) -> Result<crate::Export, StoreError> {
+        Err(StoreError::Unavailable { reason: "this store does not support exports".into() })
+    }
 }
 
 /// An active watch. It reads from the store's history instead of a per-watcher queue, and ends with

@@ -10,18 +10,20 @@ use async_trait::async_trait;
 
 use super::files::{Capacity, FileWriter, Files};
 use super::{LOCK, OpenError};
+use crate::Keyring;
 
 /// A directory on disk, accessed with blocking I/O.
 #[derive(Debug)]
 pub(crate) struct Directory {
     path: PathBuf,
     lock: Mutex<Option<File>>,
+    keyring: Option<Keyring>,
 }
 
 impl Directory {
     /// Opens `path`, creating it if necessary. Fails if other users can access the directory or a file in it, because
     /// objects may contain private keys.
-    pub(crate) fn open(path: &Path) -> Result<Self, OpenError> {
+    pub(crate) fn open(path: &Path, keyring: Option<Keyring>) -> Result<Self, OpenError> {
         let io = |action| move |source| OpenError::Io { action, path: path.display().to_string(), source };
         if !path.try_exists().map_err(io("stat"))? {
             DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(io("create"))?;
@@ -33,7 +35,7 @@ impl Directory {
                 check_mode(&entry.path(), 0o600)?;
             }
         }
-        Ok(Directory { path: path.to_owned(), lock: Mutex::new(None) })
+        Ok(Directory { path: path.to_owned(), lock: Mutex::new(None), keyring })
     }
 
     fn options() -> OpenOptions {
@@ -121,6 +123,10 @@ impl Files for Directory {
             total: stat.f_blocks.checked_mul(stat.f_frsize)?,
             free: stat.f_bavail.checked_mul(stat.f_frsize)?,
         })
+    }
+
+    fn keyring(&self) -> Option<&Keyring> {
+        self.keyring.as_ref()
     }
 }
 

@@ -7,6 +7,8 @@ use std::io;
 
 use async_trait::async_trait;
 
+use crate::Keyring;
+
 /// A directory of files, without subdirectories.
 #[async_trait]
 pub trait Files: Debug + Send + Sync + 'static {
@@ -46,6 +48,11 @@ pub trait Files: Debug + Send + Sync + 'static {
 
     /// Returns the size and free space of the file system. Without them, the store needs a restart after a full disk.
     async fn capacity(&self) -> Option<Capacity> {
+        None
+    }
+
+    /// Returns the keys with which the store encrypts what it writes to this directory, if it is to do so.
+    fn keyring(&self) -> Option<&Keyring> {
         None
     }
 }

@@ -9,10 +9,14 @@
 //!
 //! The layout is little-endian, with sizes in bytes: magic (4), CRC-32C of the rest (4), payload length (4), record
 //! count (4), first revision (8), payload. The magic is invalid UTF-8, so it cannot occur in an object's JSON.
+//!
+//! In an encrypted store, the payload of a frame with records is a [`Keyring`] envelope. The checksum covers the
+//! ciphertext, so corruption is detected without the key, and a missing key is never mistaken for corruption.
 
 use std::io;
 
 use super::files::Files;
+use crate::{DecryptError, Keyring};
 
 const MAGIC: [u8; 4] = [0xff, b'A', 0xfe, b'L'];
 
@@ -35,6 +39,21 @@ pub(super) fn finalize(frame: &mut [u8], first: u64, records: u32) {
     frame[16..24].copy_from_slice(&first.to_le_bytes());
     let crc = crc32c::crc32c(&frame[8..]);
     frame[4..8].copy_from_slice(&crc.to_le_bytes());
+}
+
+/// Like [`finalize`], but first encrypts the payload if `files` has a keyring.
+pub(super) fn finalize_for(files: &dyn Files, frame: &mut Vec<u8>, first: u64, records: u32) {
+    if let Some(keyring) = files.keyring() {
+        let envelope = keyring.seal(&encryption_context(first, records), &frame[HEADER_LEN..]);
+        frame.truncate(HEADER_LEN);
+        frame.extend_from_slice(&envelope);
+    }
+    finalize(frame, first, records);
+}
+
+/// Returns the context that binds an encrypted payload to its header.
+fn encryption_context(first: u64, records: u32) -> Vec<u8> {
+    [b"frame".as_slice(), &first.to_le_bytes(), &records.to_le_bytes()].concat()
 }
 
 /// A parsed frame header. Parsing does not verify the checksum.
@@ -100,18 +119,26 @@ pub(super) fn frames_in(bytes: &[u8]) -> Vec<Header> {
 /// A sequential reader of the frames in one file.
 #[derive(Debug)]
 pub(super) struct Frames<'a> {
-    files: &'a dyn Files,
-    name: &'a str,
+    pub(super) files: &'a dyn Files,
+    pub(super) name: &'a str,
     /// File offset of the end of `buffer`.
     read: u64,
     buffer: Vec<u8>,
     /// Offset of the next frame in `buffer`.
     start: usize,
+    /// The decrypted payload of the latest frame.
+    plaintext: Vec<u8>,
+    has_stale_frame: bool,
 }
 
 impl<'a> Frames<'a> {
     pub(super) fn new(files: &'a dyn Files, name: &'a str) -> Self {
-        Frames { files, name, read: 0, buffer: Vec::new(), start: 0 }
+        Frames { files, name, read: 0, buffer: Vec::new(), start: 0, plaintext: Vec::new(), has_stale_frame: false }
+    }
+
+    /// Returns whether there is a keyring, and a frame that was read is plain or is encrypted with an earlier key.
+    pub(super) fn has_stale_frame(&self) -> bool {
+        self.has_stale_frame
     }
 
     /// Returns the file offset of the next frame.
@@ -136,11 +163,24 @@ impl<'a> Frames<'a> {
 
     /// Returns the next frame, or `None` at the end of the file or at invalid data. Compare [`Frames::offset`] with the
     /// file's length to distinguish the two.
+    ///
+    /// A missing key is an error that wraps a [`DecryptError`].
     pub(super) async fn next(&mut self) -> io::Result<Option<(Header, &[u8])>> {
         let Some(header) = self.peek().await? else { return Ok(None) };
         let payload = self.start + HEADER_LEN..self.start + HEADER_LEN + header.length;
         self.start = payload.end;
-        Ok(Some((header, &self.buffer[payload])))
+        let (payload, keyring) = (&self.buffer[payload], self.files.keyring());
+        self.has_stale_frame |= header.records > 0 && keyring.is_some_and(|keyring| !keyring.is_current(payload));
+        if !Keyring::is_sealed(payload) {
+            return Ok(Some((header, payload)));
+        }
+        self.plaintext = match Keyring::open_with(keyring, &encryption_context(header.first, header.records), payload) {
+            Ok(plaintext) => plaintext,
+            // The key is right, so this is corruption. The caller rejects a frame that lacks its records.
+            Err(DecryptError::Damaged) => Vec::new(),
+            Err(error) => return Err(io::Error::other(error)),
+        };
+        Ok(Some((header, self.plaintext.as_slice())))
     }
 
     /// Returns the next frame's header if the frame is valid, without advancing.

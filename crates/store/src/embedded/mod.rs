@@ -10,7 +10,7 @@
 mod directory;
 mod files;
 mod frame;
-mod record;
+pub(crate) mod record;
 mod recover;
 mod repair;
 mod rescue;
@@ -31,6 +31,7 @@ use tokio::task::JoinSet;
 
 pub use files::{Capacity, FileWriter, Files};
 pub use recover::Losses;
+pub(crate) use repair::REVISION_BUMP;
 pub use repair::Repair;
 
 use crate::cursor::Cursor;
@@ -38,8 +39,8 @@ use crate::history::HistoryLimits;
 use crate::shared::Shared;
 use crate::state::State;
 use crate::{
-    DiskSpace, Entry, Key, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
-    WatchScope, Write,
+    DiskSpace, Entry, Export, Key, Keyring, ListQuery, Outcome, Page, Resource, Revision, Store, StoreError, Tenant,
+    Usage, Watch, WatchScope, Write,
 };
 use writer::{Command, SpaceGauge, Writer};
 
@@ -47,12 +48,19 @@ const FORMAT: &str = "FORMAT";
 const FORMAT_TMP: &str = "FORMAT.tmp";
 const FORMAT_PREFIX: &str = "allotment-store ";
 pub(crate) const FORMAT_VERSION: u32 = 2;
+/// Format 2 with encrypted frames. Only a directory that is opened with a keyring gets this version.
+const ENCRYPTED_FORMAT_VERSION: u32 = 3;
 const LOCK: &str = "lock";
 const SNAPSHOT_TMP: &str = "snapshot.tmp";
 const LOG_TMP: &str = "log.tmp";
 
 /// Capacity of the writer's queue. Further callers wait, and the server's connection limit bounds their number.
 const QUEUE_CAPACITY: usize = 1024;
+
+/// Returns the format in which the store writes to `files`.
+fn format_version(files: &dyn Files) -> u32 {
+    if files.keyring().is_some() { ENCRYPTED_FORMAT_VERSION } else { FORMAT_VERSION }
+}
 
 fn log_name(first: u64) -> String {
     format!("log-{first:020}")
@@ -129,7 +137,7 @@ pub enum OpenError {
         /// The check that failed.
         reason: String,
     },
-    /// A file system operation failed.
+    /// A file system operation failed, or the encryption key of a file is missing.
     #[error("cannot {action} {path}")]
     Io {
         /// The operation, as a verb.
@@ -216,7 +224,15 @@ impl Report {
 /// # Errors
 /// See [`Embedded::open`]. The store must not be in use.
 pub async fn check(dir: &Path) -> Result<Report, OpenError> {
-    let files = open_existing(dir)?;
+    check_with(dir, None).await
+}
+
+/// Like [`check`], for a store that may be encrypted.
+///
+/// # Errors
+/// See [`check`].
+pub async fn check_with(dir: &Path, keyring: Option<Keyring>) -> Result<Report, OpenError> {
+    let files = open_existing(dir, keyring)?;
     let checked = files.clone();
     run_io(&files, async move {
         if recover::detect_format(&*checked).await?.is_none() {
@@ -233,7 +249,15 @@ pub async fn check(dir: &Path) -> Result<Report, OpenError> {
 /// # Errors
 /// See [`Embedded::open`]. Corruption is reported in the result, not as an error.
 pub async fn plan_repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
-    let files = open_existing(dir)?;
+    plan_repair_with(dir, restored, None).await
+}
+
+/// Like [`plan_repair`], for a store that may be encrypted.
+///
+/// # Errors
+/// See [`plan_repair`]. A missing key is an error, not corruption.
+pub async fn plan_repair_with(dir: &Path, restored: bool, keyring: Option<Keyring>) -> Result<Repair, OpenError> {
+    let files = open_existing(dir, keyring)?;
     let planned = files.clone();
     run_io(&files, async move {
         lock(&*planned).await?;
@@ -253,18 +277,26 @@ pub async fn plan_repair(dir: &Path, restored: bool) -> Result<Repair, OpenError
 /// # Errors
 /// See [`plan_repair`].
 pub async fn repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
-    let files = open_existing(dir)?;
+    repair_with(dir, restored, None).await
+}
+
+/// Like [`repair()`], for a store that may be encrypted.
+///
+/// # Errors
+/// See [`plan_repair_with`].
+pub async fn repair_with(dir: &Path, restored: bool, keyring: Option<Keyring>) -> Result<Repair, OpenError> {
+    let files = open_existing(dir, keyring)?;
     let repaired = files.clone();
     run_io(&files, async move { repair::apply(&repaired, restored).await }).await
 }
 
 /// Opens `dir` without creating it.
-fn open_existing(dir: &Path) -> Result<Arc<dyn Files>, OpenError> {
+fn open_existing(dir: &Path, keyring: Option<Keyring>) -> Result<Arc<dyn Files>, OpenError> {
     if !dir.is_dir() {
         let source = io::Error::from(io::ErrorKind::NotFound);
         return Err(OpenError::Io { action: "read", path: dir.display().to_string(), source });
     }
-    Ok(Arc::new(directory::Directory::open(dir)?))
+    Ok(Arc::new(directory::Directory::open(dir, keyring)?))
 }
 
 async fn lock(files: &dyn Files) -> Result<(), OpenError> {
@@ -294,7 +326,32 @@ impl Embedded {
     /// # Errors
     /// Returns any [`OpenError`]. Except after [`OpenError::Io`], the directory is unchanged.
     pub async fn open(dir: &Path, options: Options) -> Result<Self, OpenError> {
-        Self::open_on(Arc::new(directory::Directory::open(dir)?), options).await
+        Self::open_with(dir, options, None).await
+    }
+
+    /// Like [`Embedded::open`]. With a keyring, the store encrypts its log and snapshots. It first rewrites any data
+    /// that is plain or is encrypted with an earlier key.
+    ///
+    /// # Errors
+    /// See [`Embedded::open`]. A missing key is an [`OpenError::Io`] that leaves the directory unchanged.
+    pub async fn open_with(dir: &Path, options: Options, keyring: Option<Keyring>) -> Result<Self, OpenError> {
+        Self::open_on(Arc::new(directory::Directory::open(dir, keyring)?), options).await
+    }
+
+    /// Like [`Embedded::open_with`], but first advances the store to `revision` if it is behind.
+    ///
+    /// # Errors
+    /// See [`Embedded::open_with`].
+    pub async fn open_above(
+        dir: &Path,
+        options: Options,
+        keyring: Option<Keyring>,
+        revision: Revision,
+    ) -> Result<Self, OpenError> {
+        let files: Arc<dyn Files> = Arc::new(directory::Directory::open(dir, keyring.clone())?);
+        run_io(&files, writer::advance(files.clone(), options, revision.0)).await?;
+        drop(files);
+        Self::open_with(dir, options, keyring).await
     }
 
     /// Opens a store on a custom [`Files`] implementation.
@@ -412,6 +469,10 @@ impl Store for Embedded {
 
     fn disk_space(&self) -> Option<DiskSpace> {
         self.space.get(&self.shared)
+    }
+
+    async fn export(&self) -> Result<Export, StoreError> {
+        Ok(Export::capture(&self.shared.read()))
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {

@@ -13,7 +13,7 @@ pub(super) const PUT: u8 = 1;
 /// Log record: a deletion, with the object's final state.
 pub(super) const DELETE: u8 = 2;
 /// A template's objects. Precedes the first reference to the template and consumes no revision.
-pub(super) const TEMPLATE: u8 = 3;
+pub(crate) const TEMPLATE: u8 = 3;
 /// The creation of a tenant from a template.
 pub(super) const INSTANTIATE: u8 = 4;
 /// The removal of a tenant.
@@ -40,7 +40,7 @@ pub(super) const SPACE: u8 = 24;
 pub(super) const END: u8 = 23;
 
 /// Appends a LEB128 integer.
-pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -49,7 +49,7 @@ pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Appends length-prefixed bytes.
-pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
@@ -59,7 +59,7 @@ pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 const COMPRESSED_FLAG: u64 = 1 << 32;
 
 /// Appends an entry, without its resource and revision.
-pub(super) fn put_entry(out: &mut Vec<u8>, entry: &Entry) {
+pub(crate) fn put_entry(out: &mut Vec<u8>, entry: &Entry) {
     put_bytes(out, entry.namespace.as_bytes());
     put_bytes(out, entry.name.as_bytes());
     let splice = u64::from(entry.body.splice());
@@ -73,7 +73,7 @@ pub(super) fn put_entry(out: &mut Vec<u8>, entry: &Entry) {
     put_bytes(out, entry.body.raw());
 }
 
-pub(super) fn put_template(out: &mut Vec<u8>, template: &SharedTemplate) {
+pub(crate) fn put_template(out: &mut Vec<u8>, template: &SharedTemplate) {
     out.push(TEMPLATE);
     put_bytes(out, template.id.as_bytes());
     put_number(out, template.entries.first().map_or(0, |entry| entry.revision.0));
@@ -107,11 +107,11 @@ pub(super) fn put_change(out: &mut Vec<u8>, change: &Change) {
 
 /// A decoder over the unread part of a payload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Input<'a>(pub(super) &'a [u8]);
+pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
 
 /// A decoded entry, as written by [`put_entry`].
 #[derive(Clone)]
-pub(super) struct RawEntry<'a> {
+pub(crate) struct RawEntry<'a> {
     pub(super) namespace: &'a str,
     pub(super) name: &'a str,
     body: RawBody<'a>,
@@ -127,7 +127,7 @@ enum RawBody<'a> {
 impl RawEntry<'_> {
     /// Builds the entry. To save memory, it reuses the name strings of the `previous` version, or the namespace string
     /// of a `neighbor` if that is equal.
-    pub(super) fn entry(
+    pub(crate) fn entry(
         self,
         resource: Resource,
         revision: u64,
@@ -149,17 +149,17 @@ impl RawEntry<'_> {
 }
 
 impl<'a> Input<'a> {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn byte(&mut self) -> Option<u8> {
+    pub(crate) fn byte(&mut self) -> Option<u8> {
         let (first, rest) = self.0.split_first()?;
         self.0 = rest;
         Some(*first)
     }
 
-    pub(super) fn number(&mut self) -> Option<u64> {
+    pub(crate) fn number(&mut self) -> Option<u64> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
@@ -178,11 +178,11 @@ impl<'a> Input<'a> {
         Some(bytes)
     }
 
-    pub(super) fn text(&mut self) -> Option<&'a str> {
+    pub(crate) fn text(&mut self) -> Option<&'a str> {
         std::str::from_utf8(self.bytes()?).ok()
     }
 
-    pub(super) fn entry(&mut self) -> Option<RawEntry<'a>> {
+    pub(crate) fn entry(&mut self) -> Option<RawEntry<'a>> {
         let (namespace, name) = (self.text()?, self.text()?);
         let number = self.number()?;
         let splice = u32::try_from(number & !COMPRESSED_FLAG).ok()?;
@@ -197,7 +197,7 @@ impl<'a> Input<'a> {
     }
 
     /// Decodes the output of [`put_template`], after the record type byte.
-    pub(super) fn template(&mut self) -> Option<SharedTemplate> {
+    pub(crate) fn template(&mut self) -> Option<SharedTemplate> {
         let id = self.text()?.to_owned();
         let (revision, count) = (self.number()?, self.number()?);
         let mut entries: Vec<Arc<Entry>> = Vec::new();

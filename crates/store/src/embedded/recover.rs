@@ -13,8 +13,8 @@ use super::frame::{Frames, HEADER_LEN};
 use super::record::*;
 use super::rescue::{MAX_REPORTED_GAPS, rescue};
 use super::snapshot::Loader;
-use super::{FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, LOCK, OpenError, Report, SegmentReport};
-use super::{log_name, log_revision, snapshot_revision};
+use super::{ENCRYPTED_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, LOCK};
+use super::{OpenError, Report, SegmentReport, log_name, log_revision, snapshot_revision};
 use crate::history::{Change, HistoryLimits};
 use crate::objects::name_of;
 use crate::state::State;
@@ -32,6 +32,8 @@ pub(super) struct Recovered {
     pub(super) snapshot_len: u64,
     /// Files that are no longer needed.
     pub(super) obsolete: Vec<String>,
+    /// Whether some data is not encrypted with the current key. Always `false` without a keyring.
+    pub(super) is_stale: bool,
     pub(super) report: Report,
 }
 
@@ -59,8 +61,13 @@ pub(super) async fn detect_format(files: &dyn Files) -> Result<Option<u32>, Open
     let version = text.strip_prefix(FORMAT_PREFIX).and_then(|version| version.trim_end().parse::<u32>().ok());
     match version {
         Some(format @ 1..=FORMAT_VERSION) => Ok(Some(format)),
-        Some(found) if found > FORMAT_VERSION => {
-            Err(OpenError::Newer { path: files.path(""), found, supported: FORMAT_VERSION })
+        Some(ENCRYPTED_FORMAT_VERSION) if files.keyring().is_some() => Ok(version),
+        Some(ENCRYPTED_FORMAT_VERSION) => {
+            let cause = "the store is encrypted; pass its key file as --encryption-key-file";
+            Err(io(files, "read", "")(io::Error::other(cause)))
+        }
+        Some(found) if found > ENCRYPTED_FORMAT_VERSION => {
+            Err(OpenError::Newer { path: files.path(""), found, supported: ENCRYPTED_FORMAT_VERSION })
         }
         _ => Err(OpenError::Format { path: files.path(FORMAT) }),
     }
@@ -119,11 +126,12 @@ async fn load_with(
     let mut report = Report::default();
 
     let mut state = State::new(0, limits);
-    let mut snapshot_len = 0;
+    let (mut snapshot_len, mut is_stale) = (0, false);
     let mut damage = None;
     if let Some((revision, name)) = snapshots.pop() {
         snapshot_len = files.len(name).await.map_err(io(files, "stat", name))?;
-        state = match load_snapshot(files, name, revision, limits).await {
+        let mut frames = Frames::new(files, name);
+        state = match load_snapshot(&mut frames, revision, limits).await {
             Err(error @ OpenError::Damaged { .. }) if rescue_snapshot => {
                 let rescued = rescue(files, name, revision, limits).await.map_err(io(files, "read", name))?;
                 let losses = Losses { objects: rescued.lost_objects, bytes: rescued.lost_bytes, gaps: rescued.gaps };
@@ -132,6 +140,7 @@ async fn load_with(
             }
             loaded => loaded?,
         };
+        is_stale |= frames.has_stale_frame();
         report.snapshot = Some(((*name).clone(), snapshot_len));
     }
     let mut orphans = damage.is_some().then(OrphanedTenants::default);
@@ -152,8 +161,10 @@ async fn load_with(
     }
     let last = segments.len().saturating_sub(1);
     for (index, (first, name)) in segments.iter().enumerate() {
-        match load_segment(files, name, *first, &mut state, index == last, orphans.as_mut()).await {
+        let mut frames = Frames::new(files, name);
+        match load_segment(&mut frames, *first, &mut state, index == last, orphans.as_mut()).await {
             Ok(segment) => {
+                is_stale |= frames.has_stale_frame();
                 (log, log_len) = (name.clone(), segment.bytes);
                 report.segments.push(segment);
             }
@@ -177,7 +188,7 @@ async fn load_with(
         losses.gaps.extend(orphans.gaps());
     }
     report.describe(&state);
-    Ok((Recovered { state, log, log_len, snapshot_len, obsolete, report }, damage))
+    Ok((Recovered { state, log, log_len, snapshot_len, obsolete, is_stale, report }, damage))
 }
 
 impl Damage {
@@ -195,15 +206,10 @@ impl Damage {
     }
 }
 
-async fn load_snapshot(
-    files: &dyn Files,
-    name: &str,
-    revision: u64,
-    limits: HistoryLimits,
-) -> Result<State, OpenError> {
+async fn load_snapshot(frames: &mut Frames<'_>, revision: u64, limits: HistoryLimits) -> Result<State, OpenError> {
+    let (files, name) = (frames.files, frames.name);
     let damaged =
         |offset, reason: &str| OpenError::Damaged { file: files.path(name), offset, reason: reason.to_owned() };
-    let mut frames = Frames::new(files, name);
     let mut loader = Loader::new(limits);
     loop {
         let offset = frames.offset();
@@ -221,20 +227,19 @@ async fn load_snapshot(
 }
 
 async fn load_segment(
-    files: &dyn Files,
-    name: &str,
+    frames: &mut Frames<'_>,
     first: u64,
     state: &mut State,
     last: bool,
     mut orphans: Option<&mut OrphanedTenants>,
 ) -> Result<SegmentReport, OpenError> {
+    let (files, name) = (frames.files, frames.name);
     let damaged = |offset, reason: String| OpenError::Damaged { file: files.path(name), offset, reason };
     let mut report = SegmentReport { name: name.to_owned(), ..SegmentReport::default() };
     if first != state.revision + 1 {
         let missing = format!("the log jumps from revision {} to {first}", state.revision);
         return Err(damaged(0, missing));
     }
-    let mut frames = Frames::new(files, name);
     let mut has_header = false;
     loop {
         report.bytes = frames.offset();

@@ -19,10 +19,10 @@ use crate::history::HistoryLimits;
 
 /// Amount added to the latest known revision, like etcd's `--bump-revision`. It exceeds any plausible number of lost
 /// writes, and a `u64` allows billions of bumps.
-const REVISION_BUMP: u64 = 1_000_000_000;
+pub(crate) const REVISION_BUMP: u64 = 1_000_000_000;
 
 /// Prefix of quarantined files. The store never reads them.
-const QUARANTINE_PREFIX: &str = "damaged-";
+pub(super) const QUARANTINE_PREFIX: &str = "damaged-";
 
 const COPY_CHUNK_BYTES: usize = 1 << 20;
 
@@ -128,7 +128,7 @@ async fn quarantine_and_bump(
     let mut bump = frame::new_buffer();
     bump.push(BUMP);
     put_number(&mut bump, target);
-    frame::finalize(&mut bump, first, 1);
+    frame::finalize_for(files, &mut bump, first, 1);
     // The active segment may have been lost entirely.
     if snapshot.is_none() && files.names().await?.contains(&recovered.log) {
         let mut log = files.append(&recovered.log, recovered.log_len).await?;

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 
 use super::files::{Capacity, FileWriter, Files};
+use crate::Keyring;
 
 /// The faults that a [`Disk`] injects.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,7 +41,7 @@ const BLOCK_BYTES: usize = 32;
 
 /// A simulated directory. Clones share the same files.
 #[derive(Clone, Debug, Default)]
-pub struct Disk(Arc<Mutex<Inner>>);
+pub struct Disk(Arc<Mutex<Inner>>, Option<Keyring>);
 
 #[derive(Clone, Debug, Default)]
 struct Inner {
@@ -217,6 +218,12 @@ impl Disk {
         disk
     }
 
+    /// Returns the same directory, as a store with `keyring` uses it.
+    #[must_use]
+    pub fn with_keyring(&self, keyring: Option<Keyring>) -> Disk {
+        Disk(self.0.clone(), keyring)
+    }
+
     /// Replaces the injected faults.
     pub fn set_faults(&self, faults: DiskFaults) {
         self.inner().faults = faults;
@@ -252,13 +259,8 @@ impl Disk {
         });
         let files = files.collect();
         let durable_names = names.clone();
-        Disk(Arc::new(Mutex::new(Inner {
-            files,
-            names,
-            durable_names,
-            next_file: inner.next_file,
-            ..Inner::default()
-        })))
+        let survivor = Inner { files, names, durable_names, next_file: inner.next_file, ..Inner::default() };
+        Disk(Arc::new(Mutex::new(survivor)), self.1.clone())
     }
 
     /// Limits the total size of all files. Unlike [`DiskFaults::room`], the store can see this limit.
@@ -271,7 +273,7 @@ impl Disk {
         let inner = self.inner();
         let faults = DiskFaults::default();
         let fresh = Inner { powered_off: false, operations: 0, writes: 0, syncs: 0, faults, ..inner.clone() };
-        Disk(Arc::new(Mutex::new(fresh)))
+        Disk(Arc::new(Mutex::new(fresh)), self.1.clone())
     }
 
     /// Returns the contents of the file `name`.
@@ -305,6 +307,10 @@ impl Files for Disk {
 
     fn path(&self, name: &str) -> String {
         format!("disk/{name}")
+    }
+
+    fn keyring(&self) -> Option<&Keyring> {
+        self.1.as_ref()
     }
 
     async fn lock(&self) -> io::Result<bool> {

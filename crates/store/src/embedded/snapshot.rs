@@ -53,6 +53,7 @@ impl Snapshot {
     /// Writes and syncs the new file `name`. Returns its length, or `None` if `stop` cancelled the write.
     pub(super) async fn write(&self, files: &dyn Files, name: &str, stop: &AtomicBool) -> io::Result<Option<u64>> {
         let mut out = FrameWriter {
+            files,
             file: files.create(name).await?,
             first: self.revision,
             frame: frame::new_buffer(),
@@ -108,7 +109,7 @@ impl Snapshot {
 
     async fn write_collection(
         &self,
-        out: &mut FrameWriter,
+        out: &mut FrameWriter<'_>,
         indexes: &EntryIndexes,
         (tenant, resource, objects): (&Tenant, &Resource, &Objects),
     ) -> io::Result<()> {
@@ -188,7 +189,8 @@ impl EntryIndexes {
 
 /// A writer that groups records into frames.
 #[derive(Debug)]
-struct FrameWriter {
+struct FrameWriter<'a> {
+    files: &'a dyn Files,
     file: Box<dyn FileWriter>,
     first: u64,
     frame: Vec<u8>,
@@ -196,14 +198,14 @@ struct FrameWriter {
     written: u64,
 }
 
-impl FrameWriter {
+impl FrameWriter<'_> {
     async fn end_record(&mut self) -> io::Result<()> {
         self.records += 1;
         if self.frame.len() < HEADER_LEN + FRAME_BYTES { Ok(()) } else { self.flush().await }
     }
 
     async fn flush(&mut self) -> io::Result<()> {
-        frame::finalize(&mut self.frame, self.first, self.records);
+        frame::finalize_for(self.files, &mut self.frame, self.first, self.records);
         self.file.write(&self.frame).await?;
         self.written += self.frame.len() as u64;
         self.records = 0;

@@ -5,6 +5,7 @@
 //! not be durable fails with [`StoreError::Unknown`], and the store becomes read-only. The exception is a write that
 //! does not fit on the disk and is rolled back: it fails alone.
 
+mod rewrite;
 mod space;
 
 use std::collections::BTreeSet;
@@ -23,13 +24,14 @@ use super::record::{put_change, put_template};
 use super::recover::{self, Recovered};
 use super::snapshot::Snapshot;
 use super::{
-    FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, OpenError, Options, Report, SNAPSHOT_TMP, lock, log_name,
+    FORMAT, FORMAT_PREFIX, FORMAT_TMP, OpenError, Options, Report, SNAPSHOT_TMP, format_version, lock, log_name,
     snapshot_name, spawn,
 };
 use crate::history::Change;
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{Outcome, StoreError};
+pub(super) use rewrite::advance;
 pub(super) use space::SpaceGauge;
 
 /// Size at which a batch is committed, so that the first of many large writes does not wait for all of them.
@@ -73,13 +75,17 @@ pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Ope
     let path = files.path(&recovered.log);
     let prepared = prepare_log(&*files, &recovered, new).await;
     let (log, len) = prepared.map_err(|source| OpenError::Io { action: "recover", path, source })?;
-    if format.is_some_and(|format| format < FORMAT_VERSION) {
+    if format.is_some_and(|format| format < format_version(&*files)) {
         let upgraded = write_format(&*files).await;
         upgraded.map_err(|source| OpenError::Io { action: "write", path: files.path(FORMAT), source })?;
     }
-    let Recovered { state, log: name, snapshot_len, report, .. } = recovered;
+    let Recovered { state, log: name, snapshot_len, is_stale, report, .. } = recovered;
     let templates = state.templates.keys().cloned().collect();
-    Ok((Opened { files, options, log, name, len, snapshot_len, templates }, state, report))
+    let mut opened = Opened { files, options, log, name, len, snapshot_len, templates };
+    if is_stale {
+        opened.encrypt(&state).await?;
+    }
+    Ok((opened, state, report))
 }
 
 async fn initialize(files: &dyn Files) -> io::Result<()> {
@@ -90,7 +96,7 @@ async fn initialize(files: &dyn Files) -> io::Result<()> {
 /// Atomically sets `FORMAT` to the current version, which is a superset of the older ones.
 pub(super) async fn write_format(files: &dyn Files) -> io::Result<()> {
     let mut format = files.create(FORMAT_TMP).await?;
-    format.write(format!("{FORMAT_PREFIX}{FORMAT_VERSION}\n").as_bytes()).await?;
+    format.write(format!("{FORMAT_PREFIX}{}\n", format_version(files)).as_bytes()).await?;
     format.sync().await?;
     files.rename(FORMAT_TMP, FORMAT).await?;
     files.sync_folder().await
@@ -383,7 +389,7 @@ impl Writer {
         if let Some(reason) = self.read_only_reason.get() {
             return Err(StoreError::ReadOnly { reason: reason.clone() });
         }
-        frame::finalize(&mut batch.frame, batch.first, batch.changes.len() as u32);
+        frame::finalize_for(&*self.files, &mut batch.frame, batch.first, batch.changes.len() as u32);
         let end = self.len + batch.frame.len() as u64;
         let (result, fully_written) = match self.log.write(&batch.frame).await {
             Ok(()) => {

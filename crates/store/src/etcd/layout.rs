@@ -142,6 +142,11 @@ impl Layout {
         self.key(&["tenants", key.tenant.as_str(), key.resource.as_str(), &key.namespace, &key.name])
     }
 
+    /// Returns the range of all sessions.
+    pub(super) fn sessions(&self) -> (Bytes, Bytes) {
+        range(self.key(&["sessions", ""]))
+    }
+
     pub(super) fn session(&self, lease: i64) -> Bytes {
         self.key(&["sessions", &format!("{lease:x}")])
     }

@@ -270,7 +270,7 @@ impl Engine {
     }
 
     /// Starts a session after the previous one has ended, unless another caller does.
-    async fn start_session(&self) -> Result<(), StoreError> {
+    pub(super) async fn start_session(&self) -> Result<(), StoreError> {
         let drained = self.wait_for(|| self.session().as_ref().is_none_or(|session| !session.ending).then_some(()));
         timeout(DRAIN_TIMEOUT, drained).await.map_err(|_| unavailable("this server is releasing lost locks"))?;
         let _starting = self.locks.starting.lock().await;

@@ -13,6 +13,7 @@ mod locks;
 mod maintenance;
 mod mirror;
 mod options;
+mod presence;
 mod proto;
 #[cfg(test)]
 mod tests;
@@ -31,8 +32,8 @@ pub use options::{EtcdError, EtcdOptions};
 
 use crate::cursor::Cursor;
 use crate::{
-    Entry, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage,
-    Watch, WatchScope, Write,
+    Entry, Export, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Store, StoreError, Tenant,
+    Usage, Watch, WatchScope, Write,
 };
 
 /// A store in etcd. Clones share one connection and one mirror.
@@ -130,6 +131,12 @@ impl Store for Etcd {
 
     async fn lock(&self, name: &str, mode: LockMode) -> Result<LockGuard, StoreError> {
         self.engine.lock(name, mode).await
+    }
+
+    async fn export(&self) -> Result<Export, StoreError> {
+        self.engine.read_barrier().await?;
+        let mirror = self.engine.mirror();
+        Ok(Export::capture_with(&self.engine.shared.read(), &mirror.templates))
     }
 
     async fn tenants(&self) -> Result<Vec<Tenant>, StoreError> {

@@ -2,6 +2,8 @@
 
 mod directory;
 mod durability;
+mod encryption;
+mod export;
 mod model;
 mod suite;
 mod versions;

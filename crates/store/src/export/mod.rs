@@ -1,0 +1,130 @@
+//! A copy of a store's objects at one revision. Backup, restore and migration all move data as an [`Export`], whatever
+//! the backend.
+
+mod archive;
+mod import;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use allotment_machinery::object::Encoded;
+
+pub use archive::{ArchiveError, verify_archive};
+
+use crate::embedded::REVISION_BUMP;
+use crate::history::SharedTemplate;
+use crate::objects::{Objects, name_of};
+use crate::state::State;
+use crate::{Entry, Key, Resource, Revision, Tenant};
+
+type Collections = BTreeMap<Resource, Objects>;
+
+/// The objects of all tenants at one revision, without history.
+///
+/// It shares its memory with the store that it came from. Changing it does not affect that store.
+#[derive(Clone, Debug)]
+pub struct Export {
+    revision: Revision,
+    templates: Vec<Arc<SharedTemplate>>,
+    tenants: BTreeMap<Tenant, Collections>,
+}
+
+/// A tenant, as its differences from a template. This keeps the objects that tenants share from being copied for each.
+struct Delta<'a> {
+    template: Option<&'a SharedTemplate>,
+    /// The objects that are not the template's.
+    written: Vec<&'a Arc<Entry>>,
+    /// The template's objects that the tenant lacks.
+    deleted: Vec<&'a Arc<Entry>>,
+}
+
+impl Export {
+    pub(crate) fn capture(state: &State) -> Self {
+        Export::capture_with(state, &state.templates)
+    }
+
+    /// Like [`Export::capture`], for a backend that keeps its templates outside the state.
+    pub(crate) fn capture_with(state: &State, templates: &BTreeMap<String, Arc<SharedTemplate>>) -> Self {
+        let tenants = state.spaces.iter().map(|(tenant, space)| {
+            let collections = space.collections.iter();
+            (tenant.clone(), collections.map(|(resource, all)| (resource.clone(), all.objects.clone())).collect())
+        });
+        let templates = templates.values().filter(|template| !template.entries.is_empty());
+        Export {
+            revision: Revision(state.revision),
+            templates: templates.cloned().collect(),
+            tenants: tenants.collect(),
+        }
+    }
+
+    /// Returns the revision at which the objects were read.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// Returns the revision at which a store should start before it imports the objects. It is far ahead, because
+    /// clients may have seen later revisions of the original store, and must not see them again.
+    pub fn import_revision(&self) -> Revision {
+        Revision(self.revision.0.saturating_add(REVISION_BUMP))
+    }
+
+    /// Returns all tenants, sorted by name.
+    pub fn tenants(&self) -> impl Iterator<Item = &Tenant> {
+        self.tenants.keys()
+    }
+
+    /// Returns the number of objects across all tenants.
+    pub fn object_count(&self) -> usize {
+        self.tenants.values().flat_map(Collections::values).map(Objects::len).sum()
+    }
+
+    /// Returns a tenant's objects, sorted by resource, namespace and name.
+    pub fn objects(&self, tenant: &Tenant) -> Vec<Arc<Entry>> {
+        let collections = self.tenants.get(tenant).into_iter().flat_map(Collections::values);
+        collections.flat_map(|objects| objects.iter_from(0)).cloned().collect()
+    }
+
+    /// Returns a tenant's objects of one resource, sorted by namespace and name.
+    pub fn collection(&self, tenant: &Tenant, resource: &Resource) -> Vec<Arc<Entry>> {
+        let objects = self.tenants.get(tenant).and_then(|collections| collections.get(resource));
+        objects.into_iter().flat_map(|objects| objects.iter_from(0)).cloned().collect()
+    }
+
+    /// Returns one object.
+    pub fn get(&self, key: &Key) -> Option<&Arc<Entry>> {
+        self.tenants.get(&key.tenant)?.get(&key.resource)?.get((&key.namespace, &key.name))
+    }
+
+    /// Adds or replaces an object, and adds its tenant if necessary.
+    pub fn put(&mut self, key: Key, body: Encoded) {
+        let objects = self.tenants.entry(key.tenant.clone()).or_default().entry(key.resource.clone()).or_default();
+        objects.put(Arc::new(Entry::of(key, self.revision, body)));
+    }
+
+    /// Removes a tenant and its objects.
+    pub fn remove_tenant(&mut self, tenant: &Tenant) {
+        self.tenants.remove(tenant);
+    }
+
+    fn delta<'a>(&'a self, collections: &'a Collections) -> Delta<'a> {
+        let mut templates = self.templates.iter().map(|template| &**template);
+        let template = templates.find(|template| template.entries.iter().any(|entry| shares(collections, entry)));
+        let entries = collections.values().flat_map(|objects| objects.iter_from(0));
+        let defaults = template.into_iter().flat_map(|template| &template.entries);
+        Delta {
+            template,
+            written: entries.filter(|entry| !template.is_some_and(|base| shares(&base.collections, entry))).collect(),
+            deleted: defaults.filter(|entry| find(collections, entry).is_none()).collect(),
+        }
+    }
+}
+
+/// Returns the object that has the same key as `entry`.
+fn find<'a>(collections: &'a Collections, entry: &Entry) -> Option<&'a Arc<Entry>> {
+    collections.get(&entry.resource)?.get(name_of(entry))
+}
+
+/// Returns whether `collections` holds this very entry.
+fn shares(collections: &Collections, entry: &Arc<Entry>) -> bool {
+    find(collections, entry).is_some_and(|found| Arc::ptr_eq(found, entry))
+}
