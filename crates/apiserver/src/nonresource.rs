@@ -39,6 +39,9 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
         ["usage"] if cx.tenant.tenant.is_platform() => {
             cx.server.usage_report().await.map(|report| response(200, "application/json", ResponseBody::full(report)))
         }
+        ["backup"] if cx.tenant.tenant.is_platform() => {
+            cx.backup().await.unwrap_or_else(|error| Some(status_response(&error, errors_accept(parts))))
+        }
         [".well-known" | "openid", ..] => {
             auth::openid_document(&cx.tenant, &cx.info.path).map(|document| openid(parts, document))
         }
