@@ -35,9 +35,9 @@ pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, Cat
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
-pub(crate) use encryption::EncryptionFlags;
+pub(crate) use encryption::{EncryptionFlags, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest, EtcdStandIn};
-pub(crate) use etcd::EtcdFlags;
+pub(crate) use etcd::{EtcdFlags, open_etcd};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
@@ -50,7 +50,7 @@ pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
 };
 pub(crate) use serve::{Controllers, Lifetimes, Service, Up};
-pub(crate) use store::{Store, StoreCheck, StoreRepair};
+pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
 
 /// Kubernetes clusters on request, with least-privilege access.
 #[derive(Debug, Parser)]
@@ -135,7 +135,11 @@ pub(crate) enum Command {
     /// Inspect release payloads and apply them to clusters
     #[command(subcommand)]
     Release(Release),
-    /// Check or repair the store of a stopped server
+    /// Write a backup of the running platform and all its logical clusters
+    Backup(Backup),
+    /// Restore a backup to an empty data directory or etcd prefix
+    Restore(Restore),
+    /// Check, repair or migrate the store of a stopped server, or create an encryption key
     #[command(subcommand)]
     Store(Store),
     /// Manage nested control planes

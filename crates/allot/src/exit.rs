@@ -18,12 +18,12 @@ Exit codes:
    64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
-For `up`, `down`, `create`, `controllers` and `store`:
+For `up`, `down`, `create`, `controllers`, `store`, `backup` and `restore`:
 
    10  The data directory is in use by another process.
    11  The data directory belongs to another program or platform.
    12  The data directory was written by a newer version.
-   14  The data directory is unreadable, unwritable or damaged.
+   14  The data directory is unreadable, unwritable or damaged, or its encryption key is missing.
 
 For `up`, `create` and `controllers`:
 

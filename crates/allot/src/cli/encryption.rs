@@ -9,6 +9,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 use crate::exit::{Code, Failure};
+use crate::paths::resolve;
 
 /// Maximum size of a key file, which is enough for hundreds of keys.
 const MAX_KEY_FILE_BYTES: u64 = 64 << 10;
@@ -25,6 +26,15 @@ impl EncryptionFlags {
     /// Loads the key file, if there is one.
     pub(crate) fn keyring(&self) -> Result<Option<Keyring>, Failure> {
         self.encryption_key_file.as_deref().map(|path| Ok(read_key_file(path)?.1)).transpose()
+    }
+
+    /// Like [`EncryptionFlags::keyring`], but rejects a key file that every copy of `data_dir` would include.
+    pub(crate) fn keyring_for(&self, data_dir: &Path) -> Result<Option<Keyring>, Failure> {
+        if self.encryption_key_file.as_deref().is_some_and(|path| resolve(path).starts_with(resolve(data_dir))) {
+            let message = format!("--encryption-key-file must be outside the data directory {}", data_dir.display());
+            return Err(Failure::new(Code::Usage, message));
+        }
+        self.keyring()
     }
 }
 

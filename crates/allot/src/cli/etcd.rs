@@ -32,9 +32,13 @@ pub(crate) struct EtcdFlags {
 }
 
 impl EtcdFlags {
+    pub(crate) fn is_set(&self) -> bool {
+        !self.etcd_servers.is_empty()
+    }
+
     /// Returns the store's options, or `None` without `--etcd-servers`.
     pub(crate) fn options(&self, keyring: Option<Keyring>) -> Option<EtcdOptions> {
-        if self.etcd_servers.is_empty() {
+        if !self.is_set() {
             return None;
         }
         let mut options = EtcdOptions::new(self.etcd_servers.clone());
@@ -54,14 +58,19 @@ impl EtcdFlags {
     /// Opens the store, or returns `None` without `--etcd-servers`.
     pub(crate) async fn open(&self, keyring: Option<Keyring>) -> Result<Option<Etcd>, Failure> {
         let Some(options) = self.options(keyring) else { return Ok(None) };
-        Etcd::open(options).await.map(Some).map_err(|error| {
-            let code = match error {
-                EtcdError::Foreign { .. } => Code::DataDirForeign,
-                EtcdError::NewerFormat { .. } => Code::DataDirNewer,
-                EtcdError::Decrypt { .. } | EtcdError::Damaged { .. } => Code::DataDirUnusable,
-                _ => Code::Failed,
-            };
-            Failure { code, error: error.into() }
-        })
+        open_etcd(options).await.map(Some)
     }
+}
+
+/// Opens the store, and maps an error to its exit code.
+pub(crate) async fn open_etcd(options: EtcdOptions) -> Result<Etcd, Failure> {
+    Etcd::open(options).await.map_err(|error| {
+        let code = match error {
+            EtcdError::Foreign { .. } => Code::DataDirForeign,
+            EtcdError::NewerFormat { .. } => Code::DataDirNewer,
+            EtcdError::Decrypt { .. } | EtcdError::Damaged { .. } => Code::DataDirUnusable,
+            _ => Code::Failed,
+        };
+        Failure { code, error: error.into() }
+    })
 }

@@ -1,10 +1,10 @@
-//! Arguments of `allot store`.
+//! Arguments of `allot store`, `allot backup` and `allot restore`.
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 
-use super::Format;
+use super::{EncryptionFlags, EtcdFlags, Format};
 
 /// `allot store`
 #[derive(Debug, Subcommand)]
@@ -13,6 +13,10 @@ pub(crate) enum Store {
     Check(StoreCheck),
     /// Recover the intact data from a damaged store
     Repair(StoreRepair),
+    /// Move the platform from its data directory to etcd, or back
+    Migrate(StoreMigrate),
+    /// Create an encryption key file, or add a key to one
+    NewKey(StoreNewKey),
 }
 
 /// `allot store check`
@@ -24,6 +28,8 @@ pub(crate) struct StoreCheck {
     /// Data directory to check [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) encryption: EncryptionFlags,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,
@@ -42,10 +48,102 @@ pub(crate) struct StoreRepair {
     /// Data directory to repair [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Advance the revision even if the store is intact. Use this after restoring a backup
+    #[command(flatten)]
+    pub(crate) encryption: EncryptionFlags,
+    /// Advance the revision even if the store is intact. Use this after restoring a copy of the directory
     #[arg(long)]
     pub(crate) restored: bool,
     /// Apply the repair instead of only showing the plan
     #[arg(long)]
     pub(crate) yes: bool,
+}
+
+/// `allot store migrate`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot store migrate --to etcd --data-dir ./platform --etcd-servers https://etcd.example.com:2379
+  allot store migrate --to embedded --data-dir ./platform --etcd-servers https://etcd.example.com:2379
+
+Stop all servers first. Afterwards, the source cannot be served. If the command is interrupted, run it again.")]
+pub(crate) struct StoreMigrate {
+    /// Storage engine to move to
+    #[arg(long, value_name = "ENGINE", value_enum, requires = "etcd_servers")]
+    pub(crate) to: Engine,
+    /// Data directory to move from or to [default: the same as for `allot up`]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
+    #[command(flatten)]
+    pub(crate) encryption: EncryptionFlags,
+}
+
+/// A storage engine.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Engine {
+    Etcd,
+    Embedded,
+}
+
+/// `allot store new-key`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot store new-key ./allot.keys
+
+The first key in the file encrypts, and all keys decrypt.")]
+pub(crate) struct StoreNewKey {
+    /// Key file, outside the data directory
+    pub(crate) file: PathBuf,
+    /// Add the key as the last one, so that all replicas know it before one encrypts with it
+    #[arg(long)]
+    pub(crate) last: bool,
+}
+
+/// `allot backup`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot backup platform.backup
+  allot backup platform.backup --data-dir ./clusters
+
+By default, asks `allot up` for the backup, which needs the cluster-admin role. With --data-dir or --etcd-servers, \
+reads the store directly, whether or not a server is running.")]
+pub(crate) struct Backup {
+    /// File to create, or `-` for standard output
+    pub(crate) file: PathBuf,
+    /// Read this data directory instead of asking the server
+    #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
+    pub(crate) data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
+    #[command(flatten)]
+    pub(crate) encryption: EncryptionFlags,
+}
+
+/// `allot restore`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot restore platform.backup --data-dir ./restored --dry-run
+  allot restore platform.backup --data-dir ./restored --invalidate-access
+
+Access that was revoked after the backup comes back. The command lists it.")]
+pub(crate) struct Restore {
+    /// File that `allot backup` wrote
+    pub(crate) file: PathBuf,
+    /// Empty data directory to restore to [default: the same as for `allot up`]
+    #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Make all earlier ServiceAccount tokens and shared kubeconfigs fail
+    #[arg(long)]
+    pub(crate) invalidate_access: bool,
+    /// Only verify the backup and list its access
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
+    #[command(flatten)]
+    pub(crate) encryption: EncryptionFlags,
 }

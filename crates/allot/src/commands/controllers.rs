@@ -25,7 +25,7 @@ const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 /// Runs one replica until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     check(&arguments)?;
-    let keyring = arguments.encryption.keyring()?;
+    let keyring = arguments.encryption.keyring_for(&arguments.data_dir)?;
     let pid_file = arguments.pid_file.clone();
     let rejections = client::Rejections::default();
     let audit_log = arguments.audit.open(Some(&arguments.data_dir))?;

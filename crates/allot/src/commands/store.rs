@@ -1,21 +1,32 @@
-//! `allot store check` and `allot store repair`: offline verification and recovery of the store.
+//! The commands that work on the store. This file has `allot store check` and `allot store repair`.
 
-use std::path::{Path, PathBuf};
+mod access;
+pub(super) mod backup;
+pub(super) mod migrate;
+pub(super) mod new_key;
+pub(super) mod restore;
 
-use allotment_store::{OpenError, Repair, Report};
+use std::path::PathBuf;
+
+use allotment_store::{Keyring, Repair, Report};
 use anyhow::anyhow;
 use serde_json::json;
 
-use crate::cli::{Format, StoreCheck, StoreRepair};
+use crate::cli::{EncryptionFlags, EtcdFlags, Format, StoreCheck, StoreRepair};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
 use crate::paths;
-use crate::platform::{DataDir, lock_holder, store_failure};
+use crate::platform::transfer::{DirectoryLocation, EtcdLocation, Location};
+use crate::platform::{DataDir, offline_store_failure};
+
+const RETURNING_ACCESS_WARNING: &str = "\
+warning: access that was revoked after this copy was made comes back, and its unexpired tokens work again; review \
+`kubectl get accessrequests,accesspolicies -A`, or use `allot backup` and `allot restore --invalidate-access`";
 
 /// Verifies the store. Prints a summary, or fails with the location of the damage.
 pub(crate) async fn check(arguments: StoreCheck) -> Outcome {
-    let dir = store_dir(arguments.data_dir)?;
-    let report = allotment_store::check(&dir).await.map_err(open_failure)?;
+    let (dir, keyring) = store_dir(arguments.data_dir, &arguments.encryption)?;
+    let report = allotment_store::check_with(&dir, keyring).await.map_err(offline_store_failure)?;
     for segment in report.segments.iter().filter(|segment| segment.torn > 0) {
         note(&format!(
             "{} ends with an incomplete write of {} bytes at offset {}; the next start discards it",
@@ -52,17 +63,21 @@ fn describe(report: &Report, wide: bool) -> String {
 
 /// Prints the repair plan, or applies it with `--yes`.
 pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
-    let dir = store_dir(arguments.data_dir)?;
-    let planned = allotment_store::plan_repair(&dir, arguments.restored).await.map_err(open_failure)?;
+    let (dir, keyring) = store_dir(arguments.data_dir, &arguments.encryption)?;
+    let planned = allotment_store::plan_repair_with(&dir, arguments.restored, keyring.clone()).await;
+    let planned = planned.map_err(offline_store_failure)?;
     if planned.jumps_to.is_none() {
         return output::data("No damage found. There is nothing to repair.");
+    }
+    if arguments.restored {
+        note(RETURNING_ACCESS_WARNING);
     }
     if !arguments.yes {
         output::data(&describe_repair(&planned, false))?;
         let message = "nothing was changed; pass --yes to apply this repair";
         return Err(Failure::new(Code::Failed, message));
     }
-    let done = allotment_store::repair(&dir, arguments.restored).await.map_err(open_failure)?;
+    let done = allotment_store::repair_with(&dir, arguments.restored, keyring).await.map_err(offline_store_failure)?;
     output::data(&describe_repair(&done, true))
 }
 
@@ -105,24 +120,40 @@ fn describe_repair(repair: &Repair, done: bool) -> String {
     lines.join("\n")
 }
 
-/// Maps a store error to a failure. A locked store usually means that its server is still running.
-fn open_failure(error: OpenError) -> Failure {
-    let OpenError::Locked { path } = &error else { return store_failure(error) };
-    let pid = lock_holder::pid(Path::new(path)).map(|pid| format!(" (pid {pid})")).unwrap_or_default();
-    Failure::new(Code::DataDirInUse, format!("{path} is in use. Stop the server first{pid}."))
-}
-
-/// Returns the store's directory. Fails if the data directory has no store.
-fn store_dir(data_dir: Option<PathBuf>) -> Result<PathBuf, Failure> {
-    let root = match data_dir {
+/// Selects the given or the default data directory.
+fn data_dir(root: Option<PathBuf>, encryption: &EncryptionFlags) -> Result<DataDir, Failure> {
+    let root = match root {
         Some(dir) => dir,
         None => paths::default_data_dir().ok_or_else(|| anyhow!("cannot find your home directory; pass --data-dir"))?,
     };
-    let data_dir = DataDir::inspect(&root)?;
-    if data_dir.is_new() {
+    Ok(DataDir::inspect(&root)?.with_keyring(encryption.keyring_for(&root)?))
+}
+
+/// Selects etcd if the flags name it, and otherwise the data directory.
+async fn location(
+    root: Option<PathBuf>,
+    etcd: &EtcdFlags,
+    encryption: &EncryptionFlags,
+) -> Result<Box<dyn Location>, Failure> {
+    if etcd.is_set() {
+        return Ok(Box::new(EtcdLocation::connect(etcd, encryption.keyring()?).await?));
+    }
+    Ok(Box::new(DirectoryLocation::new(data_dir(root, encryption)?)))
+}
+
+fn not_empty(target: &dyn Location) -> Failure {
+    Failure::new(Code::DataDirForeign, format!("{target} is not empty; choose an empty one"))
+}
+
+/// Returns the store's directory and keys. Fails if the data directory has no store.
+fn store_dir(root: Option<PathBuf>, encryption: &EncryptionFlags) -> Result<(PathBuf, Option<Keyring>), Failure> {
+    let dir = data_dir(root, encryption)?;
+    dir.check_unmarked()?;
+    if dir.is_new() {
         let message =
-            format!("data directory {} contains no store; select another one with --data-dir", root.display());
+            format!("data directory {} contains no store; select another one with --data-dir", dir.root().display());
         return Err(Failure::new(Code::DataDirUnusable, message));
     }
-    Ok(data_dir.store())
+    dir.check_keyring()?;
+    Ok((dir.store(), dir.keyring().cloned()))
 }

@@ -49,7 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     let stop = stop_signal()?;
     let (oidc, audit_log) = (arguments.oidc.authenticator()?, arguments.audit.open(Some(&data_dir))?);
     let options = Options {
-        keyring: arguments.encryption.keyring()?,
+        keyring: arguments.encryption.keyring_for(&data_dir)?,
         data_dir,
         listen: arguments.listen,
         control_planes: arguments.control_planes,

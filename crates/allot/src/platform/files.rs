@@ -8,6 +8,7 @@
 //! - `kubeconfig`: the admin kubeconfig, in embedded mode only.
 //! - `server.lock`, `server.log`: the lock of a ready `allot up`, and its log if it runs in the background.
 //! - `platform`: the identity of the external API server. In external mode, the store holds only logical clusters.
+//! - `transfer`, `incoming/`, `migrated/`: the state of a restore or a migration.
 
 use std::fs;
 use std::io::{self, Write};
@@ -16,7 +17,10 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::{Path, PathBuf};
 
 use allotment_pki::{BACKDATE_SECS, CertificateAuthority, KeySource, PkiError, PrivateKey};
+use allotment_store::Keyring;
 
+use super::keys::{CA_KEY, SERVICE_ACCOUNT_KEY};
+use super::transfer::MARKER_FILE;
 use crate::exit::{Code, Failure};
 
 const STORE: &str = "store";
@@ -35,6 +39,8 @@ pub(super) const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 #[derive(Clone, Debug)]
 pub(crate) struct DataDir {
     root: PathBuf,
+    /// The keys that encrypt the store and the private keys.
+    keyring: Option<Keyring>,
 }
 
 /// The platform's long-lived keys.
@@ -54,7 +60,7 @@ impl Identity {
 impl DataDir {
     /// Checks that the directory is missing, empty or an Allotment data directory. Does not modify it.
     pub(crate) fn inspect(root: &Path) -> Result<Self, Failure> {
-        let dir = DataDir { root: root.to_owned() };
+        let dir = DataDir { root: root.to_owned(), keyring: None };
         let entries = match fs::read_dir(root) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(dir),
@@ -63,7 +69,7 @@ impl DataDir {
         let mut first = None;
         for entry in entries {
             let name = entry.map_err(|error| unusable("read", root, &error))?.file_name();
-            if name == STORE && dir.has_store()? {
+            if name == MARKER_FILE || (name == STORE && dir.has_store()?) {
                 return Ok(dir);
             }
             if name != LOST_AND_FOUND {
@@ -83,8 +89,26 @@ impl DataDir {
         }
     }
 
+    /// Sets the keys for reading and writing the directory.
+    pub(crate) fn with_keyring(self, keyring: Option<Keyring>) -> Self {
+        DataDir { keyring, ..self }
+    }
+
+    pub(crate) fn keyring(&self) -> Option<&Keyring> {
+        self.keyring.as_ref()
+    }
+
     pub(super) fn has_initialized_store(&self) -> bool {
         self.store().join(STORE_FORMAT).exists()
+    }
+
+    /// Returns whether the directory holds a platform's objects or keys.
+    pub(super) fn has_platform(&self) -> bool {
+        self.has_initialized_store() || self.pki().exists()
+    }
+
+    pub(super) fn pki(&self) -> PathBuf {
+        self.root.join(PKI)
     }
 
     /// Returns whether `store/` is empty or has a format marker.
@@ -160,7 +184,7 @@ impl DataDir {
     }
 
     /// Returns the `kube-system` UID of the external API server, or `None` for a new or embedded-mode directory.
-    fn platform(&self) -> Result<Option<String>, Failure> {
+    pub(super) fn platform(&self) -> Result<Option<String>, Failure> {
         let path = self.root.join(PLATFORM);
         match fs::read_to_string(&path) {
             Ok(text) => Ok(Some(text.trim().to_owned())),
@@ -215,8 +239,9 @@ impl DataDir {
     /// Loads the platform's keys, if they exist. This is read-only, so it can run before anything modifies the
     /// directory.
     pub(crate) fn identity(&self) -> Result<Option<Identity>, Failure> {
-        let dir = self.root.join(PKI);
-        let (ca_crt, ca_key, sa_key) = (dir.join("ca.crt"), dir.join("ca.key"), dir.join("sa.key"));
+        self.check_unmarked()?;
+        let dir = self.pki();
+        let (ca_crt, ca_key, sa_key) = (dir.join("ca.crt"), dir.join(CA_KEY), dir.join(SERVICE_ACCOUNT_KEY));
         let invalid = |path: &Path| {
             let path = path.display().to_string();
             move |error: PkiError| {
@@ -238,35 +263,37 @@ impl DataDir {
         for path in [&dir, &ca_key, &sa_key] {
             check_private(path)?;
         }
-        let read = |path: &Path| fs::read_to_string(path).map_err(|error| unusable("read", path, &error));
+        let certificate = fs::read_to_string(&ca_crt).map_err(|error| unusable("read", &ca_crt, &error))?;
+        let ca_pem = self.read_key(CA_KEY)?;
         // Parse the key separately, so that an error names the right file.
-        PrivateKey::from_pem(&read(&ca_key)?).map_err(invalid(&ca_key))?;
-        let authority = CertificateAuthority::from_pem(&read(&ca_crt)?, &read(&ca_key)?).map_err(invalid(&ca_crt))?;
-        let service_account_key = PrivateKey::from_pem(&read(&sa_key)?).map_err(invalid(&sa_key))?;
+        PrivateKey::from_pem(&ca_pem).map_err(invalid(&ca_key))?;
+        let authority = CertificateAuthority::from_pem(&certificate, &ca_pem).map_err(invalid(&ca_crt))?;
+        let service_account_key =
+            PrivateKey::from_pem(&self.read_key(SERVICE_ACCOUNT_KEY)?).map_err(invalid(&sa_key))?;
         Ok(Some(Identity { authority, service_account_key }))
     }
 
     /// Generates the platform's keys in parallel and saves them.
     pub(crate) fn new_identity(&self, keys: &dyn KeySource, now: i64) -> Result<Identity, Failure> {
-        let dir = self.root.join(PKI);
-        create_private_dir(&dir).map_err(|error| unusable("create", &dir, &error))?;
         let (ca, service_account) = std::thread::scope(|scope| {
             let other = scope.spawn(|| keys.generate());
             let ca = keys.generate();
             (ca, other.join().unwrap_or_else(|_| keys.generate()))
         });
         let authority = CertificateAuthority::new("allotment", ca?, now, CA_LIFETIME_SECS)?;
-        let service_account_key = service_account?;
+        let identity = Identity { authority, service_account_key: service_account? };
+        self.save_identity(&identity)?;
+        Ok(identity)
+    }
+
+    pub(super) fn save_identity(&self, identity: &Identity) -> Result<(), Failure> {
+        let (dir, pair) = (self.pki(), identity.authority.pair());
+        create_private_dir(&dir).map_err(|error| unusable("create", &dir, &error))?;
+        self.write_key(SERVICE_ACCOUNT_KEY, &identity.service_account_key.to_pem())?;
+        self.write_key(CA_KEY, &pair.key_pem())?;
         // Write the certificate last, so that its presence implies that the keys exist.
-        for (name, text) in [
-            ("sa.key", service_account_key.to_pem()),
-            ("ca.key", authority.pair().key_pem()),
-            ("ca.crt", authority.pair().certificate_pem().into()),
-        ] {
-            let path = dir.join(name);
-            write_private(&path, text.as_bytes()).map_err(|error| unusable("write", &path, &error))?;
-        }
-        Ok(Identity { authority, service_account_key })
+        let path = dir.join("ca.crt");
+        write_private(&path, pair.certificate_pem().as_bytes()).map_err(|error| unusable("write", &path, &error))
     }
 }
 
@@ -302,6 +329,11 @@ pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
 /// Creates a temporary directory that only the current user can access.
 pub(crate) fn private_temp_dir(prefix: &str) -> io::Result<tempfile::TempDir> {
     tempfile::Builder::new().prefix(prefix).permissions(fs::Permissions::from_mode(0o700)).tempdir()
+}
+
+/// Makes the creation, renaming and removal of a directory's entries durable.
+pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
+    fs::File::open(path)?.sync_all()
 }
 
 /// Atomically writes a file with mode 0600.

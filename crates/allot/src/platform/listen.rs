@@ -30,6 +30,7 @@ pub(super) async fn claim(
     requested: Option<SocketAddr>,
     on_conflict: PortConflict,
 ) -> Result<(TcpListener, Embedded), Failure> {
+    dir.check_unmarked()?;
     if dir.is_new() {
         let listener = bind(choose_address(requested, None)).await?;
         dir.create()?;
@@ -65,7 +66,10 @@ fn choose_address(requested: Option<SocketAddr>, previous: Option<SocketAddr>) -
 }
 
 async fn open(dir: &DataDir) -> Result<Embedded, Failure> {
-    Embedded::open(&dir.store(), Options::default()).await.map_err(store_failure)
+    let opened = Embedded::open_with(&dir.store(), Options::default(), dir.keyring().cloned()).await;
+    let store = opened.map_err(store_failure)?;
+    dir.encrypt_keys()?;
+    Ok(store)
 }
 
 async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {

@@ -10,6 +10,7 @@ mod env;
 mod fatal;
 mod files;
 mod fleets;
+mod keys;
 mod listen;
 pub(crate) mod lock_holder;
 mod metrics;
@@ -20,6 +21,7 @@ mod replica;
 mod service;
 pub(crate) mod shared_identity;
 mod storage;
+pub(crate) mod transfer;
 mod usage;
 mod webhooks;
 
@@ -51,7 +53,7 @@ pub(crate) use children::{PROVIDER_STOP_TIMEOUT, try_lock};
 pub(crate) use daemon::{Daemon, Start};
 pub(crate) use env::system_env;
 pub(crate) use fatal::run_supervised;
-pub(crate) use files::{DataDir, private_temp_dir, write_private};
+pub(crate) use files::{DataDir, private_temp_dir, sync_dir, write_private};
 pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
 pub(crate) use service::serve as serve_api;
@@ -117,7 +119,7 @@ impl Platform {
             outputs::check_kubeconfig(path)?;
         }
         let provider_dir = options.provider_dir.as_deref().map(children::provider_dir).transpose()?;
-        let dir = DataDir::inspect(&options.data_dir)?;
+        let dir = DataDir::inspect(&options.data_dir)?.with_keyring(options.keyring.clone());
         dir.check_embedded()?;
         let uses_etcd = !options.etcd.etcd_servers.is_empty();
         dir.check_storage(uses_etcd)?;
@@ -152,12 +154,14 @@ impl Platform {
             authority: identity.authority.clone(),
             service_account_key: identity.service_account_key.clone(),
             created: identity.created()?,
-            url: public_url,
+            url: public_url.clone(),
             programs: store.programs(),
         };
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         let server = landscape.server().clone();
         server.start_event_expiry();
+        let saved = shared_identity::SharedIdentity { identity, url: public_url, platform: None };
+        server.serve_backups(transfer::identity_object(&saved)?, options.keyring.clone());
         server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
 
         let tasks = Tasks::with_failure_signal(failure_signal.clone());
@@ -307,6 +311,13 @@ pub(crate) fn address_change(previous: SocketAddr, current: SocketAddr) -> Strin
         "the platform moved from {previous} to {current}; to refresh a kubeconfig, repeat its `allot create cluster`, \
          `allot share cluster` or `allot access` command"
     )
+}
+
+/// Like [`store_failure`], for a command that needs the server to be stopped.
+pub(crate) fn offline_store_failure(error: OpenError) -> Failure {
+    let OpenError::Locked { path } = &error else { return store_failure(error) };
+    let pid = lock_holder::pid(Path::new(path)).map(|pid| format!(" (pid {pid})")).unwrap_or_default();
+    Failure::new(Code::DataDirInUse, format!("{path} is in use. Stop the server first{pid}."))
 }
 
 /// Maps a store error to a message and an exit code.

@@ -103,6 +103,7 @@ pub(crate) struct Replica {
     external: Arc<ExternalLandscape>,
     elector: LeaderElector,
     dir: PathBuf,
+    keyring: Option<Keyring>,
     /// The UID of the `kube-system` namespace, which identifies the external API server.
     platform: String,
     listen: Option<SocketAddr>,
@@ -134,7 +135,7 @@ impl Replica {
     /// Runs the startup checks and starts the webhooks. Cancelling `stop` makes the readiness probe fail.
     pub(crate) async fn start(options: ReplicaOptions, stop: CancellationToken) -> Result<Self, Failure> {
         // Validate local options before changing anything on the API server.
-        let dir = DataDir::inspect(&options.data_dir)?;
+        let dir = DataDir::inspect(&options.data_dir)?.with_keyring(options.keyring.clone());
         dir.check_platform(None)?;
         dir.undo_fs_group();
         let uses_etcd = !options.etcd.etcd_servers.is_empty();
@@ -192,7 +193,7 @@ impl Replica {
         let system = Api::<Namespace>::all(options.client).get("kube-system").await;
         let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
         let platform = platform.metadata.uid.unwrap_or_default();
-        let claimed = match options.etcd.open(options.keyring).await? {
+        let claimed = match options.etcd.open(options.keyring.clone()).await? {
             Some(etcd) => Some(Claimed::etcd(&dir, etcd, options.listen, options.url.clone(), Some(&platform)).await?),
             None => None,
         };
@@ -202,7 +203,7 @@ impl Replica {
                 let id = claimed.identity.authority.certificate().fingerprint();
                 Arc::new(move || Some(id.clone()))
             }
-            None => Arc::new(move || data_dir_id(dir.root())),
+            None => Arc::new(move || data_dir_id(&dir)),
         };
         let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
         let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
@@ -212,6 +213,7 @@ impl Replica {
             external,
             elector,
             dir: options.data_dir,
+            keyring: options.keyring,
             platform,
             listen: options.listen,
             url: options.url,
@@ -389,7 +391,7 @@ impl Replica {
             }
             Acquired::Elsewhere { theirs, own } => {
                 // An unreadable directory has no ID either, and must not be reported as empty.
-                DataDir::inspect(&self.dir)?.identity()?;
+                DataDir::inspect(&self.dir)?.with_keyring(self.keyring.clone()).identity()?;
                 Err(Failure::new(Code::DataDirForeign, wrong_data_dir_message(&self.dir, &theirs, own.as_deref())))
             }
         }

@@ -56,7 +56,7 @@ impl SharedIdentity {
         saved.await.context("cannot store the platform's keys")
     }
 
-    fn encode(&self) -> anyhow::Result<Encoded> {
+    pub(super) fn encode(&self) -> anyhow::Result<Encoded> {
         let authority = &self.identity.authority;
         let object = json!({
             "metadata": {"name": "identity", "uid": (authority.certificate().fingerprint())},
@@ -71,7 +71,7 @@ impl SharedIdentity {
         object.as_object().and_then(Encoded::of).context("cannot encode the platform's keys")
     }
 
-    fn decode(entry: &Entry) -> anyhow::Result<Self> {
+    pub(super) fn decode(entry: &Entry) -> anyhow::Result<Self> {
         let decode = || {
             let object = json::parse(&entry.body()).ok().context("invalid JSON")?;
             let field = |name: &str| {
@@ -86,7 +86,7 @@ impl SharedIdentity {
     }
 }
 
-fn key() -> Key {
+pub(super) fn key() -> Key {
     let resource = Resource::new("secrets", "");
     Key { tenant: Tenant::logical(TENANT), resource, namespace: "".into(), name: "identity".into() }
 }

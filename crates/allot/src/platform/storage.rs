@@ -15,7 +15,7 @@ use super::files::{CA_LIFETIME_SECS, DataDir, Identity, unusable};
 use super::listen::{self, PortConflict};
 use super::programs::{MachinePrograms, RefusedPrograms};
 use super::shared_identity::SharedIdentity;
-use super::{system_env, try_lock};
+use super::{system_env, transfer, try_lock};
 use crate::exit::{Code, Failure};
 
 /// The file that marks the data directory of a replica on etcd. The running replica locks it.
@@ -54,11 +54,11 @@ impl Storage {
         if self.is_shared() { Arc::new(RefusedPrograms) } else { Arc::new(MachinePrograms) }
     }
 
-    /// Waits until the store has stopped for good. The etcd engine always reconnects.
+    /// Waits until the store has stopped for good. The etcd engine always reconnects, but a migration ends its use.
     pub(super) async fn ended(&self) {
         match self {
             Storage::Embedded(store) => store.ended().await,
-            Storage::Etcd { .. } => std::future::pending().await,
+            Storage::Etcd { store, .. } => transfer::wait_until_marked(store).await,
         }
     }
 
@@ -124,10 +124,20 @@ impl Claimed {
         url: Option<String>,
         platform: Option<&str>,
     ) -> Result<Self, Failure> {
-        let dir_lock = dir.claim_for_etcd()?;
-        let listener = listen::rebind(listen, dir.address()?, PortConflict::PickAnother).await?;
-        let SharedIdentity { identity, url, .. } = join(&store, local_address(&listener)?, url, platform).await?;
-        Ok(Claimed { listener, storage: Storage::Etcd { store, _dir_lock: Arc::new(dir_lock) }, identity, url })
+        let claim = async {
+            transfer::check_servable(&store).await?;
+            let dir_lock = dir.claim_for_etcd()?;
+            let listener = listen::rebind(listen, dir.address()?, PortConflict::PickAnother).await?;
+            let SharedIdentity { identity, url, .. } = join(&store, local_address(&listener)?, url, platform).await?;
+            let storage = Storage::Etcd { store: store.clone(), _dir_lock: Arc::new(dir_lock) };
+            Ok::<_, Failure>(Claimed { listener, storage, identity, url })
+        };
+        let claimed = claim.await;
+        if claimed.is_err() {
+            // Otherwise this server would count as present until its session expires.
+            store.close().await;
+        }
+        claimed
     }
 }
 

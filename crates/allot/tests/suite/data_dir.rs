@@ -12,7 +12,7 @@ use kube::{Api, ResourceExt};
 use crate::harness::{Server, TestEnv, allot, client, client_from, create_namespace, embedded_only, run};
 
 /// Returns the content of every file under `dir`.
-fn content(dir: &Path) -> BTreeMap<String, Vec<u8>> {
+pub(crate) fn content(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut found = BTreeMap::new();
     let mut open = vec![dir.to_owned()];
     while let Some(next) = open.pop() {

@@ -7,6 +7,7 @@ mod access;
 mod admission;
 mod agent;
 mod audit;
+mod backup;
 mod catalog;
 mod catalog_admission;
 mod catalog_apply;

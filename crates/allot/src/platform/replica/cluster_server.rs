@@ -83,7 +83,7 @@ impl Replica {
     pub(super) async fn claim(&self) -> Result<Claimed, Failure> {
         let (mut logged, start, limit) = (false, Instant::now(), self.lease_duration * 2 + fatal::SHUTDOWN_TIMEOUT);
         loop {
-            let dir = DataDir::inspect(&self.dir)?;
+            let dir = DataDir::inspect(&self.dir)?.with_keyring(self.keyring.clone());
             dir.check_platform(Some(&self.platform))?;
             match listen::claim(&dir, self.listen, listen::PortConflict::Fail).await {
                 Ok((listener, store)) => {
@@ -136,8 +136,8 @@ pub(super) async fn close(served: Option<ClusterServer>) {
 }
 
 /// Returns the CA fingerprint that identifies a data directory, or `None` if the directory is new or unreadable.
-pub(super) fn data_dir_id(dir: &Path) -> Option<String> {
-    let identity = DataDir::inspect(dir).ok()?.identity().ok()??;
+pub(super) fn data_dir_id(dir: &DataDir) -> Option<String> {
+    let identity = dir.identity().ok()??;
     Some(identity.authority.certificate().fingerprint())
 }
 

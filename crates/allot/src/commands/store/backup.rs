@@ -1,0 +1,103 @@
+//! `allot backup`: writes a consistent backup of a running platform to a file.
+
+use std::fs::File;
+use std::io::{self, BufReader, IsTerminal as _, Seek as _, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use allotment_controllers::client::RequestTimeout;
+use allotment_store::verify_archive;
+use anyhow::{Context as _, anyhow, bail};
+use bytes::Bytes;
+use http::StatusCode;
+use http_body_util::BodyExt as _;
+use tempfile::NamedTempFile;
+
+use super::location;
+use crate::cli::{Backup, Target};
+use crate::client::{self, Platform};
+use crate::exit::{Code, Failure, Outcome};
+use crate::output::note;
+use crate::platform::sync_dir;
+
+/// Time to download a backup, which is enough for the largest store on a slow network.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Takes a backup through the API server, or directly from the store that the flags select.
+pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
+    let Backup { file: path, data_dir, etcd, encryption } = arguments;
+    let is_direct = data_dir.is_some() || etcd.is_set();
+    if !is_direct && encryption.encryption_key_file.is_some() {
+        let message = "--encryption-key-file needs --data-dir or --etcd-servers; a server encrypts with its own key";
+        return Err(Failure::new(Code::Usage, message));
+    }
+    let cannot_write = || format!("cannot write the backup {}", path.display());
+    let mut file = temporary_file(&path).with_context(cannot_write)?;
+    if is_direct {
+        let keyring = encryption.keyring()?;
+        let mut source = location(data_dir, &etcd, &encryption).await?;
+        let data = source.read().await;
+        source.close().await;
+        let mut pieces = data?.into_export()?.into_archive(keyring);
+        pieces.try_for_each(|piece| file.write_all(&piece)).with_context(cannot_write)?;
+    } else {
+        file.write_all(&download(target).await?).with_context(cannot_write)?;
+    }
+    let size = file.stream_position()?;
+    file.rewind()?;
+    let is_encrypted = verify_archive(BufReader::new(file.as_file())).context("the backup is incomplete")?;
+    publish(file, &path).with_context(cannot_write)?;
+    let (name, size) = (if is_stdout(&path) { "the backup".into() } else { path.to_string_lossy() }, size >> 10);
+    note(&match is_encrypted {
+        true => format!("Wrote {name} ({size} KiB). It is encrypted, so keep the key file: a restore needs it."),
+        false => format!("Wrote {name} ({size} KiB). It is not encrypted, and holds all Secrets and private keys."),
+    });
+    Ok(())
+}
+
+fn is_stdout(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// Creates the file that becomes `path` once it is complete. Its mode is 0600.
+fn temporary_file(path: &Path) -> anyhow::Result<NamedTempFile> {
+    match is_stdout(path) {
+        true if io::stdout().is_terminal() => bail!("standard output is a terminal; redirect it to a file"),
+        true => Ok(NamedTempFile::with_prefix("allot-backup-")?),
+        false if path.symlink_metadata().is_ok() => bail!("the file exists; choose another name"),
+        false => Ok(NamedTempFile::with_prefix_in(".allot-backup-", parent(path))?),
+    }
+}
+
+fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
+    if is_stdout(path) {
+        io::copy(&mut File::open(file.path())?, &mut io::stdout().lock())?;
+        return io::stdout().flush();
+    }
+    file.as_file().sync_all()?;
+    file.persist_noclobber(path)?;
+    sync_dir(parent(path))
+}
+
+async fn download(target: &Target) -> anyhow::Result<Bytes> {
+    let platform: Platform = client::discover_strictly(target).await?.connect().await?;
+    let request = http::Request::get("/backup").extension(RequestTimeout(DOWNLOAD_TIMEOUT)).body(Vec::new().into())?;
+    let failed = |cause: &str| anyhow!("cannot get a backup from {}: {cause}", platform.server);
+    let response = platform.client.send(request).await.map_err(|error| failed(&client::explain(&error)))?;
+    let status = response.status();
+    let body = response.into_body().collect().await.map_err(|error| failed(&client::explain(&error)))?.to_bytes();
+    match status {
+        StatusCode::OK => Ok(body),
+        StatusCode::NOT_FOUND => {
+            Err(failed("only `allot up` serves backups; for `allot controllers`, pass --data-dir or --etcd-servers"))
+        }
+        _ => {
+            let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+            Err(failed(error["message"].as_str().unwrap_or(status.as_str())))
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! A data directory as the source or target of a transfer.
+//!
+//! The marker is a file. Earlier releases do not know it, so a marked directory also lacks `store/`: an import writes
+//! to `incoming/`, and a migration moves its source to `migrated/`.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use allotment_store::{Embedded, OpenError, Options, Store as _};
+use anyhow::Context as _;
+use async_trait::async_trait;
+
+use super::{Content, Location, Marker, PlatformData, cannot_write, no_platform, taken};
+use crate::exit::Failure;
+use crate::paths;
+use crate::platform::files::{create_private_dir, sync_dir, unusable};
+use crate::platform::shared_identity::SharedIdentity;
+use crate::platform::{DataDir, offline_store_failure, private_temp_dir, store_failure, write_private};
+
+pub(in crate::platform) const MARKER_FILE: &str = "transfer";
+const INCOMING: &str = "incoming";
+const MIGRATED: &str = "migrated";
+
+/// A copy of a running store is rarely inconsistent, so repeated failures mean that the store is damaged.
+const MAX_COPY_ATTEMPTS: usize = 5;
+
+/// A data directory, which may not exist yet.
+pub(crate) struct DirectoryLocation {
+    dir: DataDir,
+    /// The store, while it is kept open to hold its lock.
+    source: Option<Embedded>,
+    /// The lock that excludes other imports.
+    import_lock: Option<File>,
+}
+
+impl DataDir {
+    /// Fails if the directory's store was migrated or is being imported.
+    pub(crate) fn check_unmarked(&self) -> Result<(), Failure> {
+        let location = format!("data directory {}", self.root().display());
+        self.marker()?.map_or(Ok(()), |marker| Err(marker.failure(&location)))
+    }
+
+    fn marker(&self) -> Result<Option<Marker>, Failure> {
+        let path = self.root().join(MARKER_FILE);
+        let marker = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        match marker {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            marker => marker.map(Some).map_err(|error| unusable("read", &path, &error)),
+        }
+    }
+
+    fn set_marker(&self, marker: &Marker) -> Result<(), Failure> {
+        let path = self.root().join(MARKER_FILE);
+        let written = write_private(&path, &serde_json::to_vec(marker)?).and_then(|()| sync_dir(self.root()));
+        written.map_err(|error| unusable("write", &path, &error))
+    }
+}
+
+impl DirectoryLocation {
+    pub(crate) fn new(dir: DataDir) -> Self {
+        DirectoryLocation { dir, source: None, import_lock: None }
+    }
+
+    fn identity(&self) -> Result<SharedIdentity, Failure> {
+        let (Some(identity), Some(address)) = (self.dir.identity()?, self.dir.address()?) else {
+            return Err(no_platform(self));
+        };
+        Ok(SharedIdentity { identity, url: format!("https://{address}"), platform: self.dir.platform()? })
+    }
+
+    fn lock_for_import(&mut self) -> Result<(), Failure> {
+        let root = self.dir.root();
+        create_private_dir(root).map_err(|error| unusable("create", root, &error))?;
+        let lock = File::open(root).map_err(|error| unusable("read", root, &error))?;
+        if lock.try_lock().is_err() || (self.dir.has_platform() && self.dir.marker()?.is_none()) {
+            return Err(taken(self));
+        }
+        self.import_lock = Some(lock);
+        Ok(())
+    }
+
+    /// Opens a copy of the store in `copy`. Like a crash, a running writer leaves at most a torn write at its end.
+    async fn open_copy(&self, copy: &Path) -> Result<Embedded, OpenError> {
+        let store = self.dir.store();
+        let copied = copy_store(&store, copy);
+        copied.map_err(|source| OpenError::Io { action: "copy", path: store.display().to_string(), source })?;
+        Embedded::open_with(copy, Options::default(), self.dir.keyring().cloned()).await
+    }
+}
+
+impl fmt::Display for DirectoryLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "data directory {}", paths::resolve(self.dir.root()).display())
+    }
+}
+
+#[async_trait(?Send)]
+impl Location for DirectoryLocation {
+    async fn content(&self) -> Result<Content, Failure> {
+        let unmarked = if self.dir.has_platform() { Content::Platform } else { Content::Empty };
+        Ok(self.dir.marker()?.map_or(unmarked, Content::Marked))
+    }
+
+    async fn read(&self) -> Result<PlatformData, Failure> {
+        let identity = self.identity()?;
+        let mut attempts = 1;
+        loop {
+            let copy = private_temp_dir("allot-backup-").context("cannot create a temporary directory")?;
+            match self.open_copy(copy.path()).await {
+                Ok(store) => {
+                    store.close().await;
+                    return Ok(PlatformData { objects: store.export().await?, identity });
+                }
+                Err(_) if attempts < MAX_COPY_ATTEMPTS => attempts += 1,
+                Err(error) => return Err(store_failure(error)),
+            }
+        }
+    }
+
+    async fn read_exclusively(&mut self) -> Result<PlatformData, Failure> {
+        let identity = self.identity()?;
+        if !self.dir.has_initialized_store() {
+            return Err(no_platform(self));
+        }
+        let opened = Embedded::open_with(&self.dir.store(), Options::default(), self.dir.keyring().cloned()).await;
+        let store = self.source.insert(opened.map_err(offline_store_failure)?);
+        Ok(PlatformData { objects: store.export().await?, identity })
+    }
+
+    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure> {
+        self.lock_for_import()?;
+        self.dir.set_marker(marker)?;
+        let incoming = self.dir.root().join(INCOMING);
+        for dir in [&incoming, &self.dir.store(), &self.dir.pki()] {
+            ignore_missing(fs::remove_dir_all(dir)).map_err(|error| unusable("remove", dir, &error))?;
+        }
+        let (keyring, revision) = (self.dir.keyring().cloned(), data.objects.import_revision());
+        let store = Embedded::open_above(&incoming, Options::default(), keyring, revision).await;
+        let store = store.map_err(store_failure)?;
+        let imported = data.objects.import_into(&store).await;
+        store.close().await;
+        imported.with_context(|| cannot_write(self))?;
+
+        let SharedIdentity { identity, url, platform } = &data.identity;
+        self.dir.save_identity(identity)?;
+        if let Some(address) = url.strip_prefix("https://").and_then(|rest| rest.parse::<SocketAddr>().ok()) {
+            self.dir.set_address(address)?;
+        }
+        if let Some(uid) = platform {
+            self.dir.set_platform(uid)?;
+        }
+        let synced = sync_dir(&self.dir.pki()).and_then(|()| sync_dir(self.dir.root()));
+        synced.map_err(|error| unusable("write", self.dir.root(), &error))
+    }
+
+    async fn activate(&mut self) -> Result<(), Failure> {
+        let root = self.dir.root();
+        let activate = || {
+            ignore_missing(fs::rename(root.join(INCOMING), self.dir.store()))?;
+            sync_dir(root)?;
+            fs::remove_file(root.join(MARKER_FILE))?;
+            sync_dir(root)
+        };
+        activate().map_err(|error| unusable("write", root, &error))
+    }
+
+    async fn retire(&mut self, marker: &Marker) -> Result<(), Failure> {
+        self.dir.set_marker(marker)?;
+        let (root, migrated) = (self.dir.root(), self.dir.root().join(MIGRATED));
+        let move_aside = || {
+            if self.dir.has_initialized_store() {
+                ignore_missing(fs::remove_dir_all(&migrated))?;
+                create_private_dir(&migrated)?;
+                fs::rename(self.dir.store(), migrated.join("store"))?;
+            }
+            ignore_missing(fs::rename(self.dir.pki(), migrated.join("pki")))?;
+            sync_dir(root)
+        };
+        move_aside().map_err(|error| unusable("write", root, &error))
+    }
+
+    async fn close(&mut self) {
+        if let Some(store) = self.source.take() {
+            store.close().await;
+        }
+        self.import_lock = None;
+    }
+}
+
+/// Copies the format marker, the log and the snapshots.
+fn copy_store(from: &Path, to: &Path) -> io::Result<()> {
+    fs::copy(from.join("FORMAT"), to.join("FORMAT"))?;
+    let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    for name in names {
+        if ["log-", "snapshot-"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            fs::copy(from.join(&name), to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}

@@ -1,0 +1,138 @@
+//! Moves a platform's data into and out of a [`Location`], for backup, restore and migration.
+//!
+//! # Guarantees
+//! A location with a [`Marker`] is never served. A transfer marks its target before the first write, and removes that
+//! marker last. In between, a migration marks its source. At most one side can therefore be served at any time.
+
+mod directory;
+mod etcd;
+
+use std::fmt;
+
+use allotment_machinery::object::Encoded;
+use allotment_store::{Export, Key, Tenant};
+use anyhow::Context as _;
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use directory::DirectoryLocation;
+pub(super) use directory::MARKER_FILE;
+pub(crate) use etcd::EtcdLocation;
+pub(super) use etcd::{check_servable, wait_until_marked};
+
+use super::shared_identity::{self, SharedIdentity};
+use crate::exit::{Code, Failure};
+
+/// Everything that a backup holds.
+pub(crate) struct PlatformData {
+    /// The objects of the platform and its logical clusters.
+    pub(crate) objects: Export,
+    pub(crate) identity: SharedIdentity,
+}
+
+/// The reason that a location must not be served.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Marker {
+    /// Identifies one attempt. Both sides of a migration have the same ID.
+    pub(crate) transfer_id: String,
+    /// The fingerprint of the platform's CA.
+    pub(crate) platform: String,
+    /// The target of the migration if this is its source, or `None` if this is an unfinished target.
+    pub(crate) moved_to: Option<String>,
+}
+
+/// The content of a location.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Content {
+    Empty,
+    /// A platform that can be served.
+    Platform,
+    Marked(Marker),
+}
+
+/// A data directory or an etcd prefix.
+#[async_trait(?Send)]
+pub(crate) trait Location: fmt::Display {
+    async fn content(&self) -> Result<Content, Failure>;
+
+    /// Reads the data while servers may be running.
+    async fn read(&self) -> Result<PlatformData, Failure>;
+
+    /// Reads the data and keeps servers out until the location is closed. Fails if a server is running.
+    async fn read_exclusively(&mut self) -> Result<PlatformData, Failure>;
+
+    /// Sets `marker`, then replaces any data with `data`, at higher revisions.
+    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure>;
+
+    /// Makes imported data servable. It can be repeated.
+    async fn activate(&mut self) -> Result<(), Failure>;
+
+    /// Marks the location as the source of a migration. It can be repeated.
+    async fn retire(&mut self, marker: &Marker) -> Result<(), Failure>;
+
+    /// Releases the location's locks.
+    async fn close(&mut self);
+}
+
+impl PlatformData {
+    /// Separates the identity from the objects, and discards the state that replicas rebuild.
+    pub(crate) fn from_export(mut objects: Export) -> anyhow::Result<Self> {
+        let key = shared_identity::key();
+        let identity = SharedIdentity::decode(objects.get(&key).context("the platform's keys are missing")?)?;
+        let internal: Vec<Tenant> = objects.tenants().filter(|tenant| is_internal(tenant)).cloned().collect();
+        for tenant in &internal {
+            objects.remove_tenant(tenant);
+        }
+        Ok(PlatformData { objects, identity })
+    }
+
+    /// Returns the objects together with the identity.
+    pub(crate) fn into_export(mut self) -> anyhow::Result<Export> {
+        let (key, body) = identity_object(&self.identity)?;
+        self.objects.put(key, body);
+        Ok(self.objects)
+    }
+
+    /// Returns the marker for the target of a new transfer.
+    pub(crate) fn new_marker(&self) -> Marker {
+        let platform = self.identity.identity.authority.certificate().fingerprint();
+        Marker { transfer_id: super::system_env().entropy.uid(), platform, moved_to: None }
+    }
+}
+
+/// Returns whether `tenant` is neither the platform nor a logical cluster.
+fn is_internal(tenant: &Tenant) -> bool {
+    tenant.as_str().starts_with('_')
+}
+
+/// Returns the object that holds the identity in a backup.
+pub(super) fn identity_object(identity: &SharedIdentity) -> anyhow::Result<(Key, Encoded)> {
+    Ok((shared_identity::key(), identity.encode()?))
+}
+
+pub(crate) fn no_platform(location: &dyn Location) -> Failure {
+    Failure::new(Code::DataDirUnusable, format!("{location} contains no platform"))
+}
+
+fn taken(location: &dyn Location) -> Failure {
+    Failure::new(Code::DataDirInUse, format!("{location} is in use by another allot command"))
+}
+
+fn cannot_write(location: &dyn Location) -> String {
+    format!("cannot write to {location}")
+}
+
+impl Marker {
+    /// Explains why `location` cannot be used.
+    pub(crate) fn failure(&self, location: &dyn fmt::Display) -> Failure {
+        let message = match &self.moved_to {
+            Some(target) => format!(
+                "{location} was migrated to {target}; use that store, and if the migration was interrupted, first \
+                 repeat `allot store migrate`"
+            ),
+            None => format!("{location} holds an unfinished restore or migration; repeat that command to finish it"),
+        };
+        Failure::new(Code::DataDirUnusable, message)
+    }
+}

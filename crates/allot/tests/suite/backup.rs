@@ -1,0 +1,259 @@
+//! Encryption at rest, `allot backup`, `allot restore` and `allot store migrate`.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
+use kube::config::Kubeconfig;
+use kube::{Api, ResourceExt as _};
+use serde_json::json;
+
+use crate::create_cluster::check_command;
+use crate::data_dir::content;
+use crate::etcd::EtcdCluster;
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, embedded_only, impersonate,
+    retry_forbidden, wait_for,
+};
+
+const PASSWORD: &str = "correct horse battery staple";
+
+/// Runs a command in the test's directory, checks its exit code and that it prints `expect`, and returns its stdout.
+#[track_caller]
+fn check(env: &TestEnv, line: &str, code: i32, expect: &str) -> String {
+    check_command(allot(env).current_dir(env.path()).env("KUBECONFIG", env.kubeconfig()), line, code, expect)
+}
+
+/// Returns whether any file under `dir` reveals the password or a private key, except for the admin kubeconfig.
+fn reveals_secrets(dir: &Path) -> bool {
+    let mut files = content(dir).into_iter().filter(|(name, _)| !name.ends_with("/kubeconfig"));
+    files.any(|(_, bytes)| {
+        let text = String::from_utf8_lossy(&bytes);
+        text.contains(&STANDARD.encode(PASSWORD)) || text.contains("PRIVATE KEY")
+    })
+}
+
+/// A logical cluster with a Secret, and the kubeconfig of its first user.
+struct Workload {
+    kubeconfig: String,
+    secret: Secret,
+}
+
+impl Workload {
+    async fn create(env: &TestEnv) -> Self {
+        let kubeconfig = check(env, "create cluster dev --static --write-kubeconfig -", 0, "");
+        let secrets = Api::<Secret>::namespaced(client_from(&kubeconfig).await, "default");
+        let secret = create(&secrets, json!({"metadata": {"name": "db"}, "stringData": {"password": PASSWORD}})).await;
+        Workload { kubeconfig, secret }
+    }
+
+    /// Reads the Secret with the original kubeconfig, once the cluster is served.
+    async fn read(&self) -> Result<Secret, kube::Error> {
+        let secrets = Api::<Secret>::namespaced(client_from(&self.kubeconfig).await, "default");
+        let served = async {
+            loop {
+                match secrets.get("db").await {
+                    Err(kube::Error::Api(status)) if [404, 503].contains(&status.code) => {
+                        tokio::time::sleep(Duration::from_millis(20)).await;
+                    }
+                    response => break response,
+                }
+            }
+        };
+        tokio::time::timeout(TIMEOUT, served).await.expect("the cluster is served")
+    }
+
+    /// Checks that the Secret is unchanged, and returns its resourceVersion.
+    async fn verify(&self) -> u64 {
+        let secret = self.read().await.expect("the original kubeconfig works");
+        assert_eq!((secret.uid(), &secret.data), (self.secret.uid(), &self.secret.data));
+        secret.resource_version().and_then(|version| version.parse().ok()).expect("a resourceVersion")
+    }
+}
+
+#[tokio::test]
+async fn encrypts_an_existing_directory_and_rotates_the_key() {
+    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
+        embedded_only!("external mode runs only in the soak tests");
+    }
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let workload = Workload::create(&env).await;
+    server.interrupt().await;
+    assert!(reveals_secrets(&env.data()));
+
+    let keys = env.path().join("keys");
+    let flags = ["--encryption-key-file", keys.to_str().expect("UTF-8")];
+    check(&env, "store new-key keys", 0, "Added key");
+    let server = Server::start_with(&env, &flags).await;
+    workload.verify().await;
+    std::fs::create_dir(env.path().join("backups")).expect("a directory");
+    check(&env, "backup backups/live --data-dir data --encryption-key-file keys", 0, "It is encrypted");
+    server.interrupt().await;
+    assert!(!reveals_secrets(&env.data()) && !reveals_secrets(&env.path().join("backups")));
+
+    std::fs::copy(&keys, env.path().join("old")).expect("a copy");
+    check(&env, "store new-key keys", 0, "Restart the server");
+    let server = Server::start_with(&env, &flags).await;
+    workload.verify().await;
+    server.interrupt().await;
+    let text = std::fs::read_to_string(&keys).expect("the key file");
+    std::fs::write(&keys, text.lines().next().expect("the new key")).expect("the write succeeds");
+    check(&env, "store check --data-dir data --encryption-key-file keys", 0, "No damage found");
+
+    let before = content(&env.data());
+    for (flag, cause) in [("", "pass the file that contains"), (" --encryption-key-file old", "add that key")] {
+        check(&env, &format!("store repair --restored --yes --data-dir data{flag}"), 14, cause);
+        if !crate::harness::is_external() {
+            check(&env, &format!("up --listen 127.0.0.1:0 --data-dir data{flag}"), 14, cause);
+        }
+    }
+    assert!(content(&env.data()) == before, "a wrong key changed the directory");
+    check(&env, "store check --data-dir data --encryption-key-file data/kubeconfig", 64, "outside the data directory");
+    check(&env, "store repair --restored --data-dir data --encryption-key-file keys", 1, "tokens work again");
+
+    std::fs::remove_dir_all(env.data()).expect("the directory exists");
+    check(&env, "restore backups/live --data-dir data --encryption-key-file keys", 1, "add that key");
+    check(&env, "restore backups/live --data-dir data --encryption-key-file old", 0, "Restored");
+    assert!(!reveals_secrets(&env.data()));
+    let old = env.path().join("old");
+    let _server = Server::start_with(&env, &["--encryption-key-file", old.to_str().expect("UTF-8")]).await;
+    workload.verify().await;
+}
+
+#[tokio::test]
+async fn restore_lists_and_invalidates_returning_access() {
+    embedded_only!("only `allot up` serves backups");
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let workload = Workload::create(&env).await;
+    let shared = check(&env, "share cluster dev --with alice --write-kubeconfig -", 0, "");
+    let exec = Kubeconfig::from_yaml(&shared).expect("a kubeconfig").auth_infos.remove(0).auth_info;
+    let variable = exec.and_then(|user| user.exec?.env).expect("a plugin with a variable").remove(0);
+    let shared_plugin = |code, expect| {
+        let mut command = allot(&env);
+        check_command(
+            command.env(&variable["name"], &variable["value"]),
+            "credential dev.alice -n default",
+            code,
+            expect,
+        )
+    };
+    check(&env, "backup saved", 0, "It is not encrypted");
+    check(&env, "backup saved", 1, "the file exists");
+    let saved = env.path().join("saved");
+    assert_eq!(saved.metadata().expect("the backup").permissions().mode() & 0o777, 0o600);
+    check(&env, "share cluster dev --with alice --revoke", 0, "Revoked");
+    server.interrupt().await;
+    check(&env, "restore saved --data-dir data", 11, "is not empty");
+    std::fs::remove_dir_all(env.data()).expect("the directory exists");
+
+    let bytes = std::fs::read(&saved).expect("the backup");
+    std::fs::write(env.path().join("truncated"), &bytes[..bytes.len() - 1]).expect("the write succeeds");
+    check(&env, "restore truncated --data-dir data", 1, "truncated or damaged");
+    check(&env, "restore saved --data-dir data --dry-run", 0, "default/dev.alice");
+    assert!(!env.data().exists());
+
+    let listed = check(&env, "restore saved --data-dir data", 0, "work again");
+    assert!(listed.contains("default/dev.alice") && listed.contains("allot-share-"), "{listed}");
+    let server = Server::start(&env).await;
+    assert!(workload.verify().await > 1_000_000_000);
+    shared_plugin(0, "token");
+    server.interrupt().await;
+    std::fs::remove_dir_all(env.data()).expect("the directory exists");
+
+    check(&env, "restore saved --data-dir data --invalidate-access", 0, "no longer work");
+    let _server = Server::start(&env).await;
+    assert_eq!(code(workload.read().await), 401);
+    shared_plugin(1, "was revoked");
+    let token = |secret: &Secret| String::from_utf8(secret.data.as_ref()?.get("token")?.0.clone()).ok();
+    let secrets = Api::<Secret>::namespaced(client(&env.kubeconfig()).await, "default");
+    let is_new = |secret: &Secret| token(secret).is_some_and(|token| !workload.kubeconfig.contains(&token));
+    let renewed = token(&wait_for(&secrets, "dev-kubeconfig", is_new).await).expect("a token");
+    let renewed = client_with_token(&workload.kubeconfig, &renewed).await;
+    assert_eq!(code(Api::<Secret>::namespaced(renewed, "default").get("db").await), 200);
+    check(&env, "share cluster dev --with alice --write-kubeconfig -", 0, "Shared cluster");
+}
+
+#[tokio::test]
+async fn only_a_platform_administrator_gets_a_backup() {
+    embedded_only!("only `allot up` serves backups");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let workload = Workload::create(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let rules = json!([
+        {"nonResourceURLs": ["*"], "verbs": ["*"]},
+        {"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list"]},
+    ]);
+    create(&Api::<ClusterRole>::all(admin.clone()), json!({"metadata": {"name": "reader"}, "rules": rules})).await;
+    let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
+    let get = async |client: &kube::Client, path: &str| {
+        let request = http::Request::get(path).body(kube::client::Body::empty()).expect("a request");
+        client.send(request).await.expect("a response").status().as_u16()
+    };
+    for (role, expect) in [("reader", 403), ("cluster-admin", 200)] {
+        let binding = json!({"metadata": {"name": format!("test-{role}")}, "subjects": [{"kind": "User", "name": role}],
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role}});
+        create(&Api::<ClusterRoleBinding>::all(admin.clone()), binding).await;
+        let user = impersonate(&kubeconfig, role).await;
+        let roles = Api::<ClusterRole>::all(user.clone());
+        retry_forbidden(|| roles.get("reader")).await;
+        assert_eq!(get(&user, "/backup").await, expect, "{role}");
+    }
+    let status = get(&client_from(&workload.kubeconfig).await, "/backup").await;
+    assert!([403, 404].contains(&status), "a logical cluster responded with {status}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
+    embedded_only!("needs no external API server");
+    let (env, etcd) = (TestEnv::new(), EtcdCluster::start().await);
+    check(&env, "store new-key keys", 0, "Added key");
+    let key = format!("--encryption-key-file={}", env.path().join("keys").display());
+    let on_etcd = format!("{key} {}", etcd.flags().join(" "));
+    let start = async |flags: &str| Server::start_with(&env, &flags.split(' ').collect::<Vec<_>>()).await;
+    let migrate = |to: &str, code, expect: &str| {
+        check(&env, &format!("store migrate --to {to} --data-dir data {on_etcd}"), code, expect)
+    };
+    let up = |flags: &str, expect| check(&env, &format!("up --listen 127.0.0.1:0 {flags}"), 14, expect);
+
+    let server = start(&key).await;
+    let workload = Workload::create(&env).await;
+    let mut versions = vec![workload.verify().await];
+    migrate("etcd", 10, "Stop the server first");
+    server.interrupt().await;
+    migrate("etcd", 0, "is now in etcd prefix /allotment");
+    migrate("etcd", 0, "is now in etcd prefix /allotment");
+    up(&format!("--data-dir data {key}"), "was migrated to etcd prefix");
+
+    let server = start(&on_etcd).await;
+    versions.push(workload.verify().await);
+    check(&env, "backup served", 0, "It is encrypted");
+    check(&env, &format!("restore served --dry-run {key}"), 0, "default/dev");
+    check(&env, &format!("restore served {on_etcd}"), 11, "is not empty");
+    migrate("embedded", 10, "Stop all servers first");
+    server.interrupt().await;
+    check(&env, &format!("backup direct {on_etcd}"), 0, "It is encrypted");
+    migrate("embedded", 0, "is now in data directory");
+    up(&format!("--data-dir other {on_etcd}"), "was migrated to data directory");
+
+    let server = start(&key).await;
+    versions.push(workload.verify().await);
+    server.interrupt().await;
+    migrate("etcd", 0, "is now in etcd prefix");
+    let server = start(&on_etcd).await;
+    versions.push(workload.verify().await);
+    server.interrupt().await;
+    assert!(versions.windows(2).all(|pair| pair[0] + 1_000_000_000 < pair[1]), "{versions:?}");
+
+    let elsewhere = format!("{on_etcd} --etcd-prefix=/restored");
+    check(&env, &format!("restore direct {elsewhere}"), 0, "default/dev");
+    let _server = start(&elsewhere).await;
+    assert!(workload.verify().await > versions[1] + 1_000_000_000);
+}
