@@ -15,6 +15,7 @@ mod deprecated;
 mod error;
 mod fleet;
 pub mod framework;
+mod moved;
 pub mod placement;
 pub mod providers;
 pub mod releases;
@@ -33,6 +34,7 @@ pub use fleet::FleetOptions;
 #[doc(hidden)]
 pub use framework as frame;
 pub use framework::Controllers;
+pub use moved::MOVED_FROM;
 pub use remote::remove_prefix_policy;
 pub use settings::Settings;
 pub use setup::{ControllersBuilder, observe, start};

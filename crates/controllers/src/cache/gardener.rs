@@ -53,11 +53,11 @@ impl State {
 
 impl RequestsCache {
     /// Checks the kubeconfigs that were issued for a Cluster, because its endpoint or CA may have changed.
-    pub(crate) fn recheck_access(&self, cluster_uid: &str) {
+    pub(crate) fn recheck_access(&self, cluster: &ObjectKey) {
         let mut guard = self.write();
         let state = &mut *guard;
         for (key, access) in state.access.iter() {
-            if provisioned_in(access).is_some_and(|(_, uid)| uid == cluster_uid) {
+            if provisioned_in(access).is_some_and(|(key, _)| key == *cluster) {
                 state.needs_drift_check.insert(key.clone());
                 self.queues.access.add(key.clone());
             }

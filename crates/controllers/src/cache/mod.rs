@@ -10,7 +10,7 @@ mod provider_config;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, RwLockWriteGuard};
+use std::sync::{Arc, RwLockWriteGuard, Weak};
 use std::time::Duration;
 
 use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
@@ -97,6 +97,8 @@ pub struct State {
     needs_sweep: BTreeSet<String>,
     /// `None` on a standby replica, so that only the leader records decisions.
     pub(crate) decisions: Option<DecisionLog>,
+    /// The running providers. They own the cache, so a strong reference would form a cycle.
+    pub(crate) registry: Weak<crate::providers::ProviderRegistry>,
     /// AccessRequests whose cluster may have a new endpoint or CA.
     needs_drift_check: BTreeSet<ObjectKey>,
 }

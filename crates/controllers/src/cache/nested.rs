@@ -1,7 +1,6 @@
 //! The kinds that the provider `nested` reads. They are watched only if that provider is enabled.
 
 use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
-use allotment_api::names::CLUSTER_UID;
 use kube::ResourceExt;
 
 use super::kinds::provisioned_in;
@@ -32,12 +31,10 @@ impl Cached<State> for NestedControlPlane {
         if let (Some(before), Some(after)) = (&change.before, &change.after)
             && before.is_initialized()
             && (before.spec != after.spec || before.annotations() != after.annotations())
-            && let Some(cluster) = after.labels().get(CLUSTER_UID)
+            && let Some(cluster) = after.annotations().get(CLUSTER).and_then(|text| ObjectKey::parse(text))
         {
-            let affected = state
-                .access
-                .iter()
-                .filter(|(_, access)| provisioned_in(access).is_some_and(|(_, uid)| uid == *cluster));
+            let affected =
+                state.access.iter().filter(|(_, access)| provisioned_in(access).is_some_and(|(key, _)| key == cluster));
             state.needs_drift_check.extend(affected.map(|(key, _)| key.clone()));
         }
     }

@@ -20,6 +20,7 @@ use tracing::{debug, info};
 
 use crate::cache::{RequestsCache, State};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
+use crate::moved::awaiting_reissue;
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
@@ -125,14 +126,15 @@ impl CleanupController {
         let objects = rbac::read_all(&admin.client).await?;
         let mut owners = owner_uids(&objects);
         owners.extend(cluster.status.iter().flat_map(|status| &status.leftovers).map(|leftover| leftover.uid.clone()));
-        let cached = {
-            let state = self.cache.read();
-            active_uids(&owners, uid, state.access.iter().map(|(_, access)| access.as_ref()))
+        let in_use = |requests: Vec<&AccessRequest>| {
+            let moved = &awaiting_reissue(uid, &requests) & &owners;
+            &active_uids(&owners, uid, requests.into_iter()) | &moved
         };
+        let cached = in_use(self.cache.read().access.iter().map(|(_, access)| access.as_ref()).collect());
         // Confirm with a live read before treating an owner as inactive.
         let active = if cached.len() < owners.len() {
             let requests = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;
-            active_uids(&owners, uid, requests.items.iter())
+            in_use(requests.items.iter().collect())
         } else {
             cached
         };

@@ -9,6 +9,7 @@ use allotment_core::metadata::is_forced;
 use kube::{Resource, ResourceExt};
 
 use crate::cache::Config;
+use crate::moved::cluster_id;
 
 /// Minimum token lifetime that kube-apiserver accepts in a TokenRequest.
 const MIN_TOKEN_LIFETIME_SECS: i64 = 600;
@@ -20,7 +21,8 @@ pub struct ClusterContext {
     pub namespace: String,
     /// The Cluster's name.
     pub name: String,
-    /// The Cluster's UID. Providers derive the names of their resources from it.
+    /// The UID that the Cluster was created with, which `allot bootstrap` preserves in an annotation. Providers derive
+    /// the names of their resources from it.
     pub uid: String,
     /// The requested Kubernetes version.
     pub version: String,
@@ -42,7 +44,7 @@ impl ClusterContext {
         ClusterContext {
             namespace: cluster.namespace().unwrap_or_default(),
             name: cluster.name_any(),
-            uid: cluster.uid().unwrap_or_default(),
+            uid: cluster_id(cluster),
             version: cluster.spec.kubernetes.version.clone().unwrap_or_default(),
             going: cluster.meta().deletion_timestamp.is_some(),
             forced: is_forced(cluster.meta()),

@@ -18,7 +18,9 @@ use crate::cache::{AccessSecret, RequestsCache, State};
 use crate::clusters::{CleanupController, LifecycleController, ProvisioningController};
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};
-use crate::providers::{ConfigController, ExternalProviders, ProviderController, ProviderRegistry};
+use crate::providers::{
+    AdminAccess, ConfigController, ExternalProviders, ProviderController, ProviderError, ProviderRegistry,
+};
 use crate::remote::PrefixPolicies;
 use crate::settings::Settings;
 
@@ -37,6 +39,7 @@ pub(crate) fn register(
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());
     let providers = providers.register_gardener(registry, &cache);
     let providers = Arc::new(providers.with_external(external).register_nested(registry, &cache));
+    cache.write().registry = Arc::downgrade(&providers);
     let policies = Arc::new(PrefixPolicies::new(registry.tasks.clone(), client.clone(), cache.clone(), env.clone()));
     let scheduling_lock = SchedulingLock::default();
     let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
@@ -110,6 +113,17 @@ impl Controllers {
             .clusters
             .get(cluster)
             .is_some_and(|cluster| state.simulates_rollouts(&cluster.spec.cluster_provider_ref.profile))
+    }
+
+    /// Returns admin access to a Cluster from its provider.
+    ///
+    /// # Errors
+    /// Fails if the controllers do not run, or the cluster is not available.
+    pub async fn admin_access(&self, cluster: &Cluster) -> Result<AdminAccess, ProviderError> {
+        let running = self.cache::<State>().and_then(|cache| Some((cache, cache.read().registry.upgrade()?)));
+        let stopped = || ProviderError::Unreachable("the providers are not running".to_owned());
+        let (cache, providers) = running.ok_or_else(stopped)?;
+        providers.admin_access(cache, cluster).await
     }
 
     /// Calls `read` with the snapshot that decisions use. The snapshot is empty if the requests area is disabled.

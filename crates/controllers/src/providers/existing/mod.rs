@@ -31,7 +31,7 @@ use allotment_core::providers::{
 };
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use tokio::time::timeout;
 
 use super::connection::ClusterConnection;
@@ -41,6 +41,7 @@ use super::{
     ProbeOutcome, Provider, ProviderError, Removal,
 };
 use crate::framework::{Env, emit_warning, error_chain};
+use crate::moved::cluster_id;
 use claim::TenantObjects;
 use record::{Record, Records};
 
@@ -130,7 +131,7 @@ impl Existing {
     /// Reads the Cluster from the API server, bypassing the cache.
     async fn cluster(&self, context: &ClusterContext) -> Result<Option<Cluster>, ProviderError> {
         let live = Api::<Cluster>::namespaced(self.platform.clone(), &context.namespace).get_opt(&context.name).await?;
-        Ok(live.filter(|cluster| cluster.uid().as_deref() == Some(&context.uid)))
+        Ok(live.filter(|cluster| cluster_id(cluster) == context.uid))
     }
 
     /// Emits an Event that lists the tenant objects of a released cluster.

@@ -110,7 +110,7 @@ impl Gardener {
         if old.is_none_or(|old| old.fingerprint != fingerprint || !Arc::ptr_eq(&old.garden, garden)) {
             let tracked = Tracked { garden: garden.clone(), fingerprint, admin: Mutex::default() };
             lock(&self.tracked).insert(context.uid.clone(), Arc::new(tracked));
-            self.cache.recheck_access(&context.uid);
+            self.cache.recheck_access(&ObjectKey::new(&context.namespace, &context.name));
         }
     }
 

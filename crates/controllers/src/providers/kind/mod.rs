@@ -31,7 +31,7 @@ use allotment_core::providers::{
 use allotment_core::requests::{SupportedVersions, Version};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -42,6 +42,7 @@ use super::{
 };
 pub use crate::deprecated::kind::*;
 use crate::framework::{Env, emit_warning, error_chain};
+use crate::moved::cluster_id;
 use command::{Command, CommandError};
 use jobs::Jobs;
 use nodes::{Nodes, observe_nodes};
@@ -187,7 +188,7 @@ impl Kind {
     /// Reads the Cluster from the API server, bypassing the cache.
     async fn cluster(&self, context: &ClusterContext) -> Result<Option<Cluster>, ProviderError> {
         let live = Api::<Cluster>::namespaced(self.platform.clone(), &context.namespace).get_opt(&context.name).await?;
-        Ok(live.filter(|cluster| cluster.uid().as_deref() == Some(&context.uid)))
+        Ok(live.filter(|cluster| cluster_id(cluster) == context.uid))
     }
 
     async fn health(&self, context: &ClusterContext, may_act: bool) -> Result<Health, ProviderError> {
