@@ -23,7 +23,7 @@ use kube::Client;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::{CONTROLLERS, Context};
+use crate::admission::{CONTROLLERS, Context, Freeze};
 use crate::areas;
 use crate::client::{client_of, weak_client_of};
 use crate::error::LandscapeError;
@@ -67,6 +67,7 @@ pub struct Landscape {
     clusters: LogicalClusters,
     client: Client,
     admission: Arc<Context>,
+    freeze: Freeze,
     readiness: Arc<ControllersSynced>,
     runner: Option<Arc<dyn Runner>>,
     optional: OptionalAreas,
@@ -98,7 +99,8 @@ impl Landscape {
             home: String::new(),
             programs,
         };
-        let chain = Arc::new(areas::admission_chain(areas::ALL, &admission));
+        let freeze = Freeze::default();
+        let chain = Arc::new(areas::admission_chain(areas::ALL, &admission).with_first(freeze.clone()));
         let clusters = LogicalClusters::serve(clusters, Some(chain), vec![readiness.clone()]);
         let metrics = clusters.metrics.clone();
         clusters.server().add_metrics(move || metrics.render_leadership());
@@ -117,7 +119,8 @@ impl Landscape {
         clusters.set_platform_client(&weak_client);
         admission.set_client(weak_client);
         let client = client_of(clusters.server(), &Tenant::platform(), user);
-        Ok(Landscape { clusters, client, admission, readiness, runner: None, optional: OptionalAreas::default() })
+        let optional = OptionalAreas::default();
+        Ok(Landscape { clusters, client, admission, freeze, readiness, runner: None, optional })
     }
 
     /// Sets the runner for external providers. Without one, they are not started.
@@ -249,6 +252,11 @@ impl Landscape {
     fn clear_caches(&self) {
         self.admission.controllers.clear();
         self.readiness.controllers.clear();
+    }
+
+    /// Makes the platform API reject all further writes, except those of [`Landscape::client`].
+    pub fn freeze(&self) {
+        self.freeze.set();
     }
 
     /// Returns the controllers' in-process client.

@@ -22,6 +22,12 @@ impl Chain {
         Chain { plugins }
     }
 
+    /// Adds a plugin that runs before the others.
+    pub(crate) fn with_first(mut self, plugin: impl InProcessAdmission) -> Self {
+        self.plugins.insert(0, Box::new(plugin));
+        self
+    }
+
     fn matching(&self, request: &AdmissionRequest<'_>) -> Vec<&dyn InProcessAdmission> {
         // In a logical cluster, API groups with the platform's names belong to the cluster's owner.
         if !request.tenant.is_platform() {

@@ -7,6 +7,7 @@ pub(crate) mod catalog;
 mod chain;
 mod context;
 pub(crate) mod controlplanes;
+mod freeze;
 pub(crate) mod gardener;
 mod locks;
 mod lookup;
@@ -18,6 +19,7 @@ pub(crate) mod tenancy;
 
 pub(crate) use chain::Chain;
 pub(crate) use context::Context;
+pub(crate) use freeze::Freeze;
 pub(crate) use locks::KeyedLocks;
 
 /// The user name of the platform's controllers in embedded mode.

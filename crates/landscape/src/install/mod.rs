@@ -2,6 +2,7 @@
 
 pub(crate) mod conflicts;
 pub(crate) mod definitions;
+pub(crate) mod destination;
 pub(crate) mod manifests;
 pub(crate) mod permissions;
 mod purposes;

@@ -30,7 +30,7 @@ pub const MUTATE_PATH: &str = "/mutate";
 pub const VALIDATE_PATH: &str = "/validate";
 
 /// Annotation with the identity of the leader that last wrote a configuration.
-const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
+pub(crate) const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
 /// Annotation with the [`digest`] of the webhooks that the leader wrote. Version 0.1 did not set it.
 const DIGEST_ANNOTATION: &str = "cluster.openmcp.cloud/webhooks-digest";
 /// Label that keeps AKS from adding its own namespace selectors, which the platform would remove again and again.
@@ -76,7 +76,8 @@ impl WebhookAddress {
     }
 
     fn client_config(&self, path: &str, bundle: &str) -> WebhookClientConfig {
-        let ca_bundle = Some(ByteString(bundle.as_bytes().to_vec()));
+        // The API server drops an empty bundle, which would change the digest.
+        let ca_bundle = (!bundle.is_empty()).then(|| ByteString(bundle.as_bytes().to_vec()));
         match self {
             WebhookAddress::Url(url) => {
                 WebhookClientConfig { url: Some(format!("{url}{path}")), ca_bundle, ..WebhookClientConfig::default() }
@@ -121,6 +122,19 @@ impl Configurations<'_> {
         let rules: Vec<_> = self.areas.iter().flat_map(Area::webhook_rules).collect();
         self.ensure(&self.mutating(rules.clone())).await?;
         self.ensure(&self.validating(rules)).await
+    }
+
+    /// Installs configurations for webhooks that no replica serves yet. They skip all writes of the platform's user, so
+    /// only that user can write the platform's kinds.
+    pub(crate) async fn apply_without_server(&self) -> Result<(), LandscapeError> {
+        let rules: Vec<_> = self.areas.iter().flat_map(Area::webhook_rules).collect();
+        let (mut mutating, mut validating) = (self.mutating(rules.clone()), self.validating(rules));
+        let conditions = || Some(vec![self.unless_platform("false")]);
+        mutating.webhooks.iter_mut().flatten().for_each(|webhook| webhook.match_conditions = conditions());
+        // The extra webhooks follow the main one, and match only providers.
+        validating.webhooks.iter_mut().flatten().take(1).for_each(|webhook| webhook.match_conditions = conditions());
+        self.ensure(&mutating).await?;
+        self.ensure(&validating).await
     }
 
     async fn ensure<K>(&self, desired: &K) -> Result<(), LandscapeError>

@@ -12,4 +12,4 @@ pub use deprecated::*;
 pub use review::{Stage, Webhook};
 
 pub(crate) use ca::CaStore;
-pub(crate) use configuration::{Configurations, NAME as CONFIGURATIONS};
+pub(crate) use configuration::{Configurations, LEADER_ANNOTATION, NAME as CONFIGURATIONS};
