@@ -3,6 +3,7 @@
 mod assets;
 mod audit;
 mod backup;
+mod bootstrap;
 mod catalog;
 mod clusters;
 mod controlplane_flags;
@@ -31,6 +32,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates};
 pub(crate) use backup::{CpBackup, CpRestore};
+pub(crate) use bootstrap::Bootstrap;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
@@ -105,6 +107,8 @@ pub(crate) enum Command {
     Down(Down),
     /// Run the controllers and admission webhooks against an existing Kubernetes API server
     Controllers(Controllers),
+    /// Set up a landscape, and move it to its platform Cluster
+    Bootstrap(Bootstrap),
     /// Start a temporary platform, request a cluster and use it
     Demo(Demo),
     /// Request a cluster, without access to it

@@ -12,16 +12,16 @@ Exit codes:
        `catalog lint`: the files have errors.
        `catalog diff --exit-code`: the profiles differ.
        `release lint`, `release diff`: there are errors or differences.
-    2  `create`, `share`, `request --wait`, `access --wait`, `shoot migrate`: the request was denied.
+    2  `create`, `share`, `request --wait`, `access --wait`, `shoot migrate`, `bootstrap`: the request was denied.
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
        `release lint`, `release diff`: the check could not run.
    64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
-For `up`, `down`, `create`, `controllers`, `store`, `backup` and `restore`:
+For `up`, `down`, `create`, `controllers`, `bootstrap`, `store`, `backup` and `restore`:
 
    10  The data directory is in use by another process.
-   11  The data directory belongs to another program or platform.
+   11  The data directory belongs to another program or platform, or its landscape has moved.
    12  The data directory was written by a newer version.
    14  The data directory is unreadable, unwritable or damaged, or its encryption key is missing.
 

@@ -102,6 +102,7 @@ fn log_to_stderr(cli: &Cli) {
         Command::Up(_) | Command::Controllers(_) | Command::Apiserver(_) | Command::Release(cli::Release::Run(_)) => {
             "warn,allot=info,kube_client::client=off,kube_runtime::watcher=off"
         }
+        Command::Bootstrap(_) => "warn,kube_client::client=off,kube_runtime::watcher=off",
         Command::Demo(_) => "error",
         _ => "off",
     };

@@ -14,8 +14,8 @@ use allotment_machinery::yaml;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
 pub(crate) use self::manifest::{Manifest, decode_error, unquoted_error};
-pub(crate) use self::select::GroupKind;
 use self::select::Selection;
+pub(crate) use self::select::{ALL_KINDS, GroupKind};
 use crate::output;
 
 /// Maximum number of problems to list. A file that is no manifest at all has one in every document.

@@ -2,6 +2,7 @@
 
 mod access;
 mod assets;
+mod bootstrap;
 mod catalog;
 mod certs;
 mod channels;
@@ -67,6 +68,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Logs(arguments) => local::logs(target, arguments).await,
         Command::Down(arguments) => local::down(target, arguments).await,
         Command::Controllers(arguments) => controllers::run(target, arguments).await,
+        Command::Bootstrap(arguments) => bootstrap::run(target, arguments).await,
         Command::Demo(arguments) => demo::run(arguments).await,
         Command::Request(arguments) => with_timeout(arguments.waiting.timeout, request::run(target, arguments)).await,
         Command::Access(arguments) => with_timeout(arguments.waiting.timeout, access::run(target, arguments)).await,

@@ -12,7 +12,7 @@ use crate::client::Platform;
 use crate::exit::{Code, Failure, Outcome};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
-const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
+pub(super) const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
 pub(super) async fn wait(

@@ -9,6 +9,7 @@
 //! - `server.lock`, `server.log`: the lock of a ready `allot up`, and its log if it runs in the background.
 //! - `platform`: the identity of the external API server. In external mode, the store holds only logical clusters.
 //! - `transfer`, `incoming/`, `migrated/`: the state of a restore or a migration.
+//! - `moved`: where `allot bootstrap` has moved the landscape.
 
 use std::fs;
 use std::io::{self, Write};
@@ -29,6 +30,7 @@ const STORE_FORMAT: &str = "FORMAT";
 const PKI: &str = "pki";
 const ADDRESS: &str = "address";
 const PLATFORM: &str = "platform";
+const MOVED: &str = "moved";
 const PROVIDERS: &str = "providers";
 /// A directory at the root of every new ext4 volume.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -195,6 +197,7 @@ impl DataDir {
 
     /// Rejects a directory that belongs to `allot up`, or to an API server other than `uid`.
     pub(crate) fn check_platform(&self, uid: Option<&str>) -> Result<(), Failure> {
+        self.check_not_moved()?;
         let root = self.root.display();
         let message = match (self.platform()?, uid) {
             (Some(recorded), Some(uid)) if recorded != uid => format!(
@@ -216,6 +219,34 @@ impl DataDir {
         let message =
             format!("data directory {root} belongs to `allot controllers`; select another one with --data-dir");
         Err(Failure::new(Code::DataDirForeign, message))
+    }
+
+    /// Rejects a directory whose landscape `allot bootstrap` has moved. The record in the store is authoritative, and
+    /// this file allows the check before the store is opened.
+    pub(crate) fn check_not_moved(&self) -> Result<(), Failure> {
+        fs::read_to_string(self.root.join(MOVED)).map_or(Ok(()), |destination| Err(self.moved_to(destination.trim())))
+    }
+
+    /// Returns the error for a directory whose landscape is at `destination`.
+    pub(crate) fn moved_to(&self, destination: &str) -> Failure {
+        let (root, kubeconfig) = (self.root.display(), self.moved_kubeconfig());
+        let message = format!(
+            "the landscape in {root} has moved to {destination}; use the kubeconfig {}, or select another directory \
+             with --data-dir",
+            kubeconfig.display()
+        );
+        Failure::new(Code::DataDirForeign, message)
+    }
+
+    /// Records that the landscape has moved.
+    pub(crate) fn set_moved(&self, destination: &str) -> Result<(), Failure> {
+        let path = self.root.join(MOVED);
+        write_private(&path, format!("{destination}\n").as_bytes()).map_err(|error| unusable("write", &path, &error))
+    }
+
+    /// Returns the path of the admin kubeconfig of the cluster that the landscape moves to.
+    pub(crate) fn moved_kubeconfig(&self) -> PathBuf {
+        self.root.join("platform.kubeconfig")
     }
 
     /// Records the external API server's identity on first use.

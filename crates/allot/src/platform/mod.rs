@@ -2,6 +2,7 @@
 //!
 //! [`Platform`] runs embedded mode, and [`Replica`] runs external mode.
 
+pub(crate) mod bootstrap;
 mod certificates;
 mod children;
 mod controlplanes;
@@ -47,6 +48,7 @@ use tracing::warn;
 
 use crate::cli::{ControlPlaneFlags, EtcdFlags};
 use crate::exit::{Code, Failure};
+use bootstrap::Usage;
 use certificates::Issuer;
 use children::{Children, ChildrenConfig};
 pub(crate) use children::{PROVIDER_STOP_TIMEOUT, try_lock};
@@ -114,6 +116,10 @@ impl Platform {
     ///
     /// `failure_signal` is triggered if an essential task fails, including during startup.
     pub(crate) async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
+        Platform::start_for(&mut Usage::Permanent, options, failure_signal).await
+    }
+
+    async fn start_for(usage: &mut Usage, options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
         let definitions = tokio::task::spawn_blocking(Definitions::generate);
         if let Some(path) = &options.kubeconfig {
             outputs::check_kubeconfig(path)?;
@@ -123,6 +129,7 @@ impl Platform {
         dir.check_embedded()?;
         let uses_etcd = !options.etcd.etcd_servers.is_empty();
         dir.check_storage(uses_etcd)?;
+        usage.check_dir(&dir)?;
         dir.undo_fs_group();
         let control_planes = controlplanes::options(
             &options.control_planes,
@@ -158,6 +165,7 @@ impl Platform {
             programs: store.programs(),
         };
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
+        usage.check_record(&landscape, &dir).await?;
         let server = landscape.server().clone();
         server.start_event_expiry();
         let saved = shared_identity::SharedIdentity { identity, url: public_url, platform: None };
@@ -203,7 +211,7 @@ impl Platform {
             let timing = LeaseTiming::new(options.lease_duration);
             landscape.run_replica(&election, settings, replica::lease_identity(&env), timing).await;
         } else {
-            landscape.supervise_controllers(&tasks, settings).await;
+            usage.run_controllers(landscape, &tasks, settings).await;
         }
 
         let default_path = dir.kubeconfig();

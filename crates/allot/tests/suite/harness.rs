@@ -239,7 +239,7 @@ impl Server {
         Server::launch(env, command, log).await
     }
 
-    async fn launch(env: &TestEnv, command: Command, log: &str) -> Server {
+    pub(crate) async fn launch(env: &TestEnv, command: Command, log: &str) -> Server {
         Server::launch_at(env, command, log, env.port, &env.data()).await
     }
 

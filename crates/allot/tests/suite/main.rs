@@ -8,6 +8,7 @@ mod admission;
 mod agent;
 mod audit;
 mod backup;
+mod bootstrap;
 mod catalog;
 mod catalog_admission;
 mod catalog_apply;

@@ -24,6 +24,9 @@ const GARDENER_KINDS: [&str; 11] = [
 /// An API group and a kind.
 pub(crate) type GroupKind = (&'static str, &'static str);
 
+/// The list of kinds that selects every object.
+pub(crate) const ALL_KINDS: &[GroupKind] = &[("*", "*")];
+
 /// What a command does with a document.
 pub(super) enum Selection {
     Wanted,
@@ -43,7 +46,7 @@ pub(super) fn select(value: &Value, wanted: &[GroupKind]) -> Selection {
     let text = |path: &[&str]| value.at(path).and_then(Value::as_str).unwrap_or_default();
     let (api_version, kind) = (text(&["apiVersion"]), text(&["kind"]));
     let group = api_version.split('/').next().unwrap_or_default();
-    if wanted.contains(&(group, kind)) {
+    if wanted.contains(&(group, kind)) || (wanted == ALL_KINDS && !kind.is_empty() && !api_version.is_empty()) {
         return Selection::Wanted;
     }
     let kinds: Vec<&str> = wanted.iter().map(|(_, kind)| *kind).collect();

@@ -5,6 +5,7 @@
 //! - `etcd-voters`: the ordinals of etcd's voting members, as last listed.
 //! - `volumes/<component>/<volume>/`: Secrets and scratch directories.
 //! - `<member>.pid`, `<member>.json` and `<member>.log`: a process's identity, its supervisor's record, and its output.
+//! - `original-uid`: the control plane's first UID, if `allot bootstrap` has moved it.
 //! - `restore/` and `data.replaced/`: data that waits to replace `data/`, and the data that it replaced.
 
 use std::path::{Path, PathBuf};

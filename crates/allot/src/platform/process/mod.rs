@@ -12,6 +12,7 @@ mod cgroup;
 mod child;
 mod directory;
 mod etcd;
+pub(crate) mod handover;
 mod launch;
 mod log;
 mod members;

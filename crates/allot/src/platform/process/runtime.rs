@@ -28,7 +28,7 @@ use super::launch::{LOOPBACK, Launch, ProcessSpec, Template, image_version};
 use super::members::Members;
 use super::ports::Ports;
 use super::supervisor::Startup;
-use super::{cgroup, lock, restore, unsupported, volumes};
+use super::{cgroup, handover, lock, restore, unsupported, volumes};
 use crate::assets::{Assets, Program};
 use crate::platform::files::create_private_dir;
 
@@ -110,6 +110,8 @@ impl ProcessRuntime {
         let version = container.image.as_deref().and_then(|it| image_version(kind, it)).unwrap_or(&workload.version);
         check_container(kind, container, version, &workload.version)?;
         let program = self.find_program(kind, version).await?;
+        let uid = handover::original_uid(&members.dir)?.unwrap_or_else(|| plane.uid.clone());
+        let plane = &ControlPlane { uid, ..plane.clone() };
         let template = Template { plane, container, program: &program, ports, mounts, secrets_revision, external_etcd };
 
         let first = MemberId { kind, ordinal: 0 };

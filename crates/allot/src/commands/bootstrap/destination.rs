@@ -1,0 +1,224 @@
+//! The platform Cluster: its credentials, its Lease and the installation of the controllers.
+
+use std::path::Path;
+use std::time::Duration;
+
+use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
+use allotment_controllers::client::{ClientConfig, Kubeconfig as LoadedKubeconfig};
+use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, Term};
+use allotment_controllers::providers::{AdminAccess, Endpoint};
+use allotment_landscape::{DestinationInstaller, LEASE, LandscapeError};
+use allotment_pki::{Kubeconfig, KubeconfigUser};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Node, Secret};
+use kube::api::{DeleteParams, DynamicObject, ListParams};
+use kube::{Api, Client};
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use super::faults::Faults;
+use super::plan::{Hosting, Placement, decide_placement};
+use super::{manifests, retry};
+use crate::cli::Target;
+use crate::client;
+use crate::platform::{CLUSTER_NAME, DataDir, system_env, write_private};
+
+/// The name of the controllers' Deployment and ClusterRole in deploy/controllers.
+pub(super) const CONTROLLERS: &str = "allot-controllers";
+/// The ServiceAccounts of this command, and of controllers outside the cluster. Both are in `allot-planes`, because
+/// their tokens are admin credentials.
+const OWN_ACCOUNT: &str = "allot-bootstrap";
+const CONTROLLERS_ACCOUNT: &str = "allot-external-controllers";
+/// The Lease must outlast a crash of this command, because controllers must never see a part of the copies.
+const LEASE_DURATION: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
+
+/// The holder of the controllers' Lease.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Holder {
+    /// There is no Lease, so no controller has ever run.
+    Nobody,
+    /// The command, with this data directory.
+    Bootstrap,
+    /// Another process holds the Lease, or it was released.
+    Other,
+}
+
+/// A connection to the platform Cluster.
+pub(super) struct Destination {
+    pub(super) client: Client,
+    /// The holder identity for the Lease. The lock of the data directory keeps two processes from using it at once.
+    identity: String,
+}
+
+impl Destination {
+    /// Stores a lasting admin credential in the data directory, because the provider is not available once the
+    /// bootstrap server is frozen.
+    pub(super) async fn create(admin: &AdminAccess, dir: &DataDir, faults: &Faults) -> Result<Self> {
+        let provided = Destination { client: faults.layer(admin.client.clone()), identity: identity(dir)? };
+        provided.check_lease().await?;
+        provided.installer().ensure_namespaces().await.map_err(|error| match error {
+            LandscapeError::ForeignCatalog { found } => {
+                anyhow!("another system manages {found} on the platform Cluster; use another cluster")
+            }
+            other => other.into(),
+        })?;
+        provided.write_kubeconfig(OWN_ACCOUNT, "cluster-admin", &admin.endpoint, &dir.moved_kubeconfig()).await?;
+        let destination = Destination::open(dir, faults).await?;
+        // The new binding takes a moment to reach the authorizer.
+        retry(async || destination.holder().await).await?;
+        Ok(destination)
+    }
+
+    /// Connects with the stored credential.
+    pub(super) async fn open(dir: &DataDir, faults: &Faults) -> Result<Self> {
+        let client = client::connect_cluster(&Target { kubeconfig: Some(dir.moved_kubeconfig()), context: None }).await;
+        Ok(Destination { client: faults.layer(client?), identity: identity(dir)? })
+    }
+
+    pub(super) fn installer(&self) -> DestinationInstaller {
+        DestinationInstaller::new(self.client.clone(), system_env())
+    }
+
+    pub(super) async fn holder(&self) -> Result<Holder> {
+        let lease = Api::<Lease>::namespaced(self.client.clone(), SYSTEM_NAMESPACE).get_opt(LEASE).await;
+        let lease = lease.with_context(|| format!("cannot read Lease {SYSTEM_NAMESPACE}/{LEASE}"))?;
+        Ok(match lease.map(|lease| lease.spec.and_then(|spec| spec.holder_identity)) {
+            None => Holder::Nobody,
+            Some(Some(holder)) if holder == self.identity => Holder::Bootstrap,
+            Some(_) => Holder::Other,
+        })
+    }
+
+    async fn check_lease(&self) -> Result<()> {
+        ensure!(
+            self.holder().await? != Holder::Other,
+            "the platform Cluster belongs to another landscape, according to Lease {SYSTEM_NAMESPACE}/{LEASE}; use \
+             another cluster, or the --data-dir that it was set up with"
+        );
+        Ok(())
+    }
+
+    /// Acquires the Lease, unless controllers have ever had it. It stays held when the term is dropped.
+    pub(super) async fn hold_lease(&self) -> Result<Box<Term>> {
+        self.check_lease().await?;
+        let (client, identity, timing) = (self.client.clone(), self.identity.clone(), LeaseTiming::new(LEASE_DURATION));
+        let elector = LeaderElector::new(client, SYSTEM_NAMESPACE, LEASE, identity, system_env(), timing);
+        let only_once = CancellationToken::new();
+        only_once.cancel();
+        match elector.acquire(&only_once, &only_once).await {
+            Acquired::Term(term) => Ok(term),
+            Acquired::Stopped | Acquired::Elsewhere { .. } => bail!("cannot acquire Lease {SYSTEM_NAMESPACE}/{LEASE}"),
+        }
+    }
+
+    /// Takes the Lease and makes this command the only writer of the platform's kinds.
+    pub(super) async fn reserve(&self) -> Result<()> {
+        self.hold_lease().await?;
+        let user = format!("system:serviceaccount:{PLANES_NAMESPACE}:{OWN_ACCOUNT}");
+        Ok(self.installer().reject_writes(Some(&user)).await?)
+    }
+
+    /// Gives up the exemption from admission and the Lease.
+    pub(super) async fn hand_over(&self) -> Result<()> {
+        let term = self.hold_lease().await?;
+        self.installer().reject_writes(None).await?;
+        term.release().await;
+        ensure!(self.holder().await? == Holder::Other, "cannot release Lease {SYSTEM_NAMESPACE}/{LEASE}");
+        Ok(())
+    }
+
+    /// Installs or upgrades the CRDs and RBAC objects.
+    pub(super) async fn install(&self) -> Result<()> {
+        self.installer().ensure_kinds().await?;
+        manifests::apply(&self.client, &manifests::rbac()?).await
+    }
+
+    /// Applies the Deployment, or writes the kubeconfig for controllers outside the cluster.
+    pub(super) async fn ensure_controllers<'a>(
+        &self,
+        hosting: Hosting<'a>,
+        dir: &DataDir,
+        kubeconfig: &Path,
+    ) -> Result<Placement<'a>> {
+        let nodes = Api::<Node>::all(self.client.clone()).list_metadata(&ListParams::default().limit(1)).await;
+        let has_nodes = !nodes.context("cannot list the nodes of the platform Cluster")?.items.is_empty();
+        let placement =
+            decide_placement(Hosting { has_nodes, has_deployment: self.has_deployment().await?, ..hosting });
+        match placement {
+            Placement::Deployment { image: None } => {}
+            Placement::Deployment { image: Some(image) } => {
+                manifests::apply(&self.client, &manifests::deployment(image)?).await?;
+            }
+            Placement::Process { .. } => {
+                let endpoint = endpoint_of(&dir.moved_kubeconfig())?;
+                self.write_kubeconfig(CONTROLLERS_ACCOUNT, CONTROLLERS, &endpoint, kubeconfig).await?;
+            }
+        }
+        Ok(placement)
+    }
+
+    /// Deletes the Deployment of an earlier attempt, which would compete for the Lease.
+    pub(super) async fn delete_deployment(&self) -> Result<()> {
+        if self.has_deployment().await? {
+            let deleted = self.deployments().delete(CONTROLLERS, &DeleteParams::background()).await;
+            deleted.with_context(|| format!("cannot delete Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))?;
+        }
+        Ok(())
+    }
+
+    async fn has_deployment(&self) -> Result<bool> {
+        let deployment = self.deployments().get_opt(CONTROLLERS).await;
+        Ok(deployment.with_context(|| format!("cannot read Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))?.is_some())
+    }
+
+    fn deployments(&self) -> Api<Deployment> {
+        Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)
+    }
+
+    /// Binds a ServiceAccount to a ClusterRole, and writes a kubeconfig whose token is valid until its Secret is deleted.
+    async fn write_kubeconfig(&self, account: &str, role: &str, endpoint: &Endpoint, path: &Path) -> Result<()> {
+        let rbac = "rbac.authorization.k8s.io";
+        let objects: Vec<DynamicObject> = serde_json::from_value(json!([
+            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": account, "namespace": PLANES_NAMESPACE}},
+            {"apiVersion": format!("{rbac}/v1"), "kind": "ClusterRoleBinding", "metadata": {"name": account},
+                "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": role},
+                "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": PLANES_NAMESPACE}]},
+            {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token", "metadata": {
+                "name": account, "namespace": PLANES_NAMESPACE,
+                "annotations": {"kubernetes.io/service-account.name": account}}},
+        ]))?;
+        manifests::apply(&self.client, &objects).await?;
+        let secrets = Api::<Secret>::namespaced(self.client.clone(), PLANES_NAMESPACE);
+        let token = retry(async || {
+            let token = secrets.get(account).await?.data.and_then(|mut data| data.remove("token"));
+            Ok(String::from_utf8(token.context("it has none; check that kube-controller-manager runs")?.0)?)
+        });
+        let token =
+            token.await.with_context(|| format!("cannot read the token in Secret {PLANES_NAMESPACE}/{account}"));
+        let kubeconfig = Kubeconfig {
+            name: CLUSTER_NAME.to_owned(),
+            server: endpoint.server.clone(),
+            ca_pem: Some(endpoint.certificate_authority.clone()).filter(|pem| !pem.is_empty()),
+            tls_server_name: endpoint.tls_server_name.clone(),
+            namespace: None,
+            user: KubeconfigUser::Token(token?.into()),
+        };
+        write_private(path, kubeconfig.to_yaml().as_bytes()).with_context(|| format!("cannot write {}", path.display()))
+    }
+}
+
+fn identity(dir: &DataDir) -> Result<String> {
+    let keys = dir.identity().map_err(|failure| failure.error)?.context("the data directory has no keys")?;
+    Ok(format!("{OWN_ACCOUNT}_{}", keys.authority.certificate().fingerprint()))
+}
+
+fn endpoint_of(kubeconfig: &Path) -> Result<Endpoint> {
+    let config = ClientConfig::new(&LoadedKubeconfig::load(&[kubeconfig.to_owned()])?.context(None)?)?;
+    Ok(Endpoint {
+        server: config.server(),
+        certificate_authority: config.certificate_authority()?.unwrap_or_default(),
+        tls_server_name: config.tls_server_name().map(str::to_owned),
+    })
+}

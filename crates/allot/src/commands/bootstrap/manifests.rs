@@ -1,0 +1,119 @@
+//! Reads and applies manifests: those of the user's landscape, and those that install the controllers.
+
+use std::path::PathBuf;
+
+use allotment_api::names::SYSTEM_NAMESPACE;
+use anyhow::{Context as _, Result, bail};
+use kube::api::{DynamicObject, GroupVersionKind, Patch, PatchParams};
+use kube::discovery::{Scope, pinned_kind};
+use kube::{Api, Client, ResourceExt};
+use serde_json::json;
+
+use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
+use crate::commands::files::{ALL_KINDS, Input, decode_error};
+
+const FIELD_MANAGER: &str = "allot-bootstrap";
+const PLATFORM_PURPOSE: &str = "platform";
+const RBAC: &str = include_str!("../../../../../deploy/controllers/rbac.yaml");
+const DEPLOYMENT: &str = include_str!("../../../../../deploy/controllers/deployment.yaml");
+
+/// The objects in the user's files.
+#[derive(Debug)]
+pub(super) struct Landscape {
+    /// The objects, Namespaces first.
+    pub(super) objects: Vec<DynamicObject>,
+    /// The ClusterRequest with the purpose `platform`.
+    pub(super) request: Key,
+}
+
+impl Landscape {
+    pub(super) fn read(paths: &[PathBuf]) -> Result<Self> {
+        Landscape::of(decode(Input::read(paths, ALL_KINDS)?)?)
+    }
+
+    pub(super) fn of(mut objects: Vec<DynamicObject>) -> Result<Self> {
+        objects.sort_by_key(|object| kind_of(object) != NAMESPACE);
+        for request in objects.iter_mut().filter(|object| kind_of(object) == REQUEST) {
+            request.metadata.namespace.get_or_insert_with(|| "default".to_owned());
+        }
+        let is_platform = |object: &&DynamicObject| {
+            let mut purposes = object.data["spec"]["purposes"].as_array().into_iter().flatten();
+            kind_of(object) == REQUEST && purposes.any(|purpose| purpose == PLATFORM_PURPOSE)
+        };
+        let request = match &objects.iter().filter(is_platform).map(Key::of).collect::<Vec<_>>()[..] {
+            [request] => request.clone(),
+            [] => bail!("the files have no ClusterRequest with the purpose {PLATFORM_PURPOSE}; add one"),
+            [first, second, ..] => bail!("{first} and {second} both have the purpose {PLATFORM_PURPOSE}; keep one"),
+        };
+        Ok(Landscape { objects, request })
+    }
+
+    /// Returns the bootstrap server's objects, with the other ClusterRequests in a second list. Those wait for the
+    /// platform's request, because they could take the only cluster that suits it.
+    pub(super) fn stages(&self) -> (Vec<&DynamicObject>, Vec<&DynamicObject>) {
+        let objects = self.objects.iter().filter(|object| is_applied_first(object));
+        objects.partition(|object| kind_of(object) != REQUEST || Key::of(object) == self.request)
+    }
+}
+
+/// Returns whether an object of the files is applied to the bootstrap server. The others wait for the move.
+pub(super) fn is_applied_first(object: &DynamicObject) -> bool {
+    let kind = kind_of(object);
+    kind == NAMESPACE || (is_moved_kind(kind) && kind != CONFIG_MAP)
+}
+
+/// Returns the controllers' ServiceAccount and permissions.
+pub(super) fn rbac() -> Result<Vec<DynamicObject>> {
+    embedded("rbac.yaml", RBAC)
+}
+
+/// Returns the controllers' Deployment, Services and volume.
+pub(super) fn deployment(image: &str) -> Result<Vec<DynamicObject>> {
+    let mut objects = embedded("deployment.yaml", DEPLOYMENT)?;
+    let field = objects.iter_mut().find_map(|it| it.data.pointer_mut("/spec/template/spec/containers/0/image"));
+    *field.with_context(|| format!("the manifests for {SYSTEM_NAMESPACE} have no container"))? = json!(image);
+    Ok(objects)
+}
+
+fn embedded(name: &str, text: &str) -> Result<Vec<DynamicObject>> {
+    let mut input = Input::default();
+    input.add(name, text.to_owned(), ALL_KINDS)?;
+    decode(input)
+}
+
+fn decode(input: Input) -> Result<Vec<DynamicObject>> {
+    let mut objects = Vec::new();
+    for manifest in input.strict()? {
+        if !manifest.duplicates.is_empty() {
+            return Err(manifest.error(&manifest.duplicates));
+        }
+        let object = serde_json::from_slice::<DynamicObject>(&manifest.value.to_vec());
+        let object = object.map_err(|error| manifest.error(&[decode_error(&error)]))?;
+        if object.metadata.name.is_none() {
+            return Err(manifest.error(&["metadata.name: Required value".to_owned()]));
+        }
+        objects.push(object);
+    }
+    Ok(objects)
+}
+
+/// Applies the objects in order, as `kubectl apply --server-side --force-conflicts` does.
+pub(super) async fn apply(client: &Client, objects: impl IntoIterator<Item = &DynamicObject>) -> Result<()> {
+    for object in objects {
+        apply_one(client, object).await.with_context(|| format!("cannot apply {}", Key::of(object)))?;
+    }
+    Ok(())
+}
+
+async fn apply_one(client: &Client, object: &DynamicObject) -> Result<()> {
+    let kind = GroupVersionKind::try_from(object.types.as_ref().context("it has no kind")?)?;
+    let (resource, capabilities) = pinned_kind(client, &kind).await.context("its kind is not served")?;
+    let api: Api<DynamicObject> = match capabilities.scope {
+        Scope::Cluster => Api::all_with(client.clone(), &resource),
+        Scope::Namespaced => {
+            Api::namespaced_with(client.clone(), object.metadata.namespace.as_deref().unwrap_or("default"), &resource)
+        }
+    };
+    api.patch(&object.name_any(), &PatchParams::apply(FIELD_MANAGER).force(), &Patch::Apply(object)).await?;
+    Ok(())
+}

@@ -1,0 +1,357 @@
+//! `allot bootstrap`: starts a landscape on an embedded API server and moves it to its platform Cluster (ADR 48).
+//!
+//! # Flow
+//! The [`Record`] on the bootstrap server selects the step. `Preparing` gets the platform Cluster and installs the
+//! platform there, `Frozen` copies the objects, and `Moved` hands over the Lease. [`plan`] and [`copies`] hold the
+//! decisions.
+//!
+//! # Guarantees
+//! - The bootstrap server runs controllers only in `Preparing`, and the Lease is released only in `Moved`.
+//! - Every step can be repeated, so the process can be killed at any write.
+//! - Copies are created and deleted only while the command holds the Lease, so their finalizers never run.
+
+mod copies;
+mod destination;
+mod faults;
+mod manifests;
+mod plan;
+mod report;
+#[cfg(test)]
+mod tests;
+mod transfer;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use allotment_api::reasons::Verdict;
+use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_controllers::framework::FailureSignal;
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use kube::{Client, ResourceExt};
+use tokio::time::{Instant, sleep};
+
+use self::copies::{Uids, compare};
+use self::destination::{Destination, Holder};
+use self::faults::Faults;
+use self::manifests::{Landscape, is_applied_first};
+use self::plan::{Hosting, Key, Obstacle, Placement, Plan, kind_of, needs_admission};
+use self::report::{Controllers, Report};
+use self::transfer::Transfer;
+use super::request_status;
+use super::up::{shell_quote, stop_signal};
+use crate::cli::{Bootstrap, ControlPlaneFlags, Target};
+use crate::exit::{Code, Failure, Outcome};
+use crate::output::note;
+use crate::platform::bootstrap::{BootstrapServer, Record, State};
+use crate::platform::process::handover;
+use crate::platform::{DataDir, Options, run_supervised};
+use crate::{client, paths};
+
+/// Time for a condition that normally holds within seconds, such as a new token or a finished deletion.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for which a denial may only mean that a provider has not published its profiles yet.
+const DENIAL_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of objects that an error lists.
+const MAX_LISTED: usize = 10;
+
+/// Sets up the landscape, or continues an earlier run.
+pub(crate) async fn run(target: &Target, mut arguments: Bootstrap) -> Outcome {
+    if target.kubeconfig.is_some() || target.context.is_some() {
+        let message = "--kubeconfig and --context do not apply: the ClusterRequest in the files selects the platform \
+                       Cluster. To use a running cluster, import it with the provider `existing`";
+        return Err(Failure::new(Code::Usage, message));
+    }
+    let landscape = Landscape::read(&arguments.files)?;
+    arguments.assets = arguments.assets.map(std::path::absolute).transpose()?;
+    let (options, failure_signal) = (options(&arguments)?, FailureSignal::default());
+    let stop = stop_signal()?;
+    run_supervised(&failure_signal, async {
+        let server = BootstrapServer::start(options, failure_signal.clone()).await?;
+        let faults = Faults::new(&arguments);
+        let source = faults.layer(server.client().clone());
+        let steps = Steps { server: &server, source, landscape: &landscape, arguments: &arguments, faults };
+        let result = tokio::select! {
+            biased;
+            () = stop => Err(Failure::new(Code::Interrupted, "interrupted; run the command again to continue")),
+            result = Box::pin(steps.run()) => result,
+        };
+        server.stop().await;
+        result?.print(arguments.output)
+    })
+    .await
+}
+
+fn options(arguments: &Bootstrap) -> Result<Options> {
+    // The directory of `allot up` is not the default, because it could never be used again.
+    let default = || paths::default_data_dir().map(|dir| dir.with_file_name("allot-bootstrap"));
+    let data_dir = arguments.data_dir.clone().or_else(default);
+    Ok(Options {
+        data_dir: std::path::absolute(data_dir.context("cannot find your home directory; pass --data-dir")?)?,
+        listen: Some(([127, 0, 0, 1], 0).into()),
+        control_planes: ControlPlaneFlags { assets: arguments.assets.clone(), ..ControlPlaneFlags::default() },
+        access_token_lifetime: Duration::from_secs(12 * 3600),
+        provisioning_deadline: Duration::from_secs(30 * 60).max(arguments.timeout),
+        leaf_lifetime: Duration::from_secs(90 * 24 * 3600),
+        tenant_limits: Default::default(),
+        simulate_rollouts: false,
+        webhook_allowed_addresses: Vec::new(),
+        kubeconfig: None,
+        provider_dir: None,
+        environment: "default".to_owned(),
+    })
+}
+
+/// The inputs of all steps.
+struct Steps<'a> {
+    server: &'a BootstrapServer,
+    /// The client of the bootstrap server that works while it is frozen.
+    source: Client,
+    landscape: &'a Landscape,
+    arguments: &'a Bootstrap,
+    faults: Faults,
+}
+
+impl Steps<'_> {
+    async fn run(&self) -> Result<Report, Failure> {
+        let earlier = Record::read(&self.source).await?.filter(|record| record.state != State::Preparing);
+        let is_file_applied = earlier.is_none();
+        let mut record = match earlier {
+            Some(record) => record,
+            None => self.prepare().await?,
+        };
+        let is_upgrade = record.state == State::Moved;
+        if record.state == State::Frozen {
+            if let Err(error) = self.copy().await {
+                self.roll_back(&record).await;
+                return Err(error.into());
+            }
+            // A failure of this write is not rolled back, because it may have been stored.
+            record.state = State::Moved;
+            record.write(&self.source).await?;
+        }
+        note(&format!("Moved: the landscape belongs to {}", record.destination()));
+        self.finish(record, is_upgrade, is_file_applied).await
+    }
+
+    /// Gets the platform Cluster, installs the platform there and freezes the bootstrap server.
+    async fn prepare(&self) -> Result<Record, Failure> {
+        let dir = self.server.dir();
+        let mut earlier = Transfer::read(&self.source).await?.plan;
+        earlier.obstacles.retain(|obstacle| !matches!(obstacle, Obstacle::Terminating(_)));
+        self.check_movable(&earlier)?;
+        note(&format!("Preparing: applying the files to the bootstrap server in {}", dir.root().display()));
+        Record { state: State::Preparing, cluster: String::new(), server: String::new() }.write(&self.source).await?;
+        let target = Target { kubeconfig: Some(self.server.kubeconfig().to_owned()), context: None };
+        let admin = client::Platform::connect(&target).await?;
+        let (writer, (objects, other_requests)) = (self.faults.layer(admin.client.clone()), self.landscape.stages());
+        // The scheduler must not see a request before the Purposes and providers that follow it in the files.
+        manifests::apply(&writer, objects).await?;
+        let controllers = self.server.start_controllers().await;
+
+        note(&format!("Preparing: waiting for {}", self.landscape.request));
+        let cluster = self.wait_for_cluster(&admin).await?;
+        manifests::apply(&writer, other_requests.iter().copied()).await?;
+        for Key { namespace, name, .. } in other_requests.into_iter().map(Key::of) {
+            // A pending request moves as it is, but the creation of a cluster should not be interrupted.
+            let is_pending =
+                |it: &ClusterRequest| it.status.as_ref().and_then(|it| it.status) == Some(Verdict::Pending);
+            request_status::wait(&admin, &namespace, &name, self.arguments.timeout, is_pending).await?;
+        }
+        let transfer = self.wait_for_deletions().await?;
+        self.check_movable(&transfer.plan)?;
+        let name = format!("{}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any());
+        let access = retry(async || Ok(controllers.admin_access(&cluster).await?)).await;
+        let access = access.with_context(|| format!("cannot get admin access to Cluster {name}"))?;
+        let record = Record { state: State::Frozen, cluster: name, server: access.endpoint.server.clone() };
+
+        note(&format!("Preparing: installing the platform on {}", record.destination()));
+        let destination = Destination::create(&access, dir, &self.faults).await?;
+        destination.reserve().await?;
+        destination.install().await?;
+        self.ensure_controllers(&destination, &transfer.plan).await?;
+        // The originals may have changed since an attempt that could not be rolled back.
+        transfer.delete_copies(&destination.client).await?;
+        self.server.freeze().await;
+        record.write(&self.source).await?;
+        Ok(record)
+    }
+
+    async fn wait_for_cluster(&self, admin: &client::Platform) -> Result<Cluster, Failure> {
+        let (Key { namespace, name, .. }, started) = (&self.landscape.request, Instant::now());
+        loop {
+            let request = request_status::wait(admin, namespace, name, self.arguments.timeout, |_| false).await?;
+            match request_status::check_not_denied(&request) {
+                Ok(()) => {
+                    let cluster = request_status::cluster(admin, &request).await;
+                    return Ok(cluster.with_context(|| format!("{} has no Cluster", self.landscape.request))?);
+                }
+                Err(_) if started.elapsed() < DENIAL_TIMEOUT => sleep(POLL_INTERVAL).await,
+                Err(Failure { code, error }) => return Err(Failure::new(code, format!("{error}\n{}", self.hint()))),
+            }
+        }
+    }
+
+    /// Reads the bootstrap server once no object is terminating, or after a timeout.
+    async fn wait_for_deletions(&self) -> Result<Transfer> {
+        let started = Instant::now();
+        loop {
+            let transfer = Transfer::read(&self.source).await?;
+            let is_waiting = transfer.plan.obstacles.iter().any(|it| matches!(it, Obstacle::Terminating(_)));
+            if !is_waiting || started.elapsed() >= SETTLE_TIMEOUT {
+                return Ok(transfer);
+            }
+            sleep(10 * POLL_INTERVAL).await;
+        }
+    }
+
+    fn check_movable(&self, plan: &Plan) -> Result<()> {
+        ensure!(plan.obstacles.is_empty(), "NotMovable:{}\n{}", listed(&plan.obstacles), self.hint());
+        Ok(())
+    }
+
+    fn hint(&self) -> String {
+        format!(
+            "hint: to reach the bootstrap server, run `allot up --data-dir {}`",
+            shell_quote(self.server.dir().root())
+        )
+    }
+
+    /// Copies the objects of the frozen server and verifies the copies.
+    async fn copy(&self) -> Result<()> {
+        let transfer = Transfer::read(&self.source).await?;
+        self.check_movable(&transfer.plan)?;
+        note(&format!("Frozen: copying {} objects", transfer.plan.objects.len()));
+        let destination = Destination::open(self.server.dir(), &self.faults).await?;
+        destination.hold_lease().await?;
+        if transfer.plan.local_control_planes().next().is_some() {
+            destination.delete_deployment().await?;
+        }
+        transfer.copy(&destination.client).await?;
+        // Read again, because a write that was admitted before the freeze can be stored after it.
+        let transfer = Transfer::read(&self.source).await?;
+        self.check_movable(&transfer.plan)?;
+        let differences = compare(&transfer.plan.objects, &transfer.list_copies(&destination.client).await?);
+        ensure!(differences.is_empty(), "the copies do not match the bootstrap server:{}", listed(&differences));
+        ensure!(destination.holder().await? == Holder::Bootstrap, "lost the controllers' Lease during the move");
+        Ok(())
+    }
+
+    /// Deletes the copies and unfreezes the bootstrap server. The Lease stays held, so copies that remain are inert.
+    async fn roll_back(&self, record: &Record) {
+        let cleanup = async {
+            let destination = Destination::open(self.server.dir(), &self.faults).await?;
+            if destination.holder().await? == Holder::Other {
+                return Ok(Holder::Other);
+            }
+            destination.hold_lease().await?;
+            Transfer::read(&self.source).await?.delete_copies(&destination.client).await?;
+            anyhow::Ok(Holder::Bootstrap)
+        };
+        match cleanup.await {
+            Ok(Holder::Other) => {
+                return note(
+                    "warning: the bootstrap server stays frozen, because controllers have taken the Lease on the \
+                     platform Cluster; stop them, delete the Lease and run the command again",
+                );
+            }
+            Ok(Holder::Bootstrap | Holder::Nobody) => {}
+            Err(error) => note(&format!("warning: copies remain until the next run: {error:#}")),
+        }
+        match (Record { state: State::Preparing, ..record.clone() }).write(&self.source).await {
+            Ok(()) => note("Preparing: rolled back, and the bootstrap server is in charge again"),
+            Err(error) => note(&format!("warning: the bootstrap server stays frozen: {error:#}")),
+        }
+    }
+
+    /// Hands the landscape to the controllers, and applies the files and this version.
+    async fn finish(&self, record: Record, is_upgrade: bool, is_file_applied: bool) -> Result<Report, Failure> {
+        let dir = self.server.dir();
+        dir.set_moved(&record.destination())?;
+        let transfer = Transfer::read(&self.source).await?;
+        let destination = Destination::open(dir, &self.faults).await?;
+        let has_admission = destination.installer().has_admission().await?;
+        self.hand_over_control_planes(&destination, &transfer).await?;
+        if destination.holder().await? == Holder::Bootstrap {
+            record.write(&destination.client).await?;
+            destination.hand_over().await?;
+        }
+        if is_upgrade {
+            note("Moved: applying the CRDs and the files");
+            destination.install().await?;
+        }
+        let remaining = self.landscape.objects.iter().filter(|object| !(is_file_applied && is_applied_first(object)));
+        let (now, pending): (Vec<_>, Vec<_>) =
+            remaining.partition(|object| has_admission || !needs_admission(kind_of(object).0));
+        manifests::apply(&destination.client, now).await?;
+        // This comes last, because a new image interrupts admission.
+        let controllers = self.ensure_controllers(&destination, &transfer.plan).await?;
+        let pending = pending.into_iter().filter(|object| !transfer.plan.has_applied(object));
+        let pending = pending.map(|object| Key::of(object).to_string()).collect();
+        Ok(Report { record, kubeconfig: dir.moved_kubeconfig(), controllers, pending })
+    }
+
+    /// Moves the directories of the process runtime into the controllers' data directory.
+    async fn hand_over_control_planes(&self, destination: &Destination, transfer: &Transfer) -> Outcome {
+        let (from, to) = (self.server.dir().root(), self.controllers_dir());
+        let mut remaining = Vec::new();
+        for plane in transfer.plan.local_control_planes() {
+            let uid = plane.metadata.uid.as_deref().unwrap_or_default();
+            remaining.extend(handover::has_directory((from, uid))?.then_some((plane, uid)));
+        }
+        if remaining.is_empty() {
+            return Ok(());
+        }
+        DataDir::inspect(&to)?.create()?;
+        let uids = Uids::of(&transfer.list_copies(&destination.client).await?);
+        for (plane, uid) in remaining {
+            let missing = || anyhow!("the copy of {} was deleted; its data is in {}", Key::of(plane), from.display());
+            handover::hand_over((from, uid), (&to, uids.copy_of(plane).ok_or_else(missing)?))?;
+        }
+        Ok(())
+    }
+
+    async fn ensure_controllers(&self, destination: &Destination, plan: &Plan) -> Result<Controllers> {
+        let (dir, data_dir) = (self.server.dir(), self.controllers_dir());
+        let has_local_control_planes = plan.local_control_planes().next().is_some();
+        let hosting =
+            Hosting { image: self.arguments.image.as_deref(), has_local_control_planes, ..Hosting::default() };
+        let kubeconfig = dir.root().join("controllers.kubeconfig");
+        let Placement::Process { reason } = destination.ensure_controllers(hosting, dir, &kubeconfig).await? else {
+            return Ok(Controllers::deployment());
+        };
+        let mut command = vec!["allot".to_owned(), "controllers".to_owned()];
+        let paths = [("--kubeconfig", Some(&kubeconfig)), ("--data-dir", Some(&data_dir))];
+        for (flag, path) in paths.into_iter().chain([("--assets", self.arguments.assets.as_ref())]) {
+            command.extend(path.into_iter().flat_map(|path| [flag.to_owned(), path.display().to_string()]));
+        }
+        if has_local_control_planes {
+            command.extend(["--controlplane-runtime", "process"].map(str::to_owned));
+        }
+        Ok(Controllers::Process { reason, command })
+    }
+
+    /// Returns the data directory for controllers outside the cluster.
+    fn controllers_dir(&self) -> PathBuf {
+        self.server.dir().root().join("controllers")
+    }
+}
+
+/// Repeats an operation until it succeeds. Returns its last error after [`SETTLE_TIMEOUT`].
+async fn retry<T>(operation: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let started = Instant::now();
+    loop {
+        match operation().await {
+            Ok(value) => return Ok(value),
+            Err(_) if started.elapsed() < SETTLE_TIMEOUT => sleep(POLL_INTERVAL).await,
+            Err(error) => bail!("{error:#} (tried for {} s)", SETTLE_TIMEOUT.as_secs()),
+        }
+    }
+}
+
+/// Formats problems as indented lines.
+fn listed(problems: &[impl std::fmt::Display]) -> String {
+    let mut lines: Vec<String> = problems.iter().take(MAX_LISTED).map(|problem| format!("\n  {problem}")).collect();
+    lines.extend((problems.len() > MAX_LISTED).then(|| format!("\n  and {} more", problems.len() - MAX_LISTED)));
+    lines.concat()
+}

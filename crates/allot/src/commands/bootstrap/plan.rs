@@ -1,0 +1,228 @@
+//! Decides which objects move and in which order, what prevents a move, and where the controllers run.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::controlplanes::names::{GROUP as PLANES_GROUP, PROVIDER_GROUP as NESTED_GROUP, RUNTIME};
+use allotment_api::gardener::GROUP as GARDENER_GROUP;
+use allotment_api::names::{
+    ACCESS_REQUEST, ADMIN_CREDENTIALS, EXISTING_GROUP, EXTERNAL_FINALIZER_PREFIX, GROUP, KIND_GROUP, LOCAL_GROUP,
+    SUBGROUP, SYSTEM_NAMESPACE,
+};
+use allotment_landscape::DestinationInstaller;
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use serde_json::Value;
+
+use crate::commands::files::GroupKind;
+use crate::commands::request_status::LOCAL_FINALIZER;
+
+const CATALOG_GROUP: &str = "core.gardener.cloud";
+/// Annotation with the `namespace/name` of the Cluster that a control plane serves.
+const CLUSTER_ANNOTATION: &str = "cluster.openmcp.cloud/cluster";
+
+pub(super) const NAMESPACE: GroupKind = ("", "Namespace");
+pub(super) const SECRET: GroupKind = ("", "Secret");
+pub(super) const CONFIG_MAP: GroupKind = ("", "ConfigMap");
+pub(super) const REQUEST: GroupKind = (GROUP, "ClusterRequest");
+pub(super) const CLUSTER: GroupKind = (GROUP, "Cluster");
+pub(super) const GRANT: GroupKind = (GROUP, "ClusterRequestGrant");
+pub(super) const ACCESS: GroupKind = (GROUP, "AccessRequest");
+const CONTROL_PLANE: GroupKind = (PLANES_GROUP, "NestedControlPlane");
+
+/// The kinds that move. Each follows the kinds whose UIDs its spec or annotations contain.
+const ORDER: &[GroupKind] = &[
+    SECRET,
+    CONFIG_MAP,
+    (CATALOG_GROUP, "CloudProfile"),
+    (CATALOG_GROUP, "PrivateCloudProfile"),
+    (GROUP, "Purpose"),
+    (GROUP, "TraitEquivalence"),
+    (GROUP, "ClusterProvider"),
+    (LOCAL_GROUP, "ProviderConfig"),
+    (EXISTING_GROUP, "ProviderConfig"),
+    (KIND_GROUP, "ProviderConfig"),
+    (NESTED_GROUP, "ProviderConfig"),
+    (GARDENER_GROUP, "ProviderConfig"),
+    (GARDENER_GROUP, "ClusterConfig"),
+    REQUEST,
+    CLUSTER,
+    GRANT,
+    (GROUP, "AccessPolicy"),
+    ACCESS,
+    CONTROL_PLANE,
+    (PLANES_GROUP, "NestedEtcd"),
+    (PLANES_GROUP, "NestedAPIServer"),
+    (PLANES_GROUP, "NestedControllerManager"),
+];
+
+/// The identity of an object on either API server.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    pub(super) group: String,
+    pub(super) kind: String,
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl Key {
+    pub(super) fn of(object: &DynamicObject) -> Self {
+        let (group, kind) = kind_of(object);
+        let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
+        Key { group: group.to_owned(), kind: kind.to_owned(), namespace, name }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.namespace.is_empty() { "" } else { "/" };
+        write!(formatter, "{} {}{separator}{}", self.kind, self.namespace, self.name)
+    }
+}
+
+/// Returns an object's API group and kind.
+pub(super) fn kind_of(object: &DynamicObject) -> (&str, &str) {
+    let Some(types) = &object.types else { return ("", "") };
+    (types.api_version.split_once('/').map_or("", |(group, _)| group), &types.kind)
+}
+
+/// Returns whether the move copies objects of this kind.
+pub(super) fn is_moved_kind(kind: (&str, &str)) -> bool {
+    ORDER.contains(&kind)
+}
+
+/// Returns whether writes to this API group need the platform's admission.
+pub(super) fn needs_admission(group: &str) -> bool {
+    [GROUP, CATALOG_GROUP, PLANES_GROUP].contains(&group) || group.ends_with(SUBGROUP)
+}
+
+/// The objects of the bootstrap server, sorted by what happens to them.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// The namespaces of `objects`. They are created or labelled, but never deleted, because they can hold more.
+    pub(super) namespaces: Vec<DynamicObject>,
+    /// The objects to copy, in order.
+    pub(super) objects: Vec<DynamicObject>,
+    pub(super) obstacles: Vec<Obstacle>,
+}
+
+/// An object that prevents the move.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error(
+        "{0} uses the logical runtime, so its data is in the bootstrap server's store; delete it, and ask for a trait \
+         of another provider in its request"
+    )]
+    Logical(String),
+    #[error("{0} belongs to an external provider, which would not recognize the copy; delete it")]
+    ExternalProvider(Key),
+    #[error("{0} is of a kind that does not move; delete it, and create it again after the move")]
+    Kind(Key),
+    #[error("{0} is terminating; wait until it is deleted")]
+    Terminating(Key),
+}
+
+impl Plan {
+    /// Plans the move of all custom resources, Namespaces, Secrets and ConfigMaps of the bootstrap server.
+    pub(super) fn of(all: Vec<DynamicObject>) -> Self {
+        let (mut namespaces, mut objects): (Vec<_>, Vec<_>) =
+            all.into_iter().filter(|object| !stays(object)).partition(|object| kind_of(object) == NAMESPACE);
+        let used: BTreeSet<String> = objects.iter().filter_map(ResourceExt::namespace).collect();
+        namespaces.retain(|namespace| used.contains(&namespace.name_any()));
+        objects.sort_by_cached_key(|object| (ORDER.iter().position(|kind| *kind == kind_of(object)), Key::of(object)));
+        let obstacles = namespaces.iter().chain(&objects).filter_map(obstacle).collect();
+        Plan { namespaces, objects, obstacles }
+    }
+
+    /// Returns whether an object of the files has moved with all the values that it specifies.
+    pub(super) fn has_applied(&self, manifest: &DynamicObject) -> bool {
+        self.objects.iter().any(|object| {
+            let namespace = object.metadata.namespace.as_deref();
+            (kind_of(object), &object.metadata.name) == (kind_of(manifest), &manifest.metadata.name)
+                && namespace.is_none_or(|it| it == manifest.metadata.namespace.as_deref().unwrap_or("default"))
+                && contains(&object.data, &manifest.data)
+        })
+    }
+
+    /// Returns the control planes whose processes and data are on this machine.
+    pub(super) fn local_control_planes(&self) -> impl Iterator<Item = &DynamicObject> {
+        self.objects.iter().filter(|object| runs_on(object, RuntimeKind::Process))
+    }
+}
+
+/// Returns whether an object belongs to the bootstrap server, or is a credential that the destination issues again.
+fn stays(object: &DynamicObject) -> bool {
+    match kind_of(object) {
+        SECRET => {
+            object.data["type"] == "kubernetes.io/service-account-token"
+                || [ACCESS_REQUEST, ADMIN_CREDENTIALS].iter().any(|label| object.labels().contains_key(*label))
+        }
+        CONFIG_MAP => {
+            object.namespace().as_deref() != Some(SYSTEM_NAMESPACE)
+                || DestinationInstaller::markers().all(|marker| marker != object.name_any())
+        }
+        _ => false,
+    }
+}
+
+/// Returns whether `stored` has every value of `specified`. It also has defaults.
+fn contains(stored: &Value, specified: &Value) -> bool {
+    match (stored, specified) {
+        (_, Value::Object(fields)) => fields.iter().all(|(key, value)| contains(&stored[key], value)),
+        (Value::Array(stored), Value::Array(items)) => {
+            stored.len() == items.len() && stored.iter().zip(items).all(|(stored, item)| contains(stored, item))
+        }
+        _ => stored == specified,
+    }
+}
+
+fn runs_on(object: &DynamicObject, runtime: RuntimeKind) -> bool {
+    kind_of(object) == CONTROL_PLANE && object.annotations().get(RUNTIME).is_some_and(|it| it == runtime.as_str())
+}
+
+fn obstacle(object: &DynamicObject) -> Option<Obstacle> {
+    let (kind, key) = (kind_of(object), Key::of(object));
+    let has_finalizer = |prefix| kind == CLUSTER && object.finalizers().iter().any(|name| name.starts_with(prefix));
+    if object.metadata.deletion_timestamp.is_some() {
+        Some(Obstacle::Terminating(key))
+    } else if has_finalizer(LOCAL_FINALIZER) || runs_on(object, RuntimeKind::Logical) {
+        let cluster = object.annotations().get(CLUSTER_ANNOTATION).map(|cluster| format!("Cluster {cluster}"));
+        Some(Obstacle::Logical(cluster.unwrap_or_else(|| key.to_string())))
+    } else if has_finalizer(EXTERNAL_FINALIZER_PREFIX) {
+        Some(Obstacle::ExternalProvider(key))
+    } else {
+        (kind != NAMESPACE && !is_moved_kind(kind)).then_some(Obstacle::Kind(key))
+    }
+}
+
+/// The facts that determine where the controllers run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Hosting<'a> {
+    pub(super) image: Option<&'a str>,
+    pub(super) has_nodes: bool,
+    pub(super) has_deployment: bool,
+    pub(super) has_local_control_planes: bool,
+}
+
+/// The place where the controllers run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement<'a> {
+    /// A Deployment on the platform Cluster. Without an image, the existing one stays as it is.
+    Deployment { image: Option<&'a str> },
+    /// A process that the user starts, for this reason.
+    Process { reason: &'static str },
+}
+
+pub(super) fn decide_placement(hosting: Hosting<'_>) -> Placement<'_> {
+    let Hosting { image, has_nodes, has_deployment, has_local_control_planes } = hosting;
+    if has_local_control_planes {
+        Placement::Process { reason: "control planes run as processes on this machine" }
+    } else if has_deployment || (has_nodes && image.is_some()) {
+        Placement::Deployment { image }
+    } else if has_nodes {
+        Placement::Process { reason: "--image is not set" }
+    } else {
+        Placement::Process { reason: "the platform Cluster has no nodes" }
+    }
+}
