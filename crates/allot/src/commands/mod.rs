@@ -30,7 +30,7 @@ mod request_spec;
 mod request_status;
 mod simulate;
 mod store;
-mod top;
+pub(crate) mod top;
 mod traits;
 mod tree;
 mod up;

@@ -8,7 +8,7 @@ mod storage;
 mod table;
 mod watch;
 
-pub(super) use rows::age;
+pub(crate) use rows::age;
 
 use anyhow::anyhow;
 use k8s_openapi::jiff::Timestamp;

@@ -1,0 +1,151 @@
+//! The watch cache. A watch starts when a view first reads its kind, and all views share it.
+
+use std::any::{Any, TypeId};
+use std::collections::HashMap;
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use allotment_core::write::ObjectKey;
+use kube::Resource;
+use kube::core::NamespaceResourceScope;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::problem::Problem;
+use super::reflector::{Items, Reflector, State};
+
+/// The time after which a watch that no view reads is stopped.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+/// A form in which objects are cached: a complete object, or a summary of a kind with many objects.
+pub(super) trait Cached: Send + Sync + Sized + 'static {
+    type Object: Resource<DynamicType = ()> + DeserializeOwned + Send + 'static;
+
+    fn from_object(object: Self::Object) -> Self;
+}
+
+impl<K: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static> Cached for K {
+    type Object = K;
+
+    fn from_object(object: K) -> K {
+        object
+    }
+}
+
+/// A snapshot of the cached objects of one kind, sorted by namespace and name. It is cheap to take.
+pub(super) struct Objects<T> {
+    parts: Vec<Arc<Items>>,
+    namespace: Option<String>,
+    /// Whether the user can read all requested objects, and not only those in some namespaces.
+    pub(super) is_complete: bool,
+    form: PhantomData<T>,
+}
+
+impl<T: Cached> Objects<T> {
+    pub(super) fn new(parts: Vec<Arc<Items>>, namespace: Option<&str>, is_complete: bool) -> Self {
+        Objects { parts, namespace: namespace.map(str::to_owned), is_complete, form: PhantomData }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.entries().map(|(_, object)| object)
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = (&ObjectKey, &T)> {
+        let all = self.parts.iter().flat_map(|part| &part.objects);
+        all.filter(|(key, _)| self.namespace.as_ref().is_none_or(|namespace| key.namespace == *namespace))
+            .filter_map(|(key, object)| Some((key, object.downcast_ref::<T>()?)))
+    }
+
+    /// Returns one object. `namespace` is empty for a cluster-scoped kind.
+    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<Arc<T>> {
+        let key = ObjectKey::new(namespace, name);
+        self.parts.iter().find_map(|part| part.objects.get(&key))?.clone().downcast().ok()
+    }
+}
+
+/// A cached object of any form.
+pub(super) type Erased = Arc<dyn Any + Send + Sync>;
+
+/// A description of a [`Cached`] type, so that the watch code is compiled only once.
+#[derive(Clone)]
+pub(super) struct Kind {
+    form: TypeId,
+    pub(super) name: String,
+    pub(super) plural: String,
+    pub(super) is_namespaced: bool,
+    pub(super) path: fn(Option<&str>) -> String,
+    pub(super) decode: fn(Value) -> Option<Erased>,
+}
+
+impl Kind {
+    pub(super) fn of<T: Cached>() -> Self {
+        Kind {
+            form: TypeId::of::<T>(),
+            name: T::Object::kind(&()).into_owned(),
+            plural: T::Object::plural(&()).into_owned(),
+            is_namespaced: TypeId::of::<<T::Object as Resource>::Scope>() == TypeId::of::<NamespaceResourceScope>(),
+            path: |namespace| T::Object::url_path(&(), namespace),
+            decode: |value| Some(Arc::new(T::from_object(serde_json::from_value(value).ok()?)) as Erased),
+        }
+    }
+}
+
+pub(super) type Subscription = watch::Receiver<State>;
+
+/// The running watches, by form and namespace.
+pub(super) struct Cache {
+    client: kube::Client,
+    watches: Mutex<HashMap<(TypeId, Option<String>), Watch>>,
+    namespaces: Mutex<Vec<String>>,
+}
+
+struct Watch {
+    state: watch::Sender<State>,
+    last_read: Instant,
+    task: AbortOnDropHandle<()>,
+}
+
+impl Cache {
+    /// Creates an empty cache. It tries `namespaces` for kinds that the user cannot list in all namespaces.
+    pub(super) fn new(client: kube::Client, namespaces: Vec<String>) -> Self {
+        let cache = Cache { client, watches: Mutex::default(), namespaces: Mutex::default() };
+        namespaces.iter().for_each(|namespace| cache.remember_namespace(namespace));
+        cache
+    }
+
+    /// Subscribes to a kind in one namespace or all, and starts its watch if necessary.
+    pub(super) fn subscribe(&self, kind: &Kind, namespace: Option<&str>) -> Result<Subscription, Problem> {
+        if kind.plural == "secrets" {
+            return Err(Problem::Failed("the console does not cache Secrets".to_owned()));
+        }
+        let key = (kind.form, namespace.map(str::to_owned));
+        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        watches.retain(|other, watch| {
+            let is_used = *other == key || watch.state.receiver_count() > 0 || watch.last_read.elapsed() < IDLE_TIMEOUT;
+            is_used && !watch.task.is_finished()
+        });
+        let watch = watches.entry(key).or_insert_with(|| {
+            let state = watch::Sender::new(None);
+            let reflector = Reflector::new(self.client.clone(), kind.clone(), namespace, state.clone());
+            Watch { state, last_read: Instant::now(), task: AbortOnDropHandle::new(tokio::spawn(reflector.run())) }
+        });
+        watch.last_read = Instant::now();
+        Ok(watch.state.subscribe())
+    }
+
+    pub(super) fn known_namespaces(&self) -> Vec<String> {
+        self.namespaces.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Adds a namespace in which the user has permissions. Kubernetes has no API that lists these.
+    pub(super) fn remember_namespace(&self, namespace: &str) {
+        let mut namespaces = self.namespaces.lock().unwrap_or_else(PoisonError::into_inner);
+        if !namespaces.iter().any(|known| known == namespace) {
+            namespaces.push(namespace.to_owned());
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! The inputs of one rendering of a view: its URL, the time, and the objects that the user can read.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use allotment_machinery::names::dns1123_label;
+use futures::future::{join_all, select_all};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::jiff::Timestamp;
+use kube::Resource;
+
+use super::cache::{Cache, Cached, Kind, Objects, Subscription};
+use super::location::{Location, url};
+use super::problem::Problem;
+use super::reflector::Items;
+use crate::client::Platform;
+use crate::platform::system_env;
+
+/// Maximum number of namespaces to watch for a kind that the user cannot list in all namespaces.
+const MAX_NAMESPACES: usize = 32;
+
+/// The inputs of a view. It records what the view reads, so that the view runs again when that changes.
+pub(super) struct Context {
+    /// The user's connection, for reads that must not be cached.
+    pub(super) platform: Platform,
+    pub(super) location: Location,
+    pub(super) now: Timestamp,
+    cache: Arc<Cache>,
+    reads: Mutex<Reads>,
+}
+
+/// What a view has read.
+#[derive(Default)]
+pub(super) struct Reads {
+    subscriptions: Vec<Subscription>,
+    /// The namespaces that stand in for a forbidden list of all namespaces.
+    pub(super) only_namespaces: BTreeSet<String>,
+    /// Why some objects may be out of date.
+    pub(super) stale: Option<String>,
+    /// The objects that are left out because they cannot be decoded.
+    pub(super) undecodable: BTreeSet<String>,
+}
+
+impl Context {
+    pub(super) fn new(platform: Platform, cache: Arc<Cache>, location: Location) -> Self {
+        Context { platform, location, now: system_env().now(), cache, reads: Mutex::default() }
+    }
+
+    /// Returns a query parameter, or an empty string.
+    pub(super) fn param(&self, name: &str) -> &str {
+        self.location.param(name)
+    }
+
+    /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.
+    pub(super) async fn list<T: Cached>(&self) -> Result<Objects<T>, Problem> {
+        self.list_kind(Kind::of::<T>()).await.map(|(parts, is_complete)| Objects::new(parts, None, is_complete))
+    }
+
+    /// Returns the objects in one namespace.
+    pub(super) async fn list_in<T: Cached>(&self, namespace: &str) -> Result<Objects<T>, Problem> {
+        let items = self.covering(&Kind::of::<T>(), namespace).await?;
+        Ok(Objects::new(vec![items], Some(namespace), true))
+    }
+
+    /// Returns one object, also if the user may get it but not list its kind. `namespace` is empty if it has none.
+    pub(super) async fn get<T: Cached>(&self, namespace: &str, name: &str) -> Result<Arc<T>, Problem> {
+        let kind = Kind::of::<T>();
+        match self.covering(&kind, namespace).await {
+            Ok(items) => {
+                let objects = Objects::<T>::new(vec![items], None, true);
+                objects.get(namespace, name).ok_or_else(|| not_found(&kind.name, namespace, name))
+            }
+            Err(Problem::Forbidden(_)) => Ok(Arc::new(T::from_object(self.fetch(namespace, name).await?))),
+            Err(problem) => Err(problem),
+        }
+    }
+
+    /// Reads one object from the API server, without caching it.
+    pub(super) async fn fetch<K>(&self, namespace: &str, name: &str) -> Result<K, Problem>
+    where
+        K: Resource<DynamicType = ()> + serde::de::DeserializeOwned,
+    {
+        let missing = || not_found(&K::kind(&()), namespace, name);
+        if matches!(name, "" | "." | "..") || !(namespace.is_empty() || is_namespace(namespace)) {
+            return Err(missing());
+        }
+        let collection = K::url_path(&(), Some(namespace).filter(|namespace| !namespace.is_empty()));
+        let request = http::Request::get(collection + &url(&[name], &[])).body(Vec::new());
+        match self.platform.client.request(request.map_err(kube::Error::HttpError)?).await.map_err(Problem::from) {
+            Err(Problem::NotFound(_)) => Err(missing()),
+            result => result,
+        }
+    }
+
+    /// Returns the namespaces in which the user may have permissions, starting with the most likely ones.
+    pub(super) async fn namespaces(&self) -> Vec<String> {
+        let mut names = self.cache.known_namespaces();
+        if let Ok(items) = self.read(&Kind::of::<Namespace>(), None).await {
+            let listed = items.objects.keys().map(|key| &key.name);
+            let others: Vec<String> = listed.filter(|name| !names.contains(name)).cloned().collect();
+            names.extend(others);
+        }
+        names
+    }
+
+    /// Ends the rendering.
+    pub(super) fn into_reads(self) -> Reads {
+        self.reads.into_inner().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn list_kind(&self, kind: Kind) -> Result<(Vec<Arc<Items>>, bool), Problem> {
+        let forbidden = match self.read(&kind, None).await {
+            Err(problem @ Problem::Forbidden(_)) if kind.is_namespaced => problem,
+            result => return result.map(|items| (vec![items], true)),
+        };
+        let namespaces: BTreeSet<String> = self.namespaces().await.into_iter().take(MAX_NAMESPACES).collect();
+        let results = join_all(namespaces.iter().map(|namespace| self.read(&kind, Some(namespace.as_str())))).await;
+        let mut parts = Vec::new();
+        for (namespace, result) in namespaces.into_iter().zip(results) {
+            match result {
+                Ok(items) => {
+                    parts.push(items);
+                    self.reads().only_namespaces.insert(namespace);
+                }
+                Err(Problem::Forbidden(_)) => {}
+                Err(problem) => return Err(problem),
+            }
+        }
+        if parts.is_empty() { Err(forbidden) } else { Ok((parts, false)) }
+    }
+
+    /// Returns the cached objects of all namespaces if possible, and otherwise those of `namespace`.
+    async fn covering(&self, kind: &Kind, namespace: &str) -> Result<Arc<Items>, Problem> {
+        match self.read(kind, None).await {
+            Err(Problem::Forbidden(_)) if kind.is_namespaced && is_namespace(namespace) => {
+                let items = self.read(kind, Some(namespace)).await?;
+                self.cache.remember_namespace(namespace);
+                Ok(items)
+            }
+            result => result,
+        }
+    }
+
+    async fn read(&self, kind: &Kind, namespace: Option<&str>) -> Result<Arc<Items>, Problem> {
+        let mut subscription = self.cache.subscribe(kind, namespace)?;
+        let state = subscription.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
+        let mut reads = self.reads();
+        reads.subscriptions.push(subscription);
+        let items = state.unwrap_or_else(|| Err(Problem::Failed(format!("the watch of {} ended", kind.plural))))?;
+        reads.stale = reads.stale.take().or_else(|| items.stale.clone());
+        reads.undecodable.extend(items.undecodable.iter().map(|key| format!("{} {key}", kind.name)));
+        Ok(items)
+    }
+
+    fn reads(&self) -> MutexGuard<'_, Reads> {
+        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Reads {
+    /// Waits until something that the view has read changes.
+    pub(super) async fn changed(&mut self) {
+        let changes: Vec<_> = self.subscriptions.iter_mut().map(|watch| Box::pin(watch.changed())).collect();
+        if changes.is_empty() || select_all(changes).await.0.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+pub(super) fn is_namespace(name: &str) -> bool {
+    dns1123_label(name).is_empty()
+}
+
+fn not_found(kind: &str, namespace: &str, name: &str) -> Problem {
+    let separator = if namespace.is_empty() { "" } else { "/" };
+    Problem::NotFound(format!("{kind} {namespace}{separator}{name} does not exist. It may have been deleted."))
+}

@@ -1,0 +1,242 @@
+//! The components that all views share.
+//!
+//! maud escapes every value, and the console never uses `PreEscaped`. The content security policy forbids `style`
+//! attributes, so sizes are SVG attributes and colors are classes.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
+use maud::{Markup, Render, html};
+
+use super::context::Context;
+use super::problem::Problem;
+use crate::commands::top::age;
+
+/// Rows per page of a list.
+const PAGE_SIZE: usize = 50;
+
+/// The result of a view. The layout shows a problem as the whole page.
+pub(super) type View = Result<Page, Problem>;
+
+/// A rendered view. The layout builds the page header from its fields.
+#[derive(Default)]
+pub(super) struct Page {
+    pub(super) title: String,
+    pub(super) subtitle: Markup,
+    pub(super) badges: Markup,
+    pub(super) actions: Markup,
+    pub(super) body: Markup,
+}
+
+impl Page {
+    pub(super) fn new(title: impl Into<String>, body: Markup) -> Self {
+        Page { title: title.into(), body, ..Page::default() }
+    }
+
+    /// Sets the line below the title.
+    pub(super) fn subtitle(self, subtitle: impl Render) -> Self {
+        Page { subtitle: subtitle.render(), ..self }
+    }
+
+    /// Sets the badges next to the title.
+    pub(super) fn badges(self, badges: Markup) -> Self {
+        Page { badges, ..self }
+    }
+
+    /// Sets the buttons at the end of the header.
+    pub(super) fn actions(self, actions: Markup) -> Self {
+        Page { actions, ..self }
+    }
+}
+
+/// The meaning of a color. Its class sets `--tone` and `--tone-soft` for the element and its children.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tone {
+    Good,
+    Warning,
+    Bad,
+    Info,
+    Neutral,
+}
+
+impl Tone {
+    pub(super) fn class(self) -> &'static str {
+        match self {
+            Tone::Good => "good",
+            Tone::Warning => "warning",
+            Tone::Bad => "bad",
+            Tone::Info => "info",
+            Tone::Neutral => "neutral",
+        }
+    }
+}
+
+/// Renders a titled section. Tables, facts and empty states fill it; other content belongs in a `div.pad`.
+pub(super) fn card(title: &str, body: impl Render) -> Markup {
+    card_with(title, "", body)
+}
+
+/// Renders a card with a note or a link next to its title.
+pub(super) fn card_with(title: &str, aside: impl Render, body: impl Render) -> Markup {
+    html! { section.card data-key=(title) { header { h2 { (title) } div.aside { (aside) } } (body) } }
+}
+
+/// Renders a table from rows of cells. On a narrow screen, each row becomes a block of labeled values.
+///
+/// Live updates identify a row by its first link.
+pub(super) fn table(headings: &[&str], rows: impl IntoIterator<Item = Vec<Markup>>) -> Markup {
+    html! {
+        table {
+            thead { tr { @for heading in headings { th scope="col" { (heading) } } } }
+            tbody {
+                @for row in rows {
+                    tr { @for (heading, cell) in headings.iter().zip(row) { td data-label=(heading) { div { (cell) } } } }
+                }
+            }
+        }
+    }
+}
+
+/// Builds a table row from values that implement [`Render`].
+macro_rules! cells {
+    ($($cell:expr),* $(,)?) => { vec![$(maud::html! { ($cell) }),*] };
+}
+pub(super) use cells;
+
+/// Returns the items on the page that the query parameter `param` selects, and the links to the other pages.
+pub(super) fn paged<'a, T>(cx: &Context, param: &str, items: &'a [T]) -> (&'a [T], Markup) {
+    let last = items.len().div_ceil(PAGE_SIZE).max(1);
+    let page = cx.param(param).parse::<usize>().unwrap_or(1).clamp(1, last);
+    let (start, end) = ((page - 1) * PAGE_SIZE, items.len().min(page * PAGE_SIZE));
+    let link = |page: usize| cx.location.with(&[(param, page.to_string().as_str())]);
+    let pager = html! {
+        @if last > 1 {
+            div.pager {
+                span.muted { (start + 1) "–" (end) " of " (items.len()) }
+                @if page > 1 { a.button data-key="previous" href=(link(page - 1)) { "Previous" } }
+                @if page < last { a.button data-key="next" href=(link(page + 1)) { "Next" } }
+            }
+        }
+    };
+    (&items[start..end], pager)
+}
+
+/// Renders a field that sets the query parameter `q` while the user types. See [`matches`].
+pub(super) fn filter(cx: &Context, label: &str) -> Markup {
+    html! { input.filter type="search" data-param="q" value=(cx.param("q")) placeholder=(label) aria-label=(label); }
+}
+
+/// Returns whether each word of the query parameter `q` occurs in one of `texts`, ignoring case.
+pub(super) fn matches(cx: &Context, texts: &[&str]) -> bool {
+    let occurs = |word: &str, text: &str| {
+        text.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+    };
+    cx.param("q").split_whitespace().all(|word| texts.iter().any(|text| occurs(word, text)))
+}
+
+/// Renders links that set the query parameter `param`. Each choice is a value, a label and a count.
+pub(super) fn tabs(cx: &Context, param: &str, choices: &[(&str, &str, usize)]) -> Markup {
+    html! {
+        div.tabs {
+            @for (value, label, count) in choices {
+                a data-key=(label) href=(cx.location.with(&[(param, *value), ("page", "")]))
+                    aria-current=[(cx.param(param) == *value).then_some("true")] { (label) " " span.count { (count) } }
+            }
+        }
+    }
+}
+
+pub(super) fn badge(tone: Tone, text: &str) -> Markup {
+    html! { span class={ "badge " (tone.class()) } { (text) } }
+}
+
+/// Renders usage against a limit, which turns to a warning when it is reached.
+pub(super) fn meter(used: usize, limit: Option<usize>) -> Markup {
+    match limit {
+        Some(limit) => bar(if used >= limit { Tone::Warning } else { Tone::Info }, used, limit),
+        None => html! { span.meter { (used) span.muted { "no limit" } } },
+    }
+}
+
+/// Renders `part` of `whole` as a bar and as text.
+pub(super) fn bar(tone: Tone, part: usize, whole: usize) -> Markup {
+    let percent = part.saturating_mul(100).checked_div(whole).unwrap_or(100).min(100);
+    html! {
+        span class={ "meter " (tone.class()) } {
+            svg aria-hidden="true" { rect width={ (percent) "%" } height="100%" {} }
+            span { (part) " / " (whole) }
+        }
+    }
+}
+
+/// Renders a headline number that links to its details. Put several in a `div.stats`.
+pub(super) fn stat(tone: Tone, label: &str, value: impl Render, href: &str) -> Markup {
+    html! { a class={ "stat " (tone.class()) } href=(href) { span { (label) } strong { (value) } } }
+}
+
+/// Renders labeled values.
+pub(super) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+    html! { dl.facts { @for (label, value) in facts { div { dt { (label) } dd { (value) } } } } }
+}
+
+/// Renders a highlighted message.
+pub(super) fn notice(tone: Tone, title: &str, body: impl Render) -> Markup {
+    html! { div class={ "notice " (tone.class()) } { strong { (title) } div { (body) } } }
+}
+
+/// Renders the placeholder for a list without items. `hint` says how to get some.
+pub(super) fn empty(title: &str, hint: impl Render) -> Markup {
+    html! { div.empty { p.empty-title { (title) } div { (hint) } } }
+}
+
+/// Renders the equivalent command, with a button that copies it. Words are quoted for a POSIX shell.
+pub(super) fn command(words: &[&str]) -> Markup {
+    let line: Vec<String> = words.iter().map(|word| quote(word)).collect();
+    html! { div.command { code { (line.join(" ")) } button type="button" data-copy { "Copy" } } }
+}
+
+fn quote(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@".contains(c);
+    match !word.is_empty() && word.chars().all(is_plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+/// Renders a time relative to now, such as `5m ago` or `in 3d`.
+pub(super) fn time(cx: &Context, at: Option<Timestamp>) -> Markup {
+    let Some(at) = at else { return none() };
+    let text = match at > cx.now {
+        true => format!("in {}", age(Some(cx.now), at)),
+        false => format!("{} ago", age(Some(at), cx.now)),
+    };
+    html! { time datetime=(at.to_string()) title=(at.to_string()) { (text) } }
+}
+
+/// Renders the placeholder for a missing value.
+pub(super) fn none() -> Markup {
+    html! { span.muted { "–" } }
+}
+
+/// Renders status conditions. Their status has no color, because `True` is not always good.
+pub(super) fn conditions(cx: &Context, conditions: &[Condition]) -> Markup {
+    if conditions.is_empty() {
+        return empty("No conditions", "The controller has not reported a status yet.");
+    }
+    let rows = conditions.iter().map(|condition| {
+        let (status, changed) = (badge(Tone::Neutral, &condition.status), condition.last_transition_time.0);
+        cells![condition.type_, status, condition.reason, condition.message, time(cx, Some(changed))]
+    });
+    table(&["Condition", "Status", "Reason", "Message", "Changed"], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_safe_to_paste() {
+        assert_eq!(quote("team-a/x"), "team-a/x");
+        assert_eq!(quote("?a; $(b) 'c'"), r"'?a; $(b) '\''c'\'''");
+        assert_eq!(quote(""), "''");
+    }
+}
