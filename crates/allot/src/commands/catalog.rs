@@ -18,8 +18,8 @@ use crate::exit::{Code, Failure, Outcome};
 use crate::output;
 use crate::platform::system_env;
 
-pub(crate) use diff::run as diff;
-pub(crate) use expiring::run as expiring;
+pub(crate) use diff::{Comparison, format_value, run as diff};
+pub(crate) use expiring::{expiring_versions, run as expiring};
 
 /// Prints rendered profiles.
 pub(crate) fn render(arguments: &CatalogRender) -> Outcome {

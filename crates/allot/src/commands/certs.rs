@@ -1,6 +1,6 @@
 //! `allot certs`: shows and rotates the certificates of control planes.
 
-mod inventory;
+pub(super) mod inventory;
 mod rotate;
 
 use allotment_api::controlplanes::{NestedControlPlane, names};
@@ -78,9 +78,8 @@ fn table(secrets: &[SecretSummary], arguments: &Certs, now: Timestamp) -> String
     let columns = usize::from(!arguments.all_namespaces)..if arguments.output == Some(Format::Wide) { 7 } else { 5 };
     let mut rows = Vec::new();
     for secret in secrets {
-        let source = if secret.supplied { "supplied" } else { "managed" };
         let mut add_row = |expires: &str, subject: &str, not_after: &str, sans: &str| {
-            let cells = [&secret.namespace, &secret.name, source, expires, subject, not_after, sans];
+            let cells = [&secret.namespace, &secret.name, secret.source(), expires, subject, not_after, sans];
             rows.push(cells.map(str::to_owned)[columns.clone()].to_vec());
         };
         for certificate in &secret.certificates {

@@ -12,13 +12,13 @@ use crate::client::{self, Platform};
 
 /// Objects per page. kubectl's 500 would take 200 round trips on a large landscape. A page of this size is a few
 /// megabytes, or tens of megabytes if every request has the maximum number of findings.
-const PAGE_SIZE: u32 = 2_000;
+pub(super) const PAGE_SIZE: u32 = 2_000;
 /// Maximum attempts at a list whose continue token keeps expiring.
 const MAX_ATTEMPTS: usize = 3;
 
 /// The error of a list call.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ListError {
+pub(crate) enum ListError {
     /// The user is not allowed to list the resource.
     #[error("{0}")]
     Forbidden(String),
@@ -34,10 +34,10 @@ pub(super) struct Unauthorized(String);
 /// A 404 response: the server does not serve the resource.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct NotServed(String);
+pub(crate) struct NotServed(pub(crate) String);
 
 /// A resource scope that can build an [`Api`] for listing.
-pub(super) trait ListScope<K> {
+pub(crate) trait ListScope<K> {
     /// Returns the API for one namespace, or for all. Cluster-scoped resources ignore `namespace`.
     fn api(platform: &Platform, namespace: Option<&str>) -> Api<K>;
 }

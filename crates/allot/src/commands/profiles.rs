@@ -8,14 +8,15 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, Shoot, Stored, Undecodable as UnreadObject};
+use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, Stored, Undecodable as UnreadObject};
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, Parent, ProfileKey, UndecodableProfile};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_subdomain;
 use anyhow::anyhow;
 use kube::Api;
 
-use super::listing::{self, ListError};
+use super::listing::ListError;
+use super::reader::{Object, Reader};
 use crate::client::{self, Platform};
 use crate::output;
 
@@ -80,64 +81,58 @@ fn decode_error(object: &str, cause: &str) -> String {
 
 /// The profiles and Shoots that are visible to the user.
 #[derive(Default)]
-pub(super) struct CatalogView {
+pub(crate) struct CatalogView {
     /// The objects, indexed by dependency.
-    pub(super) catalog: Catalog,
+    pub(crate) catalog: Catalog,
     /// The sorted names of the CloudProfiles.
-    pub(super) cloud_profiles: Vec<String>,
+    pub(crate) cloud_profiles: Vec<String>,
     /// Messages about objects that are forbidden or missing.
     pub(super) omissions: Vec<String>,
     /// The objects that do not exist.
     pub(super) absent: Vec<String>,
     /// Messages about undecodable objects.
     pub(super) decode_errors: Vec<String>,
-    private: Vec<ObjectKey>,
+    /// The keys of the private profiles.
+    pub(crate) private: Vec<ObjectKey>,
     shoots: Vec<(ObjectKey, Option<ProfileKey>)>,
     /// Whether listing private profiles succeeded.
-    pub(super) private_listed: bool,
+    pub(crate) private_listed: bool,
     /// Whether listing Shoots succeeded.
-    pub(super) shoots_listed: bool,
+    pub(crate) shoots_listed: bool,
 }
 
 impl CatalogView {
     /// Lists all CloudProfiles, and the private profiles and Shoots in one namespace or all.
     ///
     /// Forbidden lists are recorded as omissions, except for CloudProfiles: expiry dates and rendering depend on them.
-    pub(super) async fn read(platform: &Platform, namespace: Option<&str>) -> anyhow::Result<Self> {
+    pub(crate) async fn read(reader: &impl Reader, namespace: Option<&str>) -> anyhow::Result<Self> {
         // List dependents first, so that a profile created between the lists is not reported as missing.
-        let mut view = CatalogView::dependents(platform, namespace).await?;
-        let convert = |profile: Stored<CloudProfile>| match profile {
-            Stored::Read(profile) => Ok(IndexedCloudProfile::new(profile)),
-            Stored::Unread(profile) => Err(profile),
-        };
-        let profiles =
-            listing::list_paged::<Stored<CloudProfile>, _, _>(platform, None, PROFILE_PAGE_SIZE, convert, |_| {});
-        let Some(profiles) = view.allow_forbidden(profiles.await)? else {
+        let mut view = CatalogView::dependents(reader, namespace).await?;
+        let profiles = reader.list::<Stored<CloudProfile>>(None, PROFILE_PAGE_SIZE).await;
+        let Some(profiles) = view.allow_forbidden(profiles)? else {
             let cause = view.omissions.pop().unwrap_or_default();
             return Err(anyhow!("{cause}; CloudProfiles are required to determine expiry dates"));
         };
         for profile in profiles {
             match profile {
-                Ok(indexed) => view.add_profile(indexed),
-                Err(object) => view.add_undecodable_profile(*object),
+                Stored::Read(profile) => view.add_profile(IndexedCloudProfile::new(profile)),
+                Stored::Unread(object) => view.add_undecodable_profile(*object),
             }
         }
         Ok(view)
     }
 
     /// Lists the private profiles and Shoots in one namespace or all.
-    pub(super) async fn dependents(platform: &Platform, namespace: Option<&str>) -> anyhow::Result<Self> {
-        let mut view = CatalogView::shoots(platform, namespace).await?;
-        view.private_profiles(platform, namespace).await?;
+    pub(super) async fn dependents(reader: &impl Reader, namespace: Option<&str>) -> anyhow::Result<Self> {
+        let mut view = CatalogView::shoots(reader, namespace).await?;
+        view.private_profiles(reader, namespace).await?;
         Ok(view)
     }
 
     /// Lists the Shoots in one namespace or all.
-    pub(super) async fn shoots(platform: &Platform, namespace: Option<&str>) -> anyhow::Result<Self> {
+    pub(super) async fn shoots(reader: &impl Reader, namespace: Option<&str>) -> anyhow::Result<Self> {
         let mut view = CatalogView::default();
-        let convert = |shoot: Stored<Shoot>| CachedShoot::from(shoot);
-        let shoots = view
-            .allow_forbidden(listing::list_with::<Stored<Shoot>, _, _>(platform, namespace, convert, |_| {}).await)?;
+        let shoots = view.allow_forbidden(reader.shoot_usage(namespace).await)?;
         view.shoots_listed = shoots.is_some();
         shoots.into_iter().flatten().for_each(|shoot| view.add_shoot(shoot));
         Ok(view)
@@ -148,19 +143,20 @@ impl CatalogView {
     /// An invalid name counts as missing and is never sent, because it could change the meaning of the URL path.
     pub(super) async fn get_optional<K>(
         &mut self,
-        api: &Api<Stored<K>>,
+        reader: &impl Reader,
+        namespace: Option<&str>,
         name: &str,
         label: &str,
     ) -> anyhow::Result<Option<K>>
     where
-        K: Parts + Clone + Debug,
+        Stored<K>: Object,
     {
         if let Some(fault) = dns1123_subdomain(name).first() {
             self.absent.push(label.to_owned());
             self.omissions.push(format!("{label}: no object is called so: {fault}"));
             return Ok(None);
         }
-        match api.get(name).await {
+        match reader.get::<Stored<K>>(namespace, name).await {
             Ok(Stored::Read(found)) => Ok(Some(found)),
             Ok(Stored::Unread(found)) => {
                 self.omissions.push(decode_error(label, &found.why));
@@ -182,13 +178,10 @@ impl CatalogView {
     /// Adds the private profiles in one namespace or all.
     pub(super) async fn private_profiles(
         &mut self,
-        platform: &Platform,
+        reader: &impl Reader,
         namespace: Option<&str>,
     ) -> anyhow::Result<()> {
-        let convert = |private: Stored<CachedProfile>| private;
-        let private =
-            listing::list_paged::<Stored<CachedProfile>, _, _>(platform, namespace, PRIVATE_PAGE_SIZE, convert, |_| {});
-        let private = self.allow_forbidden(private.await)?;
+        let private = self.allow_forbidden(reader.list::<Stored<CachedProfile>>(namespace, PRIVATE_PAGE_SIZE).await)?;
         self.private_listed = private.is_some();
         for private in private.into_iter().flatten() {
             match private {
@@ -237,13 +230,13 @@ impl CatalogView {
         self.catalog.set_undecodable_private(&key, Arc::new(UndecodableProfile::read(profile)));
     }
 
-    pub(super) fn add_shoot(&mut self, shoot: CachedShoot) {
+    pub(super) fn add_shoot(&mut self, shoot: Arc<CachedShoot>) {
         let key = ObjectKey::of(&shoot.metadata);
         match &shoot.unclear {
             None => self.shoots.push((key.clone(), shoot.profile.clone())),
             Some(unclear) => self.decode_errors.push(decode_error(&format!("Shoot {key}"), &unclear.why)),
         }
-        self.catalog.set_shoot(&key, Some(Arc::new(shoot)));
+        self.catalog.set_shoot(&key, Some(shoot));
     }
 
     /// Marks the set of private profiles as complete.
@@ -252,28 +245,28 @@ impl CatalogView {
         self
     }
 
-    /// Prints the omissions and decoding errors to stderr.
-    pub(super) fn print_omissions(&self, namespace: Option<&str>) {
+    /// Passes the omissions and decoding errors to `note`.
+    pub(super) fn note_omissions(&self, namespace: Option<&str>, note: impl Fn(&str)) {
         let hint = hint(namespace);
-        self.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}{hint}")));
-        self.decode_errors.iter().take(MAX_WARNINGS).for_each(|cause| output::note(&output::sanitize(cause)));
+        self.omissions.iter().for_each(|cause| note(&format!("not shown: {cause}{hint}")));
+        self.decode_errors.iter().take(MAX_WARNINGS).for_each(|cause| note(&output::sanitize(cause)));
         match self.decode_errors.len().saturating_sub(MAX_WARNINGS) {
             0 => {}
-            more => output::note(&format!("{more} more objects cannot be decoded")),
+            more => note(&format!("{more} more objects cannot be decoded")),
         }
     }
 
-    /// Prints the omissions, decoding errors and the first dangling profile references to stderr.
-    pub(super) fn print_warnings(&self, namespace: Option<&str>) {
-        self.print_omissions(namespace);
+    /// Passes the omissions, decoding errors and the first dangling profile references to `note`.
+    pub(crate) fn note_warnings(&self, namespace: Option<&str>, note: impl Fn(&str)) {
+        self.note_omissions(namespace, &note);
         let mut dangling_references = self.dangling_references();
         dangling_references
             .by_ref()
             .take(MAX_WARNINGS)
-            .for_each(|cause| output::note(&output::sanitize(&format!("not shown: {cause}"))));
+            .for_each(|cause| note(&output::sanitize(&format!("not shown: {cause}"))));
         match dangling_references.count() {
             0 => {}
-            more => output::note(&format!("not shown: {more} more objects that refer to missing profiles")),
+            more => note(&format!("not shown: {more} more objects that refer to missing profiles")),
         }
     }
 

@@ -18,9 +18,8 @@ pub(super) fn table(rows: &[Expiring], now: Timestamp) -> String {
             namespace => format!("{namespace}/{}", name.name),
         };
         let profiles: Vec<String> = row.profiles.iter().map(profile).collect();
-        let version = format!("{} {}", row.image.as_deref().unwrap_or("kubernetes"), row.version);
         vec![
-            version,
+            version_name(row),
             row.expires.as_ref().map_or("never", Date::text).to_owned(),
             remaining.unwrap_or_default(),
             abbreviate(&profiles),
@@ -28,6 +27,11 @@ pub(super) fn table(rows: &[Expiring], now: Timestamp) -> String {
         ]
     };
     output::table(&["VERSION", "EXPIRES", "IN", "PROFILES", "SHOOTS"], &rows.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Formats the component and its version, such as `kubernetes 1.36.2`.
+pub(crate) fn version_name(row: &Expiring) -> String {
+    format!("{} {}", row.image.as_deref().unwrap_or("kubernetes"), row.version)
 }
 
 /// Joins the first few names and counts the rest.

@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
-use allotment_core::catalog::{self, Change, Difference, Rendered};
+use allotment_api::catalog::CachedProfile;
+use allotment_core::catalog::{self, Change, Difference, Parent, Rendered};
 use anyhow::anyhow;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::validate::{Operation, Validation};
@@ -91,27 +93,32 @@ async fn compare_on_server(
                 continue;
             }
         };
-        let rendered = catalog::render(&parent, &private.spec);
-        compared.push(Comparison {
-            key: (namespace.to_owned(), name.clone()),
-            parent: parent.name().to_owned(),
-            differences: catalog::diff(parent.spec(), &rendered.spec),
-            rendered,
-        });
+        compared.push(Comparison::new(&private, &parent));
     }
     Ok((compared, failed))
 }
 
 /// The differences between a private profile and its parent.
-struct Comparison {
+pub(crate) struct Comparison {
     /// Namespace and name.
     key: (String, String),
     parent: String,
-    differences: Vec<Difference>,
-    rendered: Rendered,
+    pub(crate) differences: Vec<Difference>,
+    pub(crate) rendered: Rendered,
 }
 
 impl Comparison {
+    /// Renders a stored private profile and compares the result with its parent.
+    pub(crate) fn new(private: &CachedProfile, parent: &Parent) -> Self {
+        let rendered = catalog::render(parent, &private.spec);
+        Comparison {
+            key: (private.namespace().unwrap_or_default(), private.name_any()),
+            parent: parent.name().to_owned(),
+            differences: catalog::diff(parent.spec(), &rendered.spec),
+            rendered,
+        }
+    }
+
     fn is_same(&self) -> bool {
         self.differences.is_empty() && self.rendered.conflicts.is_empty() && self.rendered.faults.is_empty()
     }
@@ -153,7 +160,7 @@ fn scalar(value: &Value) -> String {
 }
 
 /// Formats a value on one line. Strings lose their quotes, and PEM bundles become a certificate count.
-fn format_value(value: &Value) -> String {
+pub(crate) fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) if text.contains("-----BEGIN ") => {
             output::counted(text.matches("-----BEGIN ").count(), "certificate")

@@ -6,6 +6,7 @@ use allotment_api::catalog::{CachedProfile, CloudProfile, Date, PrivateCloudProf
 use allotment_core::catalog::{self, CachedShoot, Expiring, IndexedCloudProfile};
 use allotment_machinery::time;
 use anyhow::{anyhow, bail};
+use jiff::Timestamp;
 use serde_json::json;
 
 use crate::cli::{CatalogExpiring, ExplainFormat, Target};
@@ -26,11 +27,8 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
         [] => CatalogView::read(&Platform::connect(target).await?, namespace).await?,
         files => load_files(files)?,
     };
-    view.print_warnings(namespace);
-    let profiles = view.cloud_profiles.iter().filter_map(|name| view.catalog.profile(name));
-    let mut rows: Vec<Expiring> =
-        profiles.flat_map(|profile| catalog::expiring(&view.catalog, &profile.parent, now, until)).collect();
-    rows.sort_by_key(|row| row.expires.as_ref().and_then(Date::at));
+    view.note_warnings(namespace, output::note);
+    let rows = expiring_versions(&view, now, until);
     let value = || {
         json!({
             "at": time::format(now), "until": time::format(until), "versions": rows, "unseen": view.omissions, "unread": view.decode_errors,
@@ -46,6 +44,15 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
         }
         ExplainFormat::Text => output::data(&versions::table(&rows, now)),
     }
+}
+
+/// Returns the versions of all profiles that expire by `until`, earliest first.
+pub(crate) fn expiring_versions(view: &CatalogView, now: Timestamp, until: Timestamp) -> Vec<Expiring> {
+    let profiles = view.cloud_profiles.iter().filter_map(|name| view.catalog.profile(name));
+    let mut rows: Vec<Expiring> =
+        profiles.flat_map(|profile| catalog::expiring(&view.catalog, &profile.parent, now, until)).collect();
+    rows.sort_by_key(|row| row.expires.as_ref().and_then(Date::at));
+    rows
 }
 
 fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
@@ -66,7 +73,7 @@ fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
             }
             Kind::Shoot => {
                 document.require_name().map_err(invalid)?;
-                view.add_shoot(CachedShoot::read(&document.shoot().map_err(invalid)?));
+                view.add_shoot(CachedShoot::read(&document.shoot().map_err(invalid)?).into());
             }
         }
         document.check()?;

@@ -15,35 +15,40 @@ use crate::commands::cp::objects::{entry, get_secret};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SecretSummary {
+pub(crate) struct SecretSummary {
     #[serde(skip)]
-    pub(super) kind: SecretKind,
-    pub(super) namespace: String,
-    pub(super) name: String,
+    pub(crate) kind: SecretKind,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
     control_plane: String,
-    pub(super) supplied: bool,
+    pub(crate) supplied: bool,
     /// The hashes of the public keys. It is empty if the content is unreadable.
-    pub(super) key_ids: Vec<String>,
-    pub(super) certificates: Vec<CertificateSummary>,
+    pub(crate) key_ids: Vec<String>,
+    pub(crate) certificates: Vec<CertificateSummary>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct CertificateSummary {
-    pub(super) subject: String,
-    pub(super) not_after: Timestamp,
-    pub(super) sans: Vec<String>,
+pub(crate) struct CertificateSummary {
+    pub(crate) subject: String,
+    pub(crate) not_after: Timestamp,
+    pub(crate) sans: Vec<String>,
     sha256: String,
 }
 
 /// Reads the Secrets by name, because a supplied one needs no label.
-pub(super) async fn read(client: &Client, ncp: &NestedControlPlane) -> anyhow::Result<Vec<SecretSummary>> {
+pub(crate) async fn read(client: &Client, ncp: &NestedControlPlane) -> anyhow::Result<Vec<SecretSummary>> {
     let secrets = try_join_all(SecretKind::ALL.map(|kind| get_secret(client, ncp, kind))).await?;
     let by_kind = SecretKind::ALL.into_iter().zip(secrets);
     Ok(by_kind.filter_map(|(kind, secret)| Some(SecretSummary::new(ncp, kind, &secret?))).collect())
 }
 
 impl SecretSummary {
+    /// Returns whether a user supplied the Secret or the controller manages it, as one word.
+    pub(crate) fn source(&self) -> &'static str {
+        if self.supplied { "supplied" } else { "managed" }
+    }
+
     fn new(ncp: &NestedControlPlane, kind: SecretKind, secret: &Secret) -> Self {
         let pem = match kind {
             SecretKind::Kubeconfig => client_certificate(secret).unwrap_or_default(),

@@ -1,24 +1,26 @@
 //! `allot explain ncp`: shows the state of a control plane and its components in one report.
 
-use allotment_api::controlplanes::{CommonStatus, Component, ComponentKind, NestedControlPlane, names};
+use allotment_api::controlplanes::{CommonStatus, Component, ComponentKind, Member, NestedControlPlane, names};
 use allotment_controllers::controlplanes::transfer::component_api;
 use allotment_core::controlplanes::cluster_name;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use kube::api::ObjectMeta;
-use kube::{Client, ResourceExt};
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use crate::cli::{ExplainFormat, ExplainNcp, Target};
 use crate::client::Platform;
 use crate::commands::cp::objects::{explain, get_control_plane};
+use crate::commands::reader::Reader;
 use crate::exit::Outcome;
 use crate::output;
 
 /// Explains one control plane. It reads no Secrets.
 pub(crate) async fn run(target: &Target, arguments: ExplainNcp) -> Outcome {
-    let Platform { client, namespace, .. } = Platform::connect(target).await?;
-    let ncp = get_control_plane(&client, &arguments.namespace.unwrap_or(namespace), &arguments.name).await?;
-    let components = read_components(&client, &ncp).await?;
+    let platform = Platform::connect(target).await?;
+    let namespace = arguments.namespace.as_deref().unwrap_or(&platform.namespace);
+    let ncp = get_control_plane(&platform.client, namespace, &arguments.name).await?;
+    let components = read_components(&platform, &ncp).await?;
     output::data(&match arguments.output {
         ExplainFormat::Json => output::json(&as_value(&ncp, &components))?,
         ExplainFormat::Yaml => output::yaml(&as_value(&ncp, &components))?,
@@ -27,15 +29,15 @@ pub(crate) async fn run(target: &Target, arguments: ExplainNcp) -> Outcome {
 }
 
 /// Omits components that are missing or belong to another control plane. The `Ready` condition reports both.
-async fn read_components(client: &Client, ncp: &NestedControlPlane) -> anyhow::Result<Vec<Component>> {
-    let mut components = Vec::<Component>::new();
+pub(crate) async fn read_components(reader: &impl Reader, ncp: &NestedControlPlane) -> anyhow::Result<Vec<Component>> {
+    let (client, mut components) = (&reader.platform().client, Vec::<Component>::new());
     for kind in ComponentKind::ALL {
         let Some(name) = ncp.spec.component_name(kind) else { continue };
         match component_api(client, &ncp.namespace().unwrap_or_default(), kind).get_opt(name).await {
             Ok(Some(object)) => components.push(serde_json::from_value(serde_json::to_value(object)?)?),
             Ok(None) => {}
             Err(kube::Error::Api(status)) if status.code == 403 => {
-                output::note(&format!("not shown: {}", status.message))
+                reader.note(&format!("not shown: {}", status.message))
             }
             Err(error) => return Err(explain(error)),
         }
@@ -83,24 +85,18 @@ fn component_lines(component: &Component) -> Vec<String> {
     let (spec, status) = (&component.spec, component.status.clone().unwrap_or_default().common);
     let mut lines = vec![String::new(), format!("{} {}", component.kind, component.name())];
     lines.extend(manager(component).map(|manager| field("manager", manager)));
-    let requested = spec.version().map_or_else(|| format!("channel {}", spec.channel()), str::to_owned);
+    let requested = requested_version(component);
     lines.push(field("version", &format!("{} (requested: {requested})", status.version.as_deref().unwrap_or("none"))));
     lines.push(field("replicas", &spec.replicas().to_string()));
     lines.extend((!spec.patches.is_empty()).then(|| field("patches", &spec.patches.len().to_string())));
     lines.extend(status_lines(&component.metadata, &status));
-    for member in &status.members {
-        let restarts = output::counted(member.restart_count.try_into().unwrap_or_default(), "restart");
-        let exit = member.last_exit.as_ref().map(|exit| format!(", last exit code {} at {}", exit.code, exit.at.0));
-        lines.push(field("member", &format!("{}: {restarts}{}", member.name, exit.unwrap_or_default())));
-    }
+    lines.extend(status.members.iter().map(|member| field("member", &member_state(member))));
     lines
 }
 
 fn status_lines(metadata: &ObjectMeta, status: &CommonStatus) -> Vec<String> {
-    // An external controller may write only `ready`.
-    let phase = status.phase.as_deref().or(status.ready.map(|ready| if ready { "Ready" } else { "NotReady" }));
-    let mut lines = vec![field("phase", phase.unwrap_or("unknown; no controller has written a status"))];
-    if status.observed_generation.is_some() && status.observed_generation != metadata.generation {
+    let mut lines = vec![field("phase", phase(status).unwrap_or("unknown; no controller has written a status"))];
+    if is_outdated(metadata, status) {
         lines.push(field("", "this status is outdated; the latest spec has not been reconciled yet"));
     }
     lines.extend(status.conditions.iter().map(|condition| {
@@ -115,7 +111,30 @@ fn status_lines(metadata: &ObjectMeta, status: &CommonStatus) -> Vec<String> {
     lines
 }
 
-fn manager(component: &Component) -> Option<&String> {
+/// Returns the phase. An external controller may write only `ready`.
+pub(crate) fn phase(status: &CommonStatus) -> Option<&str> {
+    status.phase.as_deref().or(status.ready.map(|ready| if ready { "Ready" } else { "NotReady" }))
+}
+
+/// Returns whether the status describes an earlier spec.
+pub(crate) fn is_outdated(metadata: &ObjectMeta, status: &CommonStatus) -> bool {
+    status.observed_generation.is_some() && status.observed_generation != metadata.generation
+}
+
+/// Returns the version or the channel in the spec.
+pub(crate) fn requested_version(Component { spec, .. }: &Component) -> String {
+    spec.version().map_or_else(|| format!("channel {}", spec.channel()), str::to_owned)
+}
+
+/// Describes a member's restarts and last exit.
+pub(crate) fn member_state(member: &Member) -> String {
+    let restarts = output::counted(member.restart_count.try_into().unwrap_or_default(), "restart");
+    let exit = member.last_exit.as_ref().map(|exit| format!(", last exit code {} at {}", exit.code, exit.at.0));
+    format!("{}: {restarts}{}", member.name, exit.unwrap_or_default())
+}
+
+/// Returns the external controller that manages a component.
+pub(crate) fn manager(component: &Component) -> Option<&String> {
     component.metadata.annotations.as_ref()?.get(names::MANAGED_BY).filter(|manager| !manager.is_empty())
 }
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, Stored};
 use allotment_core::catalog::{
-    CachedShoot, Catalog, Expiring, IndexedCloudProfile, ProfileKey, Rendered, expire_private_profile, render,
-    used_versions,
+    CachedShoot, Catalog, Expiring, IndexedCloudProfile, ProfileKey, Rendered, expire_private_profile, expiring,
+    render,    used_versions,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::time;
@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use crate::cli::{ExplainFormat, ExplainProfile, ObjectArgs, Target};
 use crate::client::Platform;
 use crate::commands::profiles::{self, CatalogView};
+use crate::commands::reader::Reader;
 use crate::commands::versions;
 use crate::exit::Outcome;
 use crate::output;
@@ -28,9 +29,7 @@ pub(crate) async fn cloud_profile(target: &Target, arguments: ExplainProfile) ->
     let platform = Platform::connect(target).await?;
     let namespace = arguments.object.namespace.as_deref();
     let indexed = profiles::cloud_profile(&platform, &arguments.object.name).await?;
-    let mut view = CatalogView::dependents(&platform, namespace).await?;
-    view.add_profile(indexed.clone());
-    view.print_omissions(namespace);
+    let view = CloudProfileReport::observe(&platform, &indexed, namespace).await?;
     let report = CloudProfileReport::new(&indexed, &view, namespace, system_env().now());
     print(arguments.output, || report.as_value(), || report.as_text())
 }
@@ -42,14 +41,7 @@ pub(crate) async fn private_profile(target: &Target, arguments: ExplainProfile) 
     let namespace = namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), &namespace);
     let private = profiles::get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
-    let mut view = CatalogView::shoots(&platform, Some(&namespace)).await?;
-    let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
-    let parent = private.spec.parent.name.clone();
-    if let Some(indexed) = view.get_optional(&all, &parent, &format!("CloudProfile {parent}")).await? {
-        view.add_profile(IndexedCloudProfile::new(indexed));
-    }
-    view.add_private(private.clone());
-    view.print_omissions(Some(&namespace));
+    let view = PrivateProfileReport::observe(&platform, &private).await?;
     let report = PrivateProfileReport::new(&private, &view, system_env().now());
     print(arguments.output, || report.as_value(), || report.as_text())
 }
@@ -122,23 +114,46 @@ fn shoots_on(catalog: &Catalog, profile: &ProfileKey) -> Vec<String> {
     catalog.shoots_on(profile).map(|(key, shoot)| shoot_name(key, shoot)).collect()
 }
 
+/// Reduces version rows to one private profile and its Shoots.
+fn own_versions(mut rows: Vec<Expiring>, profile: &ObjectKey, shoots: &[String]) -> Vec<Expiring> {
+    let shoots: BTreeSet<&String> = shoots.iter().collect();
+    rows.retain_mut(|row| {
+        row.profiles.retain(|name| name.namespace == profile.namespace && name.name == profile.name);
+        row.shoots.retain(|shoot| shoots.contains(shoot));
+        !row.profiles.is_empty()
+    });
+    rows
+}
+
 /// The explanation of a CloudProfile.
-struct CloudProfileReport<'a> {
+pub(crate) struct CloudProfileReport<'a> {
     indexed: &'a IndexedCloudProfile,
     view: &'a CatalogView,
     /// The namespace that the report is limited to.
     namespace: Option<&'a str>,
     now: Timestamp,
-    children: Vec<String>,
+    pub(crate) children: Vec<String>,
     /// Shoots that use the CloudProfile directly.
-    shoots: Vec<String>,
+    pub(crate) shoots: Vec<String>,
     /// Shoots that use one of its private profiles.
-    shoots_of_children: Vec<String>,
-    versions: Vec<Expiring>,
+    pub(crate) shoots_of_children: Vec<String>,
+    pub(crate) versions: Vec<Expiring>,
 }
 
 impl<'a> CloudProfileReport<'a> {
-    fn new(
+    /// Reads the profile's dependents in one namespace or all.
+    pub(crate) async fn observe(
+        reader: &impl Reader,
+        indexed: &IndexedCloudProfile,
+        namespace: Option<&str>,
+    ) -> anyhow::Result<CatalogView> {
+        let mut view = CatalogView::dependents(reader, namespace).await?;
+        view.add_profile(indexed.clone());
+        view.note_omissions(namespace, |text| reader.note(text));
+        Ok(view)
+    }
+
+    pub(crate) fn new(
         indexed: &'a IndexedCloudProfile,
         view: &'a CatalogView,
         namespace: Option<&'a str>,
@@ -166,6 +181,11 @@ impl<'a> CloudProfileReport<'a> {
             shoots: shoots_on(catalog, &profile_key),
             versions: used_versions(catalog, &indexed.parent, now),
         }
+    }
+
+    /// Describes what blocks the deletion of the profile.
+    pub(crate) fn deletion(&self) -> String {
+        deletion(&self.indexed.metadata, &self.blockers(), self.is_complete(), &self.indexed.status.conditions)
     }
 
     fn is_complete(&self) -> bool {
@@ -204,9 +224,7 @@ impl<'a> CloudProfileReport<'a> {
         if let Some(indirect) = counted(&self.shoots_of_children, "Shoot") {
             lines.push(format!("             through its children: {indirect}"));
         }
-        let reported = &self.indexed.status.conditions;
-        let blockers = deletion(&self.indexed.metadata, &self.blockers(), self.is_complete(), reported);
-        lines.push(format!("  deletion   {blockers}"));
+        lines.push(format!("  deletion   {}", self.deletion()));
         let mut text = output::lines(&lines);
         if !self.versions.is_empty() {
             text.push_str(&format!("\n\n{}", versions::table(&self.versions, self.now)));
@@ -216,33 +234,41 @@ impl<'a> CloudProfileReport<'a> {
 }
 
 /// The explanation of a PrivateCloudProfile.
-struct PrivateProfileReport<'a> {
+pub(crate) struct PrivateProfileReport<'a> {
     private: &'a CachedProfile,
     view: &'a CatalogView,
     now: Timestamp,
     key: ObjectKey,
     rendered: Option<Rendered>,
-    shoots: Vec<String>,
+    pub(crate) shoots: Vec<String>,
     /// The versions that this profile's Shoots use.
-    versions: Vec<Expiring>,
+    pub(crate) versions: Vec<Expiring>,
     /// The earliest upcoming expiry among the profile's own versions.
-    next: Option<Timestamp>,
+    pub(crate) next: Option<Timestamp>,
 }
 
 impl<'a> PrivateProfileReport<'a> {
-    fn new(private: &'a CachedProfile, view: &'a CatalogView, now: Timestamp) -> Self {
+    /// Reads the profile's parent and the Shoots in its namespace.
+    pub(crate) async fn observe(reader: &impl Reader, private: &CachedProfile) -> anyhow::Result<CatalogView> {
+        let (namespace, parent) = (private.metadata.namespace.as_deref(), &private.spec.parent.name);
+        let mut view = CatalogView::shoots(reader, namespace).await?;
+        let label = format!("CloudProfile {parent}");
+        if let Some(profile) = view.get_optional::<CloudProfile>(reader, None, parent, &label).await? {
+            view.add_profile(IndexedCloudProfile::new(profile));
+        }
+        view.add_private(private.clone());
+        view.note_omissions(namespace, |text| reader.note(text));
+        Ok(view)
+    }
+
+    pub(crate) fn new(private: &'a CachedProfile, view: &'a CatalogView, now: Timestamp) -> Self {
         let key = ObjectKey::of(&private.metadata);
         let profile = ProfileKey::Private(key.clone());
         let indexed = view.catalog.profile(&private.spec.parent.name);
         let shoots = shoots_on(&view.catalog, &profile);
-        let shoot_names: BTreeSet<&String> = shoots.iter().collect();
-        let mut versions =
-            indexed.map(|indexed| used_versions(&view.catalog, &indexed.parent, now)).unwrap_or_default();
-        versions.retain_mut(|row| {
-            row.profiles.retain(|name| name.namespace == key.namespace && name.name == key.name);
-            row.shoots.retain(|shoot| shoot_names.contains(shoot));
-            !row.shoots.is_empty()
-        });
+        let used = indexed.map(|indexed| used_versions(&view.catalog, &indexed.parent, now)).unwrap_or_default();
+        let mut versions = own_versions(used, &key, &shoots);
+        versions.retain(|row| !row.shoots.is_empty());
         let expiry =
             indexed.map(|indexed| expire_private_profile(&private.spec, &indexed.parent, |_, _| Vec::new(), now));
         PrivateProfileReport {
@@ -255,6 +281,18 @@ impl<'a> PrivateProfileReport<'a> {
             versions,
             next: expiry.and_then(|expiry| expiry.next),
         }
+    }
+
+    /// Returns the versions with an expiration date that the profile lists or its Shoots use.
+    pub(crate) fn dated_versions(&self) -> Vec<Expiring> {
+        let Some(indexed) = self.view.catalog.profile(&self.private.spec.parent.name) else { return Vec::new() };
+        let all = expiring(&self.view.catalog, &indexed.parent, self.now, Timestamp::MAX);
+        own_versions(all, &self.key, &self.shoots)
+    }
+
+    /// Describes what blocks the deletion of the profile.
+    pub(crate) fn deletion(&self) -> String {
+        deletion(&self.private.metadata, &self.blockers(), self.view.shoots_listed, &self.private.status.conditions)
     }
 
     fn blockers(&self) -> Vec<String> {
@@ -294,9 +332,7 @@ impl<'a> PrivateProfileReport<'a> {
         }
         lines.extend(conditions(&status.conditions));
         lines.push(format!("  shoots     {}", listed(&self.shoots, "Shoot", self.view.shoots_listed)));
-        let is_visible = self.view.shoots_listed;
-        let blockers = deletion(&self.private.metadata, &self.blockers(), is_visible, &status.conditions);
-        lines.push(format!("  deletion   {blockers}"));
+        lines.push(format!("  deletion   {}", self.deletion()));
         if let Some(next) = self.next {
             lines.push(format!("  expires    next version expires at {}", time::format(next)));
         }

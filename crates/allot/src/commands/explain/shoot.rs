@@ -14,6 +14,7 @@ use crate::cli::{ExplainFormat, ExplainShoot, Target};
 use crate::client::Platform;
 use crate::commands::placement::explain::PlacementReport;
 use crate::commands::profiles::{self, CatalogView};
+use crate::commands::reader::Reader;
 use crate::exit::Outcome;
 use crate::output;
 use crate::platform::system_env;
@@ -43,29 +44,34 @@ pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
 }
 
 /// The explanation of a Shoot.
-struct ShootReport {
+pub(crate) struct ShootReport {
     namespace: String,
-    shoot: Shoot,
+    pub(crate) shoot: Shoot,
     is_stored: bool,
     now: Timestamp,
     /// The Shoot's profile reference, or the reason that it is invalid.
-    profile: Result<Reference, String>,
+    pub(crate) profile: Result<Reference, String>,
     /// The underlying CloudProfile. If it is unavailable, `omissions` has the reason.
-    root: Option<IndexedCloudProfile>,
+    pub(crate) root: Option<IndexedCloudProfile>,
     /// Set if the profile or its parent is terminating.
     terminating: Option<TerminatingProfile>,
-    conflicts: usize,
-    used: Vec<UsedEntry>,
-    candidates: Vec<Candidate>,
+    pub(crate) conflicts: usize,
+    pub(crate) used: Vec<UsedEntry>,
+    pub(crate) candidates: Vec<Candidate>,
     omissions: Vec<String>,
     /// The profile or parent that does not exist.
     absent: Vec<String>,
-    placement: Option<PlacementReport>,
+    pub(crate) placement: Option<PlacementReport>,
 }
 
 impl ShootReport {
+    /// Explains a Shoot that exists on the server.
+    pub(crate) async fn of_stored(reader: &impl Reader, namespace: &str, shoot: Shoot) -> anyhow::Result<Self> {
+        ShootReport::load(reader, namespace, shoot, true, Overrides::default()).await
+    }
+
     async fn load(
-        platform: &Platform,
+        reader: &impl Reader,
         namespace: &str,
         shoot: Shoot,
         is_stored: bool,
@@ -90,21 +96,21 @@ impl ShootReport {
         // The server knows nothing of the profiles in the files.
         let can_dry_run = !is_stored && overrides.cloud.is_empty() && overrides.private.is_empty();
         if let Ok(profile) = report.profile.clone() {
-            report.load_profile(platform, &profile, overrides).await?;
+            report.load_profile(reader, &profile, overrides).await?;
         }
         let (shoot, root) = (report.shoot.clone(), report.root.as_ref());
-        report.placement = PlacementReport::load(platform, namespace, shoot, root, is_stored).await?;
+        report.placement = PlacementReport::load(reader, namespace, shoot, root, is_stored).await?;
         if let Some(placement) = report.placement.as_mut().filter(|_| can_dry_run) {
-            placement.check_admission(platform, namespace, &report.shoot).await;
+            placement.check_admission(reader.platform(), namespace, &report.shoot).await;
         }
-        report.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}")));
+        report.omissions.iter().for_each(|cause| reader.note(&format!("not shown: {cause}")));
         Ok(report)
     }
 
     /// Loads the profile, preferring files over the server, and evaluates the Shoot against it.
     async fn load_profile(
         &mut self,
-        platform: &Platform,
+        reader: &impl Reader,
         profile: &Reference,
         mut overrides: Overrides,
     ) -> anyhow::Result<()> {
@@ -113,9 +119,8 @@ impl ShootReport {
             (ProfileKind::CloudProfile, _) => None,
             (ProfileKind::PrivateCloudProfile, Some(private)) => Some(private.clone()),
             (ProfileKind::PrivateCloudProfile, None) => {
-                let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), &self.namespace);
                 let label = format!("PrivateCloudProfile {}/{}", self.namespace, profile.name);
-                view.get_optional(&api, &profile.name, &label).await?
+                view.get_optional::<CachedProfile>(reader, Some(&self.namespace), &profile.name, &label).await?
             }
         };
         let root = match (profile.kind, &private) {
@@ -125,18 +130,18 @@ impl ShootReport {
             }
         };
         if let Some(root) = root {
-            let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
             let indexed = match overrides.cloud.remove(&root) {
                 Some(indexed) => Some(indexed),
                 None => {
-                    view.get_optional(&all, &root, &format!("CloudProfile {root}")).await?.map(IndexedCloudProfile::new)
+                    let label = format!("CloudProfile {root}");
+                    view.get_optional::<CloudProfile>(reader, None, &root, &label).await?.map(IndexedCloudProfile::new)
                 }
             };
             if let Some(indexed) = indexed {
                 // Include the fetched profile even if the user cannot list private profiles.
                 let preloaded: Vec<CachedProfile> =
                     private.iter().cloned().chain(overrides.private.into_values()).collect();
-                self.evaluate(platform, profile, private, indexed, preloaded, &mut view).await?;
+                self.evaluate(reader, profile, private, indexed, preloaded, &mut view).await?;
             }
         }
         self.omissions = view.omissions;
@@ -147,7 +152,7 @@ impl ShootReport {
     /// Evaluates the Shoot against its profile and the alternatives. The `preloaded` profiles override listed ones.
     async fn evaluate(
         &mut self,
-        platform: &Platform,
+        reader: &impl Reader,
         profile: &Reference,
         private: Option<CachedProfile>,
         indexed: IndexedCloudProfile,
@@ -164,7 +169,7 @@ impl ShootReport {
             rendered: rendered.as_ref().map_or(indexed.parent.spec(), |rendered| &rendered.spec),
         };
         self.used = explain_usage(&self.shoot.spec, &offered, self.now);
-        view.private_profiles(platform, Some(&self.namespace)).await?;
+        view.private_profiles(reader, Some(&self.namespace)).await?;
         preloaded.into_iter().for_each(|private| view.add_private(private));
         view.add_profile(indexed.clone());
         self.candidates = candidates(&view.catalog, &self.namespace, &self.shoot.spec, profile, self.now);
@@ -177,7 +182,7 @@ impl ShootReport {
     }
 
     /// Returns the verdict line of the text output.
-    fn verdict(&self) -> String {
+    pub(crate) fn verdict(&self) -> String {
         if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
             return format!("would be rejected: {terminating}: choose another profile");
         }
@@ -193,6 +198,17 @@ impl ShootReport {
         } else {
             format!("would be rejected: {problem}")
         }
+    }
+
+    /// Describes the deletion of the profile or its parent, if one is in progress.
+    pub(crate) fn deletion(&self) -> Option<String> {
+        let subject = match self.terminating.as_ref()? {
+            TerminatingProfile::Itself(_) => "its profile",
+            TerminatingProfile::Parent { .. } => "its profile's parent",
+        };
+        let hint =
+            if self.is_stored { " and is waiting for this Shoot: switch profiles, or delete the Shoot" } else { "" };
+        Some(format!("{subject} is being deleted{hint}"))
     }
 
     /// Returns the `summary` value of the JSON and YAML output. Scripts may compare it, so its wording is fixed.
@@ -246,18 +262,7 @@ impl ShootReport {
                 lines.push(format!("  parent     CloudProfile {}", root.parent.name()));
             }
         }
-        if let Some(terminating) = &self.terminating {
-            let subject = match terminating {
-                TerminatingProfile::Itself(_) => "its profile",
-                TerminatingProfile::Parent { .. } => "its profile's parent",
-            };
-            let hint = if self.is_stored {
-                " and is waiting for this Shoot: switch profiles, or delete the Shoot"
-            } else {
-                ""
-            };
-            lines.push(format!("  deletion   {subject} is being deleted{hint}"));
-        }
+        lines.extend(self.deletion().map(|deletion| format!("  deletion   {deletion}")));
         if self.conflicts > 0 {
             let count = output::counted(self.conflicts, "conflict");
             lines.push(format!(
@@ -268,11 +273,11 @@ impl ShootReport {
         lines.extend(self.placement.iter().flat_map(PlacementReport::summary));
         let mut text = output::lines(&lines);
         if !self.used.is_empty() {
-            let rows: Vec<Vec<String>> = self.used.iter().map(|used| self.row(used)).collect();
+            let rows: Vec<Vec<String>> = self.used.iter().map(usage_row).collect();
             text.push_str(&format!("\n\n{}", output::table(&["FIELD", "VALUE", "VERDICT", "DETAIL"], &rows)));
         }
         if !self.candidates.is_empty() {
-            let rows: Vec<Vec<String>> = self.candidates.iter().map(candidate).collect();
+            let rows: Vec<Vec<String>> = self.candidates.iter().map(candidate_row).collect();
             text.push_str(&format!("\n\n{}", output::table(&["COULD CHANGE TO", "ALLOWED", "DETAIL"], &rows)));
         }
         if let Some(seeds) = self.placement.as_ref().and_then(PlacementReport::table) {
@@ -280,23 +285,32 @@ impl ShootReport {
         }
         text
     }
+}
 
-    fn row(&self, used: &UsedEntry) -> Vec<String> {
-        let until = used.dates.as_ref().and_then(|dates| dates.holds.as_ref());
-        let verdict = match (used.verdict, until) {
-            (Verdict::Ok, Some(date)) => format!("ok until {date}"),
-            (Verdict::Ok, None) => "ok".to_owned(),
-            (Verdict::Expired, Some(date)) => format!("expired on {date}"),
-            (Verdict::Expired, None) => "expired".to_owned(),
-            (Verdict::Unknown, _) => "unknown".to_owned(),
-            (Verdict::Unusable, _) => "unusable".to_owned(),
-            (Verdict::Unavailable, _) => "unavailable".to_owned(),
-            (Verdict::Mismatch, _) => "incompatible".to_owned(),
-        };
-        let mut detail = used.why.clone();
-        detail.extend(used.dates.as_ref().and_then(origin));
-        vec![used.path.clone(), used.value.clone(), verdict, detail.join("; ")]
+fn usage_row(used: &UsedEntry) -> Vec<String> {
+    vec![used.path.clone(), used.value.clone(), usage_verdict(used), usage_detail(used)]
+}
+
+/// Formats the verdict on a setting, with its expiration date.
+pub(crate) fn usage_verdict(used: &UsedEntry) -> String {
+    let until = used.dates.as_ref().and_then(|dates| dates.holds.as_ref());
+    match (used.verdict, until) {
+        (Verdict::Ok, Some(date)) => format!("ok until {date}"),
+        (Verdict::Ok, None) => "ok".to_owned(),
+        (Verdict::Expired, Some(date)) => format!("expired on {date}"),
+        (Verdict::Expired, None) => "expired".to_owned(),
+        (Verdict::Unknown, _) => "unknown".to_owned(),
+        (Verdict::Unusable, _) => "unusable".to_owned(),
+        (Verdict::Unavailable, _) => "unavailable".to_owned(),
+        (Verdict::Mismatch, _) => "incompatible".to_owned(),
     }
+}
+
+/// Formats the reasons for the verdict on a setting.
+pub(crate) fn usage_detail(used: &UsedEntry) -> String {
+    let mut detail = used.why.clone();
+    detail.extend(used.dates.as_ref().and_then(origin));
+    detail.join("; ")
 }
 
 /// Describes both expiration dates if the parent and the private profile each set one.
@@ -305,14 +319,18 @@ fn origin(dates: &Dates) -> Option<String> {
     Some(format!("CloudProfile: {parent}, private profile: {private}"))
 }
 
-fn candidate(candidate: &Candidate) -> Vec<String> {
+fn candidate_row(candidate: &Candidate) -> Vec<String> {
     let name = format!("{} {}", candidate.kind, candidate.name);
-    let detail = match (candidate.lacks.as_slice(), candidate.refused.as_slice()) {
+    vec![name, if candidate.allowed { "yes" } else { "no" }.to_owned(), candidate_detail(candidate)]
+}
+
+/// Describes what a switch to another profile would mean.
+pub(crate) fn candidate_detail(candidate: &Candidate) -> String {
+    match (candidate.lacks.as_slice(), candidate.refused.as_slice()) {
         ([], []) => "supports everything that the Shoot uses".to_owned(),
         ([], refused) => {
             format!("this Shoot keeps its settings, but a new Shoot could not use: {}", refused.join("; "))
         }
         (lacks, _) => lacks.join("; "),
-    };
-    vec![name, if candidate.allowed { "yes" } else { "no" }.to_owned(), detail]
+    }
 }

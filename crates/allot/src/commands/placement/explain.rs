@@ -15,6 +15,7 @@ use super::bindings;
 use super::state::{Report, Scope, VisibleState};
 use crate::client::{self, Platform};
 use crate::commands::listing::{ListError, NotServed};
+use crate::commands::reader::Reader;
 use crate::output;
 use crate::platform::system_env;
 
@@ -23,16 +24,16 @@ pub(crate) type PlacementReport = Report<Explanation>;
 impl PlacementReport {
     /// Evaluates a Shoot whose profile is based on `root`. Returns `None` if the Seeds cannot be listed.
     pub(crate) async fn load(
-        platform: &Platform,
+        reader: &impl Reader,
         namespace: &str,
         mut shoot: Shoot,
         root: Option<&IndexedCloudProfile>,
         is_stored: bool,
     ) -> anyhow::Result<Option<Self>> {
-        let mut state = match VisibleState::read(platform, Scope::of(namespace)).await {
+        let mut state = match VisibleState::read(reader, Scope::of(namespace)).await {
             Ok(state) => state,
             Err(ListError::Forbidden(cause)) => {
-                output::note(&format!("not shown: {cause}"));
+                reader.note(&format!("not shown: {cause}"));
                 return Ok(None);
             }
             Err(ListError::Failed(error)) if error.is::<NotServed>() => return Ok(None),
@@ -88,16 +89,20 @@ impl PlacementReport {
         output::note(&format!("note: admission was not checked: {cause}"));
     }
 
-    /// Returns the lines for the head of the text output.
-    pub(crate) fn summary(&self) -> Vec<String> {
-        let outcome = match &self.view.outcome {
+    /// Describes the outcome.
+    pub(crate) fn outcome(&self) -> String {
+        match &self.view.outcome {
             Outcome::Bound { seed } => format!("bound to Seed {seed}"),
             Outcome::Schedulable { seed } => format!("would be bound to Seed {seed}"),
             Outcome::Unschedulable(refusal) => format!("pending: {refusal}"),
             Outcome::Rejected(refusal) => format!("would be rejected: {refusal}"),
             Outcome::Delegated { scheduler } => format!("left to the scheduler {scheduler}"),
-        };
-        let mut lines = vec![format!("  placement  {outcome}")];
+        }
+    }
+
+    /// Returns the lines for the head of the text output.
+    pub(crate) fn summary(&self) -> Vec<String> {
+        let mut lines = vec![format!("  placement  {}", self.outcome())];
         if !self.view.sources.is_empty() {
             lines.push(format!("  bindings   {}", bindings(&self.view.sources)));
         }
@@ -154,7 +159,7 @@ async fn dry_run(platform: &Platform, namespace: &str, shoot: &Shoot) -> kube::R
 
 /// Adds the tolerations that admission would add, and returns those that the project's whitelist lacks.
 async fn add_default_tolerations(
-    state: &mut VisibleState<'_>,
+    state: &mut VisibleState<'_, impl Reader>,
     namespace: &str,
     shoot: &mut Shoot,
 ) -> anyhow::Result<Vec<Toleration>> {

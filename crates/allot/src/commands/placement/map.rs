@@ -1,24 +1,43 @@
 //! `allot placement map`: shows which projects can reach which Seeds.
 
 use allotment_api::reasons::PlacementReason;
+use allotment_core::placement::Policy;
 use allotment_core::placement::views::{Diagram, PlacementMap, Reach, SeedSummary};
 
-use super::state::{Scope, VisibleState};
+use super::state::{Report, Scope, VisibleState};
 use super::{bindings, names};
 use crate::cli::{self, MapFormat, Target};
 use crate::client::Platform;
+use crate::commands::listing::ListError;
+use crate::commands::reader::Reader;
 use crate::exit::Outcome;
 use crate::output;
 
+/// The placement map and the policy behind it.
+pub(crate) struct MapReport {
+    pub(crate) report: Report<PlacementMap>,
+    pub(crate) policy: Policy,
+    /// Whether the policy has all projects, groups and bindings.
+    pub(crate) is_complete: bool,
+}
+
+impl MapReport {
+    /// Maps all projects that the user can see, or those of the project or group that owns `namespace`.
+    pub(crate) async fn load(reader: &impl Reader, namespace: Option<&str>) -> Result<Self, ListError> {
+        let own = namespace.unwrap_or(&reader.platform().namespace);
+        let mut state = VisibleState::read(reader, Scope::of(own)).await?;
+        if !state.is_complete && namespace.is_none() {
+            state.unseen.push(format!("all projects, so the map is for namespace {own}; select another with -n"));
+        }
+        let map = PlacementMap::new(&state.snapshot, namespace);
+        let (policy, is_complete) = (std::mem::take(&mut state.snapshot.policy), state.is_complete);
+        Ok(MapReport { report: state.report(map), policy, is_complete })
+    }
+}
+
 pub(crate) async fn run(target: &Target, arguments: cli::PlacementMap) -> Outcome {
     let platform = Platform::connect(target).await?;
-    let namespace = arguments.namespace.as_deref().unwrap_or(&platform.namespace);
-    let mut state = VisibleState::read(&platform, Scope::of(namespace)).await?;
-    if !state.is_complete && arguments.namespace.is_none() {
-        state.unseen.push(format!("all projects, so the map is for namespace {namespace}; select another with -n"));
-    }
-    let map = PlacementMap::new(&state.snapshot, arguments.namespace.as_deref());
-    let report = state.report(map);
+    let report = MapReport::load(&platform, arguments.namespace.as_deref()).await?.report;
     output::data(&match arguments.output {
         MapFormat::Table => tables(&report.view),
         MapFormat::Json => output::json(&report)?,

@@ -4,7 +4,6 @@
 //! taints on the Seeds stand in for them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
@@ -16,13 +15,12 @@ use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_label;
 use anyhow::{Result, bail};
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, Resource, ResourceExt};
+use kube::ResourceExt;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use crate::client::{self, Platform};
-use crate::commands::listing::{self, ListError, ListScope};
-use crate::output;
+use crate::client;
+use crate::commands::listing::{self, ListError, PAGE_SIZE};
+use crate::commands::reader::{Object, Reader};
 
 /// The objects to read if the user cannot list all of them.
 #[derive(Default)]
@@ -33,8 +31,8 @@ pub(super) struct Scope {
 }
 
 /// The part of the platform that the user can see.
-pub(super) struct VisibleState<'a> {
-    platform: &'a Platform,
+pub(super) struct VisibleState<'a, R> {
+    reader: &'a R,
     pub(super) snapshot: Snapshot,
     /// Whether the snapshot has all projects, groups and bindings.
     pub(super) is_complete: bool,
@@ -46,8 +44,8 @@ pub(super) struct VisibleState<'a> {
 #[derive(Serialize)]
 pub(crate) struct Report<T> {
     #[serde(flatten)]
-    pub(super) view: T,
-    unseen: Vec<String>,
+    pub(crate) view: T,
+    pub(crate) unseen: Vec<String>,
 }
 
 impl Scope {
@@ -56,11 +54,11 @@ impl Scope {
     }
 }
 
-impl<'a> VisibleState<'a> {
+impl<'a, R: Reader> VisibleState<'a, R> {
     /// Reads the Seeds and the policy.
-    pub(super) async fn read(platform: &'a Platform, scope: Scope) -> Result<Self, ListError> {
-        let mut state = VisibleState { platform, snapshot: Snapshot::default(), is_complete: true, unseen: Vec::new() };
-        for seed in listing::all::<Seed>(platform, None).await? {
+    pub(super) async fn read(reader: &'a R, scope: Scope) -> Result<Self, ListError> {
+        let mut state = VisibleState { reader, snapshot: Snapshot::default(), is_complete: true, unseen: Vec::new() };
+        for seed in reader.list::<Seed>(None, PAGE_SIZE).await? {
             state.snapshot.set_seed(&seed.name_any(), Some(Arc::new(seed)));
         }
         state.snapshot.infer_load();
@@ -85,12 +83,14 @@ impl<'a> VisibleState<'a> {
     /// Reads the strategy and the distances between regions. Returns the global whitelist if it is readable.
     pub(super) async fn read_config(&mut self) -> Result<Option<Vec<Toleration>>> {
         let Some((_, seed)) = self.snapshot.policy.seeds().next() else { return Ok(None) };
-        let (published, maps) = (Strategy::published_on(seed), self.list::<ConfigMap>(Some(GARDEN_NAMESPACE)).await?);
+        let published = Strategy::published_on(seed);
+        // A cache would hold the ConfigMaps of all namespaces.
+        let maps = unless_forbidden(listing::all::<ConfigMap>(self.reader.platform(), Some(GARDEN_NAMESPACE)).await)?;
         if maps.is_none() && published == Strategy::MinimalDistance {
             self.unseen.push("the region distances; the scheduler may prefer another feasible Seed".to_owned());
         }
         self.snapshot.config = SchedulerConfig::read(published, maps.iter().flatten());
-        self.snapshot.config.errors.iter().for_each(|error| output::note(&format!("warning: {error}")));
+        self.snapshot.config.errors.iter().for_each(|error| self.reader.note(&format!("warning: {error}")));
         let config =
             maps.map(|maps| maps.into_iter().find(|map| map.name_any() == SCHEDULER_CONFIG).unwrap_or_default());
         Ok(config.map(|config| global_whitelist(&config).unwrap_or_default()))
@@ -110,15 +110,15 @@ impl<'a> VisibleState<'a> {
         Ok(())
     }
 
-    /// Prints the unseen inputs to stderr, and attaches them to a view.
+    /// Notes the unseen inputs, and attaches them to a view.
     pub(super) fn report<T>(self, view: T) -> Report<T> {
-        self.unseen.iter().for_each(|input| output::note(&format!("note: you cannot read {input}")));
+        self.unseen.iter().for_each(|input| self.reader.note(&format!("note: you cannot read {input}")));
         Report { view, unseen: self.unseen }
     }
 
     async fn read_shoots_in(&mut self, namespace: Option<&str>) -> Result<bool> {
         let list =
-            listing::list_with::<Stored<Shoot>, Stored<Shoot>, _>(self.platform, namespace, ShootEntry::from, drop);
+            listing::list_with::<Stored<Shoot>, Stored<Shoot>, _>(self.reader.platform(), namespace, ShootEntry::from, drop);
         let Some(shoots) = unless_forbidden(list.await)? else { return Ok(false) };
         shoots.into_iter().for_each(|shoot| self.snapshot.set_shoot(&shoot.key.clone(), Some(Arc::new(shoot))));
         Ok(true)
@@ -171,27 +171,21 @@ impl<'a> VisibleState<'a> {
     }
 
     /// Reads the object that has the name of `assumed`. Returns `assumed` if that is forbidden.
-    pub(super) async fn get_or<K>(&self, assumed: K) -> Result<Option<K>>
-    where
-        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-    {
+    pub(super) async fn get_or<K: Object>(&self, assumed: K) -> Result<Option<K>> {
         let name = assumed.name_any();
         if !dns1123_label(&name).is_empty() {
             return Ok(None);
         }
-        match Api::<K>::all(self.platform.client.clone()).get_opt(&name).await {
-            Ok(object) => Ok(object),
+        match self.reader.get::<K>(None, &name).await {
+            Ok(object) => Ok(Some(object)),
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
             Err(kube::Error::Api(status)) if status.code == 403 => Ok(Some(assumed)),
             Err(error) => bail!("cannot read {} {name}: {}", K::kind(&()), client::explain(&error)),
         }
     }
 
-    async fn list<K>(&self, namespace: Option<&str>) -> Result<Option<Vec<K>>>
-    where
-        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-        K::Scope: ListScope<K>,
-    {
-        unless_forbidden(listing::all(self.platform, namespace).await)
+    async fn list<K: Object>(&self, namespace: Option<&str>) -> Result<Option<Vec<K>>> {
+        unless_forbidden(self.reader.list(namespace, PAGE_SIZE).await)
     }
 }
 

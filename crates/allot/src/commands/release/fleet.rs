@@ -32,25 +32,36 @@ pub(super) async fn run(target: &Target, namespace: Option<&str>, format: Explai
         }
         ExplainFormat::Text => {
             output::data(&fleets.iter().map(as_text).collect::<Vec<_>>().join("\n\n"))?;
-            if fleets.iter().any(|fleet| fleet.state == RolloutState::Stopped) {
-                output::note(&format!(
-                    "hint: to continue, correct the ProviderConfig's spec.release, repair the failed cluster, or \
-                     annotate its Cluster with {SKIP_ROLLOUT}=true"
-                ));
+            if let Some(hint) = fleets.iter().find_map(rollout_hint) {
+                output::note(&format!("hint: {hint}"));
             }
             Ok(())
         }
     }
 }
 
+/// Describes how far a rollout has come.
+pub(crate) fn rollout_progress(fleet: &FleetView) -> String {
+    match &fleet.desired_version {
+        Some(version) => format!("{} of {} up to date with {version}", fleet.up_to_date, fleet.clusters.len()),
+        None => "the payload is not usable".to_owned(),
+    }
+}
+
+/// Describes how to continue a rollout that has stopped.
+pub(crate) fn rollout_hint(fleet: &FleetView) -> Option<String> {
+    (fleet.state == RolloutState::Stopped).then(|| {
+        format!(
+            "to continue, correct the ProviderConfig's spec.release, repair the failed cluster, or annotate its \
+             Cluster with {SKIP_ROLLOUT}=true"
+        )
+    })
+}
+
 /// Formats a fleet as a summary line and a table.
 fn as_text(fleet: &FleetView) -> String {
-    let FleetView { provider, provider_config, desired_version, state, up_to_date, clusters } = fleet;
-    let progress = match desired_version {
-        Some(version) => format!("{up_to_date} of {} up to date with {version}", clusters.len()),
-        None => "the payload is not usable".to_owned(),
-    };
-    let summary = format!("Fleet {provider}/{provider_config}: {state:?}, {progress}");
+    let FleetView { provider, provider_config, state, clusters, .. } = fleet;
+    let summary = format!("Fleet {provider}/{provider_config}: {state:?}, {}", rollout_progress(fleet));
     let rows: Vec<_> = clusters.iter().map(row).collect();
     let table = output::table(&["CLUSTER", "TENANTS", "VERSION", "PROFILE", "STATE", "MESSAGE"], &rows);
     format!("{}\n{}", output::sanitize(&summary), table.trim_end())

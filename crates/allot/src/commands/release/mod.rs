@@ -12,6 +12,7 @@ mod status;
 mod updater;
 
 pub(crate) use apply::Installation;
+pub(crate) use fleet::{rollout_hint, rollout_progress};
 pub(crate) use render::create_manifests;
 pub(crate) use selection::load;
 
