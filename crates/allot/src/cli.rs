@@ -6,6 +6,7 @@ mod backup;
 mod bootstrap;
 mod catalog;
 mod clusters;
+mod console;
 mod controlplane_flags;
 mod controlplanes;
 mod encryption;
@@ -34,7 +35,9 @@ pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsComman
 pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use bootstrap::Bootstrap;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
+pub(crate) use clusters::ttl as parse_ttl;
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
+pub(crate) use console::Console;
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
@@ -125,6 +128,8 @@ pub(crate) enum Command {
     Tree(Tree),
     /// Show cluster capacity, pending requests and provider health
     Top(Top),
+    /// Serve the web console on this machine
+    Console(Console),
     /// Preview how requests would be scheduled, or what a SeedBinding or ProjectGroup would change
     Simulate(Simulate),
     /// Show where Shoots can be placed

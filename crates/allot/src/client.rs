@@ -65,6 +65,12 @@ impl Platform {
         Ok(platform)
     }
 
+    /// Returns another connection to the same server, which passes API warnings to `on_warning`.
+    pub(crate) fn with_warnings(&self, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+        let Platform { config, context, kubeconfig, files, .. } = self.clone();
+        Platform::new(Selection { config, context, kubeconfig, files }, on_warning)
+    }
+
     /// Builds the client without contacting the server.
     fn open(target: &Target, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
         Platform::new(select(target)?, on_warning)

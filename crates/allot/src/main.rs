@@ -4,6 +4,7 @@ mod assets;
 mod cli;
 mod client;
 mod commands;
+mod console;
 mod duration;
 mod exit;
 mod output;

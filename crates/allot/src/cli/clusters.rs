@@ -184,7 +184,7 @@ impl Role {
     }
 }
 
-fn ttl(text: &str) -> Result<Duration, String> {
+pub(crate) fn ttl(text: &str) -> Result<Duration, String> {
     let ttl = duration::parse(text)?;
     let allowed = Duration::from_secs(1)..=Duration::from_secs(3650 * 24 * 3600);
     allowed.contains(&ttl).then_some(ttl).ok_or_else(|| "must be between 1s and 3650d".to_owned())

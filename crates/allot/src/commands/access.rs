@@ -54,13 +54,6 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let denied = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
     let code = if denied && arguments.waiting.wait { Code::Denied } else { Code::Failed };
     let secret = fetch_secret(&platform, &request, &namespace).await.map_err(|error| Failure { code, error })?;
-    // A kubeconfig can run commands, and the Secret may have changed since the controller validated it.
-    let fault = kubeconfig_fault(&secret).filter(|_| arguments.static_token || is_oidc(&secret));
-    if let Some(fault) = fault {
-        let location = format!("key {} of Secret {namespace}/{}", access_secret::KUBECONFIG, secret.name_any());
-        let error = anyhow!("{location} is not safe to use: {fault}; report this to the platform operator");
-        return Err(Failure { code: Code::Failed, error });
-    }
     let text = kubeconfig(&platform, &arguments, &namespace, &secret)?;
     if arguments.merge {
         let name = format!("{namespace}/{name}");
@@ -111,10 +104,21 @@ fn kubeconfig(
     }
     if arguments.static_token || oidc {
         // An OIDC kubeconfig does not expire. It already has a login plugin.
-        return Ok(text(secret, access_secret::KUBECONFIG)?.into());
+        return issued_kubeconfig(secret);
     }
     let name = arguments.object.name.as_str();
     Ok(cluster_kubeconfig(format!("{namespace}-{name}"), secret, plugin(platform, namespace, name)?)?.to_yaml())
+}
+
+/// Returns the self-contained kubeconfig in an access Secret.
+pub(crate) fn issued_kubeconfig(secret: &Secret) -> anyhow::Result<Zeroizing<String>> {
+    // A kubeconfig can run commands, and the Secret may have changed since the controller validated it.
+    if let Some(fault) = kubeconfig_fault(secret) {
+        let namespace = secret.namespace().unwrap_or_default();
+        let location = format!("key {} of Secret {namespace}/{}", access_secret::KUBECONFIG, secret.name_any());
+        return Err(anyhow!("{location} is not safe to use: {fault}; report this to the platform operator"));
+    }
+    Ok(text(secret, access_secret::KUBECONFIG)?.into())
 }
 
 /// Builds a kubeconfig for the cluster that an access Secret describes.
@@ -169,7 +173,7 @@ fn readiness(request: &AccessRequest) -> WaitStatus {
 }
 
 /// Fetches the Secret of a granted AccessRequest. Fails with the request's reason if it is not granted.
-pub(super) async fn fetch_secret(
+pub(crate) async fn fetch_secret(
     platform: &Platform,
     request: &AccessRequest,
     namespace: &str,

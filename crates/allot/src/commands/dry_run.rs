@@ -12,6 +12,7 @@ use kube::{Api, Resource};
 use serde_json::{Value, json};
 
 use super::explain;
+use super::rejection::Rejections;
 use super::request_spec;
 use crate::cli::{ExplainFormat, ExplainRequest, Target};
 use crate::client::{self, Platform};
@@ -23,38 +24,65 @@ const GENERATE_NAME: &str = "dry-run-";
 
 /// Previews the request described by the flags or the file.
 pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
-    let mut manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?;
-    let received = Arc::new(Mutex::new(Vec::new()));
-    let sink = received.clone();
-    let on_warning = move |text: &str| sink.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
-    let platform = Platform::connect_with_warnings(target, on_warning).await?;
+    let manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?;
+    let received = Arc::default();
+    let platform = Platform::connect_with_warnings(target, collect_into(&received)).await?;
 
     let metadata = |field: &str| manifest["metadata"][field].as_str().map(str::to_owned);
     let namespace = arguments.namespace.or_else(|| metadata("namespace")).unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.name.or_else(|| metadata("name"));
-    manifest["metadata"]["namespace"] = json!(namespace);
-    match &name {
-        Some(name) => manifest["metadata"]["name"] = json!(name),
-        None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
-    }
-    let stored = submit(&platform, &received, &namespace, name.as_deref(), &manifest).await?;
-    let Some(stored) = stored else {
+    let mut dry_run = DryRun { platform: platform.clone(), received };
+    let Some((preview, purposes)) = dry_run.preview(&namespace, name.as_deref(), manifest).await? else {
         // An identical request exists, so explain its actual state.
         return explain::explain_existing(&platform, &namespace, &name.unwrap_or_default(), arguments.output).await;
     };
-    let warnings = std::mem::take(&mut *received.lock().unwrap_or_else(PoisonError::into_inner));
-    let preview = Preview::parse(warnings).ok_or_else(|| {
-        anyhow!(
-            "the server returned no scheduling preview: admission is not configured, or its cache has not \
-             synced; check that the controllers are running, then retry"
-        )
-    })?;
-    let purposes = stored["spec"]["purposes"].clone();
     match arguments.output {
         ExplainFormat::Json => output::data(&output::json(&preview.as_value(&namespace, name, purposes))?),
         ExplainFormat::Yaml => output::data(&output::yaml(&preview.as_value(&namespace, name, purposes))?),
         ExplainFormat::Text => output::data(&preview.as_text(&namespace, name.as_deref(), &purposes)),
     }
+}
+
+/// A connection that collects the warnings of one dry run at a time.
+pub(crate) struct DryRun {
+    platform: Platform,
+    received: Arc<Mutex<Vec<String>>>,
+}
+
+impl DryRun {
+    pub(crate) fn new(platform: &Platform) -> anyhow::Result<Self> {
+        let received = Arc::default();
+        Ok(DryRun { platform: platform.with_warnings(collect_into(&received))?, received })
+    }
+
+    /// Returns the predicted decision and the request's Purposes, or `None` if an identical request exists.
+    pub(crate) async fn preview(
+        &mut self,
+        namespace: &str,
+        name: Option<&str>,
+        mut manifest: Value,
+    ) -> anyhow::Result<Option<(Preview, Value)>> {
+        manifest["metadata"]["namespace"] = json!(namespace);
+        match name {
+            Some(name) => manifest["metadata"]["name"] = json!(name),
+            None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
+        }
+        let submitted = submit(&self.platform, &self.received, namespace, name, &manifest).await;
+        let warnings = std::mem::take(&mut *self.received.lock().unwrap_or_else(PoisonError::into_inner));
+        let Some(stored) = submitted? else { return Ok(None) };
+        let preview = Preview::parse(warnings).ok_or_else(|| {
+            anyhow!(
+                "the server returned no scheduling preview: admission is not configured, or its cache has not \
+                 synced; check that the controllers are running, then retry"
+            )
+        })?;
+        Ok(Some((preview, stored["spec"]["purposes"].clone())))
+    }
+}
+
+fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> impl Fn(&str) + Clone + Send + Sync + use<> {
+    let sink = received.clone();
+    move |text: &str| sink.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned())
 }
 
 /// Dry-runs a create, or an update if the request exists. Returns the object that would be stored, or `None` if the
@@ -114,20 +142,20 @@ async fn send(
 
 /// The decision that the platform predicts.
 #[derive(Debug, Default, PartialEq)]
-struct Preview {
+pub(crate) struct Preview {
     /// The one-line summary, which starts with "would".
-    summary: String,
-    verdict: Option<Verdict>,
+    pub(crate) summary: String,
+    pub(crate) verdict: Option<Verdict>,
     reason: Option<String>,
     cluster: Option<String>,
     /// The `PROVIDER/PROFILE` of the Cluster that would be created.
     profile: Option<String>,
-    message: Option<String>,
-    prefix: Option<String>,
+    pub(crate) message: Option<String>,
+    pub(crate) prefix: Option<String>,
     findings: Vec<Finding>,
     omitted: usize,
     /// Warnings that are not part of the prediction.
-    warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Preview {
@@ -155,6 +183,10 @@ impl Preview {
         }
         preview.omitted = total.saturating_sub(preview.findings.len());
         (!preview.summary.is_empty()).then_some(preview)
+    }
+
+    pub(crate) fn rejections(&self) -> Rejections {
+        Rejections::new(self.verdict, self.reason.as_deref().unwrap_or_default(), &self.findings, self.omitted)
     }
 
     fn set_summary(&mut self, summary: &str) {
@@ -197,7 +229,7 @@ impl Preview {
             lines.push(format!("  {label:<8}   {text}"));
         }
         lines.extend(self.warnings.iter().map(|warning| format!("  warning    {warning}")));
-        lines.extend(explain::findings(&self.findings, self.omitted));
+        lines.extend(self.rejections().as_lines());
         lines.join("\n")
     }
 }

@@ -7,13 +7,13 @@ mod input;
 pub(super) mod profile;
 pub(super) mod shoot;
 
-use allotment_api::reasons::FindingReason;
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, Finding};
+use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use anyhow::anyhow;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::dry_run;
+use super::rejection::Rejections;
 use crate::cli::{ExplainFormat, ExplainRequest, Target};
 use crate::client::{self, Platform};
 use crate::exit::Outcome;
@@ -136,37 +136,6 @@ fn as_text(request: &ClusterRequest, grant: &GrantLookup) -> String {
         let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);
         lines.push(format!("  condition  {}", text.trim_end()));
     }
-    let omitted = status.findings_omitted.and_then(|omitted| usize::try_from(omitted).ok()).unwrap_or(0);
-    lines.extend(findings(&status.findings, omitted));
+    lines.extend(Rejections::of(&status).as_lines());
     lines.join("\n")
-}
-
-/// Formats the rejected candidates as a table.
-pub(super) fn findings(findings: &[Finding], omitted: usize) -> Vec<String> {
-    let mut lines = Vec::new();
-    if !findings.is_empty() {
-        lines.push(String::new());
-        let rows: Vec<Vec<String>> = findings.iter().map(row).collect();
-        lines.push(output::table(&["CANDIDATE", "REASON", "DETAIL"], &rows));
-    }
-    if omitted > 0 {
-        lines.push(format!("and {omitted} more"));
-    }
-    lines
-}
-
-fn row(finding: &Finding) -> Vec<String> {
-    let candidate = match (finding.cluster.as_str(), finding.provider.as_str()) {
-        ("", "") => "-".to_owned(),
-        ("", provider) if finding.profile.is_empty() => format!("provider {provider}"),
-        ("", provider) => format!("profile {provider}/{}", finding.profile),
-        (cluster, _) => format!("cluster {cluster}"),
-    };
-    let detail = match finding.detail.as_str() {
-        "" if finding.reason == FindingReason::Dedicated.as_str() => {
-            "the request needs a dedicated cluster, or this cluster cannot be shared"
-        }
-        detail => detail,
-    };
-    vec![candidate, finding.reason.clone(), detail.to_owned()]
 }

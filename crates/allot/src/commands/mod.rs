@@ -1,18 +1,18 @@
 //! The command implementations and their shared helpers.
 
-mod access;
+pub(crate) mod access;
 mod assets;
 mod bootstrap;
 mod catalog;
 mod certs;
 mod channels;
-mod clusters;
+pub(crate) mod clusters;
 mod controllers;
 mod cp;
 mod crds;
 mod credential;
 mod demo;
-mod dry_run;
+pub(crate) mod dry_run;
 mod envtest;
 mod explain;
 mod files;
@@ -26,16 +26,17 @@ mod placement;
 mod profiles;
 mod provider_guard;
 mod reader;
+pub(crate) mod rejection;
 mod release;
 mod request;
-mod request_spec;
+pub(crate) mod request_spec;
 mod request_status;
 mod simulate;
 mod store;
 pub(crate) mod top;
 mod traits;
 mod tree;
-mod up;
+pub(crate) mod up;
 mod version;
 mod versions;
 mod wait;
@@ -84,6 +85,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         }
         Command::Tree(arguments) => tree::run(target, arguments).await,
         Command::Top(arguments) => top::run(target, arguments).await,
+        Command::Console(arguments) => crate::console::run(target, arguments).await,
         Command::Placement(PlacementCommand::Map(arguments)) => placement::map::run(target, arguments).await,
         Command::Shoot(ShootCommand::Migrate(arguments)) => placement::migrate::run(target, arguments).await,
         Command::Simulate(arguments) => simulate::run(target, arguments).await,

@@ -14,7 +14,7 @@ use crate::cli::SpecArgs;
 pub(super) const KIND: GroupKind = (names::GROUP, "ClusterRequest");
 
 /// Builds a spec from the flags.
-pub(super) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
+pub(crate) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
     ClusterRequestSpec {
         kubernetes: spec_args.version.clone().map(|version| KubernetesVersion { version: Some(version) }),
         dedicated: spec_args.dedicated,
@@ -26,7 +26,7 @@ pub(super) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
 }
 
 /// Returns the ClusterRequest in `file`, or builds one from the flags if there is no file.
-pub(super) fn manifest(file: Option<&Path>, spec_args: &SpecArgs) -> anyhow::Result<Value> {
+pub(crate) fn manifest(file: Option<&Path>, spec_args: &SpecArgs) -> anyhow::Result<Value> {
     let Some(path) = file else {
         let spec = serde_json::to_value(spec(spec_args))?;
         return Ok(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "metadata": {}, "spec": spec}));

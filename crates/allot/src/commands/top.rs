@@ -2,9 +2,9 @@
 //!
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
-mod rows;
-mod snapshot;
-mod storage;
+pub(crate) mod rows;
+pub(crate) mod snapshot;
+pub(crate) mod storage;
 mod table;
 mod watch;
 

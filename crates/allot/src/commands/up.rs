@@ -170,7 +170,7 @@ pub(super) fn remove_own_pid_file(path: &PathBuf) {
 }
 
 /// Returns a future that completes on SIGINT or SIGTERM.
-pub(super) fn stop_signal() -> Result<impl Future<Output = ()>, Failure> {
+pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, Failure> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;

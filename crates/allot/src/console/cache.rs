@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use allotment_core::write::ObjectKey;
 use kube::Resource;
-use kube::core::NamespaceResourceScope;
+use kube::core::{ApiResource, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::problem::Problem;
-use super::reflector::{Items, Reflector, State};
+use super::reflector;
+use super::store::{Items, Store};
 
 /// The time after which a watch that no view reads is stopped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -70,14 +70,13 @@ impl<T: Cached> Objects<T> {
 /// A cached object of any form.
 pub(super) type Erased = Arc<dyn Any + Send + Sync>;
 
-/// A description of a [`Cached`] type, so that the watch code is compiled only once.
+/// A description of a [`Cached`] type, so that the watch code is not compiled for each kind.
 #[derive(Clone)]
 pub(super) struct Kind {
     form: TypeId,
-    pub(super) name: String,
-    pub(super) plural: String,
+    pub(super) resource: ApiResource,
     pub(super) is_namespaced: bool,
-    pub(super) path: fn(Option<&str>) -> String,
+    pub(super) is_metadata_only: bool,
     pub(super) decode: fn(Value) -> Option<Erased>,
 }
 
@@ -85,16 +84,13 @@ impl Kind {
     pub(super) fn of<T: Cached>() -> Self {
         Kind {
             form: TypeId::of::<T>(),
-            name: T::Object::kind(&()).into_owned(),
-            plural: T::Object::plural(&()).into_owned(),
+            resource: ApiResource::erase::<T::Object>(&()),
             is_namespaced: TypeId::of::<<T::Object as Resource>::Scope>() == TypeId::of::<NamespaceResourceScope>(),
-            path: |namespace| T::Object::url_path(&(), namespace),
+            is_metadata_only: T::Object::metadata_api(),
             decode: |value| Some(Arc::new(T::from_object(serde_json::from_value(value).ok()?)) as Erased),
         }
     }
 }
-
-pub(super) type Subscription = watch::Receiver<State>;
 
 /// The running watches, by form and namespace.
 pub(super) struct Cache {
@@ -104,37 +100,38 @@ pub(super) struct Cache {
 }
 
 struct Watch {
-    state: watch::Sender<State>,
+    store: Arc<Store>,
     last_read: Instant,
     task: AbortOnDropHandle<()>,
 }
 
 impl Cache {
     /// Creates an empty cache. It tries `namespaces` for kinds that the user cannot list in all namespaces.
-    pub(super) fn new(client: kube::Client, namespaces: Vec<String>) -> Self {
+    pub(super) fn new(client: kube::Client, namespaces: &[String]) -> Self {
         let cache = Cache { client, watches: Mutex::default(), namespaces: Mutex::default() };
         namespaces.iter().for_each(|namespace| cache.remember_namespace(namespace));
         cache
     }
 
-    /// Subscribes to a kind in one namespace or all, and starts its watch if necessary.
-    pub(super) fn subscribe(&self, kind: &Kind, namespace: Option<&str>) -> Result<Subscription, Problem> {
-        if kind.plural == "secrets" {
+    /// Returns the store of a kind in one namespace or all, and starts its watch if necessary.
+    pub(super) fn store(&self, kind: &Kind, namespace: Option<&str>) -> Result<Arc<Store>, Problem> {
+        if kind.resource.plural == "secrets" && !kind.is_metadata_only {
             return Err(Problem::Failed("the console does not cache Secrets".to_owned()));
         }
-        let key = (kind.form, namespace.map(str::to_owned));
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
-        watches.retain(|other, watch| {
-            let is_used = *other == key || watch.state.receiver_count() > 0 || watch.last_read.elapsed() < IDLE_TIMEOUT;
-            is_used && !watch.task.is_finished()
-        });
-        let watch = watches.entry(key).or_insert_with(|| {
-            let state = watch::Sender::new(None);
-            let reflector = Reflector::new(self.client.clone(), kind.clone(), namespace, state.clone());
-            Watch { state, last_read: Instant::now(), task: AbortOnDropHandle::new(tokio::spawn(reflector.run())) }
+        let watch = watches.entry((kind.form, namespace.map(str::to_owned))).or_insert_with(|| {
+            let store = Arc::new(Store::default());
+            let task = reflector::spawn(self.client.clone(), kind.clone(), namespace, store.clone());
+            Watch { store, last_read: Instant::now(), task: AbortOnDropHandle::new(task) }
         });
         watch.last_read = Instant::now();
-        Ok(watch.state.subscribe())
+        Ok(watch.store.clone())
+    }
+
+    /// Stops the watches that no view has read for a while, and frees their objects.
+    pub(super) fn stop_idle_watches(&self) {
+        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        watches.retain(|_, watch| watch.last_read.elapsed() < IDLE_TIMEOUT && !watch.task.is_finished());
     }
 
     pub(super) fn known_namespaces(&self) -> Vec<String> {

@@ -8,11 +8,12 @@ use futures::future::{join_all, select_all};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use kube::Resource;
+use kube::core::PartialObjectMeta;
 
-use super::cache::{Cache, Cached, Kind, Objects, Subscription};
+use super::cache::{Cache, Cached, Kind, Objects};
 use super::location::{Location, url};
 use super::problem::Problem;
-use super::reflector::Items;
+use super::store::{Items, Store};
 use crate::client::Platform;
 use crate::platform::system_env;
 
@@ -32,7 +33,8 @@ pub(super) struct Context {
 /// What a view has read.
 #[derive(Default)]
 pub(super) struct Reads {
-    subscriptions: Vec<Subscription>,
+    /// Each store with the version that the view saw.
+    stores: Vec<(Arc<Store>, u64)>,
     /// The namespaces that stand in for a forbidden list of all namespaces.
     pub(super) only_namespaces: BTreeSet<String>,
     /// Why some objects may be out of date.
@@ -68,11 +70,18 @@ impl Context {
         match self.covering(&kind, namespace).await {
             Ok(items) => {
                 let objects = Objects::<T>::new(vec![items], None, true);
-                objects.get(namespace, name).ok_or_else(|| not_found(&kind.name, namespace, name))
+                objects.get(namespace, name).ok_or_else(|| not_found(&kind.resource.kind, namespace, name))
             }
             Err(Problem::Forbidden(_)) => Ok(Arc::new(T::from_object(self.fetch(namespace, name).await?))),
             Err(problem) => Err(problem),
         }
+    }
+
+    /// Reads the complete object behind a cached summary. The view runs again when the object changes.
+    pub(super) async fn get_complete<T: Cached>(&self, namespace: &str, name: &str) -> Result<T::Object, Problem> {
+        // If the kind cannot be listed, the periodic refresh shows the changes.
+        let _ = self.covering(&Kind::of::<T>(), namespace).await;
+        self.fetch(namespace, name).await
     }
 
     /// Reads one object from the API server, without caching it.
@@ -95,7 +104,7 @@ impl Context {
     /// Returns the namespaces in which the user may have permissions, starting with the most likely ones.
     pub(super) async fn namespaces(&self) -> Vec<String> {
         let mut names = self.cache.known_namespaces();
-        if let Ok(items) = self.read(&Kind::of::<Namespace>(), None).await {
+        if let Ok(items) = self.read(&Kind::of::<PartialObjectMeta<Namespace>>(), None).await {
             let listed = items.objects.keys().map(|key| &key.name);
             let others: Vec<String> = listed.filter(|name| !names.contains(name)).cloned().collect();
             names.extend(others);
@@ -142,13 +151,13 @@ impl Context {
     }
 
     async fn read(&self, kind: &Kind, namespace: Option<&str>) -> Result<Arc<Items>, Problem> {
-        let mut subscription = self.cache.subscribe(kind, namespace)?;
-        let state = subscription.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
+        let store = self.cache.store(kind, namespace)?;
+        let (version, result) = store.read().await;
         let mut reads = self.reads();
-        reads.subscriptions.push(subscription);
-        let items = state.unwrap_or_else(|| Err(Problem::Failed(format!("the watch of {} ended", kind.plural))))?;
+        reads.stores.push((store, version));
+        let items = result?;
         reads.stale = reads.stale.take().or_else(|| items.stale.clone());
-        reads.undecodable.extend(items.undecodable.iter().map(|key| format!("{} {key}", kind.name)));
+        reads.undecodable.extend(items.undecodable.iter().map(|key| format!("{} {key}", kind.resource.kind)));
         Ok(items)
     }
 
@@ -159,11 +168,11 @@ impl Context {
 
 impl Reads {
     /// Waits until something that the view has read changes.
-    pub(super) async fn changed(&mut self) {
-        let changes: Vec<_> = self.subscriptions.iter_mut().map(|watch| Box::pin(watch.changed())).collect();
-        if changes.is_empty() || select_all(changes).await.0.is_err() {
-            std::future::pending::<()>().await;
+    pub(super) async fn changed(&self) {
+        if self.stores.is_empty() {
+            return std::future::pending().await;
         }
+        select_all(self.stores.iter().map(|(store, version)| Box::pin(store.changed_since(*version)))).await;
     }
 }
 

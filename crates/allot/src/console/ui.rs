@@ -3,6 +3,8 @@
 //! maud escapes every value, and the console never uses `PreEscaped`. The content security policy forbids `style`
 //! attributes, so sizes are SVG attributes and colors are classes.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, Render, html};
@@ -82,7 +84,7 @@ pub(super) fn card_with(title: &str, aside: impl Render, body: impl Render) -> M
 
 /// Renders a table from rows of cells. On a narrow screen, each row becomes a block of labeled values.
 ///
-/// Live updates identify a row by its first link.
+/// Live updates identify a row by its first link or `data-key`.
 pub(super) fn table(headings: &[&str], rows: impl IntoIterator<Item = Vec<Markup>>) -> Markup {
     html! {
         table {
@@ -104,9 +106,14 @@ pub(super) use cells;
 
 /// Returns the items on the page that the query parameter `param` selects, and the links to the other pages.
 pub(super) fn paged<'a, T>(cx: &Context, param: &str, items: &'a [T]) -> (&'a [T], Markup) {
-    let last = items.len().div_ceil(PAGE_SIZE).max(1);
+    paged_by(cx, param, items, PAGE_SIZE)
+}
+
+/// Pages like [`paged`], with a custom page size.
+pub(super) fn paged_by<'a, T>(cx: &Context, param: &str, items: &'a [T], size: usize) -> (&'a [T], Markup) {
+    let last = items.len().div_ceil(size).max(1);
     let page = cx.param(param).parse::<usize>().unwrap_or(1).clamp(1, last);
-    let (start, end) = ((page - 1) * PAGE_SIZE, items.len().min(page * PAGE_SIZE));
+    let (start, end) = ((page - 1) * size, items.len().min(page * size));
     let link = |page: usize| cx.location.with(&[(param, page.to_string().as_str())]);
     let pager = html! {
         @if last > 1 {
@@ -120,7 +127,7 @@ pub(super) fn paged<'a, T>(cx: &Context, param: &str, items: &'a [T]) -> (&'a [T
     (&items[start..end], pager)
 }
 
-/// Renders a field that sets the query parameter `q` while the user types. See [`matches`].
+/// Renders a field that sets the query parameter `q` while the user types. See [`matches()`].
 pub(super) fn filter(cx: &Context, label: &str) -> Markup {
     html! { input.filter type="search" data-param="q" value=(cx.param("q")) placeholder=(label) aria-label=(label); }
 }
@@ -159,11 +166,16 @@ pub(super) fn meter(used: usize, limit: Option<usize>) -> Markup {
 
 /// Renders `part` of `whole` as a bar and as text.
 pub(super) fn bar(tone: Tone, part: usize, whole: usize) -> Markup {
-    let percent = part.saturating_mul(100).checked_div(whole).unwrap_or(100).min(100);
+    let percent = part.saturating_mul(100).checked_div(whole).unwrap_or(100);
+    percent_bar(tone, percent as u64, format!("{part} / {whole}"))
+}
+
+/// Renders a bar with a custom label.
+pub(super) fn percent_bar(tone: Tone, percent: u64, label: impl Render) -> Markup {
     html! {
         span class={ "meter " (tone.class()) } {
-            svg aria-hidden="true" { rect width={ (percent) "%" } height="100%" {} }
-            span { (part) " / " (whole) }
+            svg aria-hidden="true" { rect width={ (percent.min(100)) "%" } height="100%" {} }
+            span { (label) }
         }
     }
 }
@@ -212,9 +224,60 @@ pub(super) fn time(cx: &Context, at: Option<Timestamp>) -> Markup {
     html! { time datetime=(at.to_string()) title=(at.to_string()) { (text) } }
 }
 
+/// Renders a value, or the placeholder if it is empty.
+pub(super) fn text(value: &str) -> Markup {
+    if value.is_empty() { none() } else { value.render() }
+}
+
+/// Renders a section, or the reason why its objects are not available.
+pub(super) fn or_problem<T>(result: &Result<T, Problem>, render: impl FnOnce(&T) -> Markup) -> Markup {
+    result.as_ref().map_or_else(Render::render, render)
+}
+
 /// Renders the placeholder for a missing value.
 pub(super) fn none() -> Markup {
     html! { span.muted { "–" } }
+}
+
+/// Renders an object's labels.
+pub(super) fn labels(labels: &BTreeMap<String, String>) -> Markup {
+    if labels.is_empty() {
+        return none();
+    }
+    html! { @for (key, value) in labels { div.small { (key) "=" (value) } } }
+}
+
+/// Renders a button that opens a dialog, whose form posts to an action. `id` must be unique on the page.
+pub(super) fn dialog(id: &str, button: &Button<'_>, title: &str, body: Markup) -> Markup {
+    html! {
+        button.danger[button.is_destructive] type="button" id={ (id) "-button" } data-dialog=(id) { (button.label) }
+        dialog id=(id) aria-label=(title) {
+            form.stack data-action=(button.action) autocomplete="off" {
+                h2 { (title) }
+                @for (name, value) in button.fields { input type="hidden" name=(name) value=(value); }
+                (body)
+                div.outcome role="alert" data-keep {}
+                div.row {
+                    button type="button" data-close { "Cancel" }
+                    button.primary.danger[button.is_destructive] type="submit" { (button.label) }
+                }
+            }
+        }
+    }
+}
+
+/// The button of a [`dialog`], and the action that it confirms.
+pub(super) struct Button<'a> {
+    pub(super) label: &'a str,
+    pub(super) action: &'a str,
+    /// The arguments of the action, in addition to the dialog's own fields.
+    pub(super) fields: &'a [(&'a str, &'a str)],
+    pub(super) is_destructive: bool,
+}
+
+/// Renders a labeled form control, which must have the ID `id`.
+pub(super) fn field(id: &str, label: &str, hint: &str, control: Markup) -> Markup {
+    html! { div.field { label for=(id) { (label) } (control) @if !hint.is_empty() { span.muted.small { (hint) } } } }
 }
 
 /// Renders status conditions. Their status has no color, because `True` is not always good.

@@ -72,7 +72,7 @@ async fn open(dir: &DataDir) -> Result<Embedded, Failure> {
     Ok(store)
 }
 
-async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
+pub(crate) async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
     TcpListener::bind(address).await.map_err(|error| match error.kind() {
         io::ErrorKind::AddrInUse => Failure::new(
             Code::AddressInUse,

@@ -56,6 +56,7 @@ pub(crate) use daemon::{Daemon, Start};
 pub(crate) use env::system_env;
 pub(crate) use fatal::run_supervised;
 pub(crate) use files::{DataDir, private_temp_dir, sync_dir, write_private};
+pub(crate) use listen::bind;
 pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
 pub(crate) use service::serve as serve_api;

@@ -29,7 +29,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
 }
 
 /// Deletes one cluster, and describes the result.
-async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<String> {
+pub(crate) async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<String> {
     let name = request.name_any();
     let grant = scope.grant(request).await.ok();
     let cluster = request_status::cluster(&scope.platform, request).await;

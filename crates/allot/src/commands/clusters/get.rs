@@ -137,7 +137,8 @@ fn key(object: &impl Object) -> String {
     format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
 }
 
-fn status(request: &ClusterRequest) -> &str {
+/// Returns the request's state in one word, such as `Ready`, `Creating` or `Denied`.
+pub(crate) fn status(request: &ClusterRequest) -> &str {
     let status = request.status.as_ref();
     match status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready)) {
         _ if request.metadata.deletion_timestamp.is_some() => "Deleting",

@@ -1,10 +1,10 @@
 //! The commands that treat a ClusterRequest, its AccessRequest and their kubeconfig as one cluster.
 
 pub(super) mod create;
-pub(super) mod delete;
-pub(super) mod get;
+pub(crate) mod delete;
+pub(crate) mod get;
 mod kubeconfig_file;
-mod role_access;
-mod roles;
-mod scope;
-pub(super) mod share;
+pub(crate) mod role_access;
+pub(crate) mod roles;
+pub(crate) mod scope;
+pub(crate) mod share;

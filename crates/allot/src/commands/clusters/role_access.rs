@@ -27,12 +27,12 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(10);
 const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The requested access. An unset role or TTL keeps its current value, so that repeating a command never widens it.
-pub(super) struct RoleAccess<'a> {
-    pub(super) name: &'a str,
-    pub(super) request: &'a ClusterRequest,
-    pub(super) role: Option<Role>,
-    pub(super) default_role: Role,
-    pub(super) ttl: Option<Duration>,
+pub(crate) struct RoleAccess<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) request: &'a ClusterRequest,
+    pub(crate) role: Option<Role>,
+    pub(crate) default_role: Role,
+    pub(crate) ttl: Option<Duration>,
 }
 
 /// Access that is ready to use.
@@ -43,10 +43,16 @@ pub(super) struct Granted {
 }
 
 impl RoleAccess<'_> {
-    /// Creates or updates the AccessRequest, and waits for its credentials.
-    pub(super) async fn ensure(&self, scope: &Scope) -> Result<Granted, Failure> {
+    /// Creates or updates the AccessRequest. Returns the Grant of its ClusterRequest.
+    pub(crate) async fn submit(&self, scope: &Scope) -> anyhow::Result<ClusterRequestGrant> {
         let grant = scope.grant(self.request).await?;
         self.apply(scope, self.desired(scope, &grant).await, &grant.spec.prefix).await?;
+        Ok(grant)
+    }
+
+    /// Submits the AccessRequest, and waits for its credentials.
+    pub(super) async fn ensure(&self, scope: &Scope) -> Result<Granted, Failure> {
+        let grant = self.submit(scope).await?;
         let access = access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
         if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
             let message = format!(

@@ -23,7 +23,7 @@ pub(super) fn permissions(role: Role, prefix: &str, with_urls: bool) -> Vec<Perm
 }
 
 /// Returns the name of the role that has these permissions, or `custom`.
-pub(super) fn name_of(granted: &[Permission], prefix: &str) -> &'static str {
+pub(crate) fn name_of(granted: &[Permission], prefix: &str) -> &'static str {
     let matches = |role: &&Role| [true, false].into_iter().any(|urls| permissions(**role, prefix, urls) == granted);
     // Try `cluster-admin` first, which avoids building the default policy.
     Role::value_variants().iter().rev().find(matches).map_or("custom", |role| role.as_str())

@@ -20,7 +20,7 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A namespaced API type.
-pub(super) trait Object:
+pub(crate) trait Object:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
 {
 }
@@ -32,7 +32,7 @@ impl<K> Object for K where
 
 /// The platform, namespace and deadline of one command.
 #[derive(Clone)]
-pub(super) struct Scope {
+pub(crate) struct Scope {
     pub(super) platform: Platform,
     pub(super) namespace: String,
     started: Instant,
@@ -40,7 +40,7 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub(super) fn new(platform: Platform, namespace: Option<&str>, timeout: Duration) -> Self {
+    pub(crate) fn new(platform: Platform, namespace: Option<&str>, timeout: Duration) -> Self {
         let namespace = namespace.unwrap_or(&platform.namespace).to_owned();
         Scope { platform, namespace, started: Instant::now(), timeout }
     }
@@ -68,7 +68,7 @@ impl Scope {
         }
     }
 
-    pub(super) fn api<K: Object>(&self) -> Api<K> {
+    pub(crate) fn api<K: Object>(&self) -> Api<K> {
         Api::namespaced(self.platform.client.clone(), &self.namespace)
     }
 
@@ -130,6 +130,6 @@ impl Scope {
     }
 }
 
-pub(super) fn post_params() -> PostParams {
+pub(crate) fn post_params() -> PostParams {
     PostParams { field_manager: Some("allot".to_owned()), ..PostParams::default() }
 }

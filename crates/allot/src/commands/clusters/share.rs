@@ -45,8 +45,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         let access = access.with_context(|| {
             format!("cluster {cluster} is not shared with {person}; run `allot get clusters {selector} -o wide` for the names")
         })?;
-        scope.delete(&access).await?;
-        delete_account(&scope, &access).await?;
+        revoke(&scope, &access).await?;
         note(&format!("Revoked {person}'s access to cluster {cluster}."));
         return Ok(());
     }
@@ -81,6 +80,12 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     }
     note(&format!("To end the access, run `allot share cluster {selector} --with {person} --revoke`."));
     Ok(())
+}
+
+/// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
+pub(crate) async fn revoke(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
+    scope.delete(access).await?;
+    delete_account(scope, access).await
 }
 
 fn account_name(access: &AccessRequest) -> String {

@@ -68,8 +68,13 @@ pub(super) fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&
     (sorted, omitted)
 }
 
+/// Returns the maximum number of tenants per Cluster for each Purpose.
+pub(crate) fn tenant_limits(purposes: &[PurposeSummary]) -> BTreeMap<&str, usize> {
+    purposes.iter().map(|purpose| (purpose.name.as_str(), purpose.max_tenants.unwrap_or(MAX_TENANT_RECORDS))).collect()
+}
+
 /// Returns a Cluster's tenant capacity, which is the lowest limit among its Purposes.
-fn capacity(cluster: &ClusterSummary, limits: &BTreeMap<&str, usize>) -> Option<usize> {
+pub(crate) fn capacity(cluster: &ClusterSummary, limits: &BTreeMap<&str, usize>) -> Option<usize> {
     match cluster.dedicated {
         true => Some(1),
         false => cluster.purposes.iter().filter_map(|purpose| limits.get(purpose.as_str()).copied()).min(),
@@ -78,9 +83,7 @@ fn capacity(cluster: &ClusterSummary, limits: &BTreeMap<&str, usize>) -> Option<
 
 fn clusters(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
     let Some(items) = &snapshot.clusters else { return forbidden("clusters", "Clusters") };
-    let purposes = snapshot.purposes.iter().flatten();
-    let limits: BTreeMap<&str, usize> =
-        purposes.map(|purpose| (purpose.name.as_str(), purpose.max_tenants.unwrap_or(MAX_TENANT_RECORDS))).collect();
+    let limits = tenant_limits(snapshot.purposes.as_deref().unwrap_or_default());
     let access = |cluster: &ClusterSummary| {
         snapshot.access.as_ref().map(|access| access.get(&cluster.uid).copied().unwrap_or(0))
     };
@@ -145,7 +148,7 @@ fn clusters(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
 }
 
 /// Ranks Clusters by health, worst first.
-fn health_rank(cluster: &ClusterSummary) -> i64 {
+pub(crate) fn health_rank(cluster: &ClusterSummary) -> i64 {
     match cluster.health {
         "Unhealthy" => 0,
         "DeletionBlocked" => 1,
@@ -159,23 +162,32 @@ fn health_rank(cluster: &ClusterSummary) -> i64 {
 
 /// A Purpose's usage, counted over the visible Clusters and requests.
 #[derive(Default)]
-struct Usage {
-    tenants: usize,
-    waiting: usize,
+pub(crate) struct Usage {
+    pub(crate) tenants: usize,
+    pub(crate) waiting: usize,
 }
 
-fn purposes(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
-    let Some(items) = &snapshot.purposes else { return forbidden("purposes", "Purposes") };
+/// Counts the tenants and the waiting requests of each Purpose.
+pub(crate) fn usage<'a>(
+    clusters: impl Iterator<Item = &'a ClusterSummary>,
+    not_granted: impl Iterator<Item = &'a RequestSummary>,
+) -> BTreeMap<&'a str, Usage> {
     let mut uses: BTreeMap<&str, Usage> = BTreeMap::new();
-    for cluster in snapshot.clusters.iter().flatten() {
+    for cluster in clusters {
         for purpose in &cluster.purposes {
             uses.entry(purpose).or_default().tenants += cluster.tenants;
         }
     }
-    let not_granted = snapshot.requests.iter().flat_map(|requests| &requests.not_granted);
     for purpose in not_granted.flat_map(|request| &request.purposes) {
         uses.entry(purpose).or_default().waiting += 1;
     }
+    uses
+}
+
+fn purposes(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+    let Some(items) = &snapshot.purposes else { return forbidden("purposes", "Purposes") };
+    let not_granted = snapshot.requests.iter().flat_map(|requests| &requests.not_granted);
+    let uses = usage(snapshot.clusters.iter().flatten(), not_granted);
     let none = Usage::default();
     let used = |purpose: &PurposeSummary| uses.get(purpose.name.as_str()).unwrap_or(&none);
     let tenants = |purpose: &PurposeSummary| snapshot.clusters.is_some().then(|| used(purpose).tenants);

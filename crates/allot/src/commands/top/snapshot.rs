@@ -21,50 +21,50 @@ const MAX_PREFIXES: usize = 32;
 
 /// The displayed fields of a Cluster.
 #[derive(Clone, Debug)]
-pub(super) struct ClusterSummary {
-    pub(super) name: String,
-    pub(super) uid: String,
-    pub(super) purposes: Vec<String>,
-    pub(super) provider: String,
-    pub(super) profile: String,
-    pub(super) version: String,
-    pub(super) dedicated: bool,
-    pub(super) spare: bool,
+pub(crate) struct ClusterSummary {
+    pub(crate) name: String,
+    pub(crate) uid: String,
+    pub(crate) purposes: Vec<String>,
+    pub(crate) provider: String,
+    pub(crate) profile: String,
+    pub(crate) version: String,
+    pub(crate) dedicated: bool,
+    pub(crate) spare: bool,
     /// Whether a user, rather than the scheduler, created the Cluster.
-    pub(super) manual: bool,
-    pub(super) tenants: usize,
-    pub(super) released: usize,
-    pub(super) prefixes: Vec<String>,
+    pub(crate) manual: bool,
+    pub(crate) tenants: usize,
+    pub(crate) released: usize,
+    pub(crate) prefixes: Vec<String>,
     /// The most important problem, or `Ready`.
-    pub(super) health: &'static str,
-    pub(super) created: Option<Timestamp>,
-    pub(super) idle_since: Option<Timestamp>,
+    pub(crate) health: &'static str,
+    pub(crate) created: Option<Timestamp>,
+    pub(crate) idle_since: Option<Timestamp>,
 }
 
 /// The displayed fields of a Purpose.
 #[derive(Clone, Debug)]
-pub(super) struct PurposeSummary {
-    pub(super) name: String,
-    pub(super) dedicated: bool,
-    pub(super) max_tenants: Option<usize>,
-    pub(super) max_clusters: Option<usize>,
-    pub(super) warm: usize,
+pub(crate) struct PurposeSummary {
+    pub(crate) name: String,
+    pub(crate) dedicated: bool,
+    pub(crate) max_tenants: Option<usize>,
+    pub(crate) max_clusters: Option<usize>,
+    pub(crate) warm: usize,
     /// The Clusters that count against `max_clusters`. Taken from the status if the user cannot list them all.
-    pub(super) clusters: Option<usize>,
+    pub(crate) clusters: Option<usize>,
     /// The available spares. Counted from the Clusters if the status has no value.
-    pub(super) spares: Option<usize>,
-    pub(super) created: Option<Timestamp>,
+    pub(crate) spares: Option<usize>,
+    pub(crate) created: Option<Timestamp>,
 }
 
 /// The displayed fields of a pending or denied ClusterRequest.
 #[derive(Clone, Debug)]
-pub(super) struct RequestSummary {
-    pub(super) name: String,
-    pub(super) status: &'static str,
-    pub(super) reason: String,
-    pub(super) message: String,
-    pub(super) purposes: Vec<String>,
-    pub(super) created: Option<Timestamp>,
+pub(crate) struct RequestSummary {
+    pub(crate) name: String,
+    pub(crate) status: &'static str,
+    pub(crate) reason: String,
+    pub(crate) message: String,
+    pub(crate) purposes: Vec<String>,
+    pub(crate) created: Option<Timestamp>,
 }
 
 /// The displayed fields of a ClusterProvider.
@@ -175,9 +175,12 @@ impl Snapshot {
     }
 }
 
+/// The labels of each namespace.
+pub(crate) type NamespaceLabels = BTreeMap<String, BTreeMap<String, String>>;
+
 /// Cluster counts by provider and by Purpose.
 #[derive(Default)]
-struct ClusterCounts {
+pub(crate) struct ClusterCounts {
     clusters_by_provider: BTreeMap<String, usize>,
     purposes: BTreeMap<String, PurposeCounts>,
 }
@@ -192,7 +195,7 @@ struct PurposeCounts {
 }
 
 impl ClusterCounts {
-    fn new<'a>(clusters: impl Iterator<Item = &'a ClusterSummary>) -> Self {
+    pub(crate) fn new<'a>(clusters: impl Iterator<Item = &'a ClusterSummary>) -> Self {
         let mut counted = ClusterCounts::default();
         for cluster in clusters {
             *counted.clusters_by_provider.entry(cluster.provider.clone()).or_default() += 1;
@@ -206,6 +209,27 @@ impl ClusterCounts {
             }
         }
         counted
+    }
+
+    /// Returns whether the labels of namespaces affect [`ClusterCounts::by_purpose`].
+    pub(crate) fn needs_labels(&self, purposes: &[Purpose]) -> bool {
+        let mut selective = purposes.iter().filter(|purpose| purpose.spec.allowed_namespaces.is_some());
+        selective.any(|purpose| self.purposes.get(&purpose.name_any()).is_some_and(|counts| !counts.manual.is_empty()))
+    }
+
+    /// Counts the Clusters that count against each Purpose's `maxClusters`, and its spares.
+    pub(crate) fn by_purpose(&self, purposes: &[Purpose], labels: &NamespaceLabels) -> BTreeMap<String, (usize, usize)> {
+        let (none, unlabelled) = (PurposeCounts::default(), BTreeMap::new());
+        let count = |purpose: &Purpose| {
+            let totals = self.purposes.get(&purpose.name_any()).unwrap_or(&none);
+            let counts = |namespace: &str| {
+                counts_against(&purpose.spec, namespace, true, labels.get(namespace).unwrap_or(&unlabelled))
+            };
+            let manual: usize =
+                totals.manual.iter().filter(|(namespace, _)| counts(namespace)).map(|(_, count)| count).sum();
+            (purpose.name_any(), (totals.scheduled + manual, totals.spares))
+        };
+        purposes.iter().map(count).collect()
     }
 }
 
@@ -258,7 +282,7 @@ impl Lister<'_> {
         }
     }
 
-    /// Counts each Purpose's spares and the Clusters that count against its `maxClusters`.
+    /// Counts each Purpose's Clusters and spares.
     ///
     /// Lists namespace labels only if they affect the count, and returns `None` if that list is forbidden.
     async fn count(
@@ -266,27 +290,13 @@ impl Lister<'_> {
         purposes: &[Purpose],
         counted: &ClusterCounts,
     ) -> anyhow::Result<Option<BTreeMap<String, (usize, usize)>>> {
-        let none = PurposeCounts::default();
-        let counts_for = |purpose: &Purpose| counted.purposes.get(&purpose.name_any()).unwrap_or(&none);
-        let selects =
-            |purpose: &&Purpose| purpose.spec.allowed_namespaces.is_some() && !counts_for(purpose).manual.is_empty();
-        let mut labels: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
-        if purposes.iter().any(|purpose| selects(&purpose)) {
+        let mut labels = NamespaceLabels::new();
+        if counted.needs_labels(purposes) {
             let row = |namespace: PartialObjectMeta<Namespace>| (namespace.name_any(), namespace.labels().clone());
             let Some((rows, _)) = self.list::<Namespace, _, _>(None, "", row).await? else { return Ok(None) };
             labels.extend(rows);
         }
-        let unlabelled = BTreeMap::new();
-        let count = |purpose: &Purpose| {
-            let totals = counts_for(purpose);
-            let counts = |namespace: &str| {
-                counts_against(&purpose.spec, namespace, true, labels.get(namespace).unwrap_or(&unlabelled))
-            };
-            let manual: usize =
-                totals.manual.iter().filter(|(namespace, _)| counts(namespace)).map(|(_, count)| count).sum();
-            (purpose.name_any(), (totals.scheduled + manual, totals.spares))
-        };
-        Ok(Some(purposes.iter().map(count).collect()))
+        Ok(Some(counted.by_purpose(purposes, &labels)))
     }
 }
 
@@ -295,7 +305,7 @@ impl ClusterSummary {
         self.name.split_once('/').map_or("", |(namespace, _)| namespace)
     }
 
-    fn new(cluster: &Cluster) -> Self {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
         let live = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
         let status = cluster.status.clone().unwrap_or_default();
         let running = status.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone());
@@ -340,7 +350,7 @@ fn health(cluster: &Cluster) -> &'static str {
 }
 
 impl PurposeSummary {
-    fn new(purpose: &Purpose, counts: Option<&BTreeMap<String, (usize, usize)>>) -> Self {
+    pub(crate) fn new(purpose: &Purpose, counts: Option<&BTreeMap<String, (usize, usize)>>) -> Self {
         let number = |value: Option<i32>| value.and_then(|value| usize::try_from(value).ok());
         let status = purpose.status.clone().unwrap_or_default();
         let reported = |value: Option<i64>| value.and_then(|value| usize::try_from(value).ok());
@@ -360,7 +370,7 @@ impl PurposeSummary {
 
 impl RequestSummary {
     /// Returns `None` for granted requests, which are only counted.
-    fn new(request: ClusterRequest) -> Option<Self> {
+    pub(crate) fn new(request: ClusterRequest) -> Option<Self> {
         let status = request.status.clone().unwrap_or_default();
         if status.status == Some(Verdict::Granted) {
             return None;

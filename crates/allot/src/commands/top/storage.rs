@@ -13,7 +13,7 @@ use crate::cli::{SortBy, Top};
 use crate::{client, output};
 
 /// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
-pub(super) async fn read(client: &Client) -> anyhow::Result<Option<UsageReport>> {
+pub(crate) async fn read(client: &Client) -> anyhow::Result<Option<UsageReport>> {
     let mut text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
     if text.is_none() {
         let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
@@ -74,7 +74,7 @@ pub(super) fn table(report: &UsageReport, arguments: &Top) -> Table {
 }
 
 /// Formats bytes with a binary suffix and at most one decimal, such as `1.5Mi`.
-fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     let power = (bytes.max(1).ilog2() / 10).min(4);
     let number = format!("{:.1}", bytes as f64 / (1u64 << (10 * power)) as f64);
     format!("{}{}", number.trim_end_matches(".0"), ["", "Ki", "Mi", "Gi", "Ti"][power as usize])

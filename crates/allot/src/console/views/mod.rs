@@ -2,7 +2,7 @@
 //!
 //! A view only reads. It runs again when a kind that it read changes, and every few seconds.
 
-mod access;
+pub(super) mod access;
 pub(super) mod cluster;
 pub(super) mod clusters;
 pub(super) mod new_request;

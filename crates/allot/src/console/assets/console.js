@@ -1,0 +1,416 @@
+// Shows the views that the server renders, keeps them up to date, and submits actions.
+//
+// The server's markup uses these attributes:
+//   data-key      identifies an element across updates
+//   data-keep     marks an element whose content this script owns
+//   data-param    binds an input to a query parameter
+//   data-action   posts a form to an action
+//   data-preview  posts the form to an action on every edit, and shows the result in its `.preview`
+//   data-dialog, data-close, data-copy, data-shortcut
+
+/** @typedef {{title: string, html: string, identity: string, stale: boolean}} Update */
+/** @typedef {{html?: string, message?: string, location?: string, download?: {name: string, text: string}}} Reply */
+
+const RETRY_INTERVAL_MS = 1000;
+const TYPING_DELAY_MS = 150;
+const TOAST_DURATION_MS = 8000;
+
+const main = element("#main", HTMLElement);
+const search = element("#search", HTMLInputElement);
+// The server escapes all text. This policy is the only way from a string to markup.
+const policy = window.trustedTypes?.createPolicy("console", { createHTML: (html) => html });
+
+let stream = new AbortController();
+let previewRequest = new AbortController();
+/** The path of the view in `main`, or null if `main` shows none. @type {string | null} */
+let shownPath = null;
+/** @type {Map<string, number>} */
+const timers = new Map();
+
+/**
+ * Returns an element that must exist.
+ * @template {Element} T
+ * @param {string} selector
+ * @param {new () => T} type
+ * @param {ParentNode} root
+ */
+function element(selector, type, root = document) {
+  const found = root.querySelector(selector);
+  if (!(found instanceof type)) throw new Error(`the page has no ${selector}`);
+  return found;
+}
+
+/**
+ * Runs `task` after a delay, and cancels the previous task with that name.
+ * @param {string} name
+ * @param {number} delay
+ * @param {() => unknown} task
+ */
+function debounce(name, delay, task) {
+  window.clearTimeout(timers.get(name));
+  timers.set(name, window.setTimeout(task, delay));
+}
+
+// Updating the document
+
+/** @param {string} html */
+function parse(html) {
+  const template = document.createElement("template");
+  template.innerHTML = /** @type {string} */ (policy?.createHTML(html) ?? html);
+  return template.content;
+}
+
+/**
+ * Returns the identity of a node among its siblings.
+ * @param {Node} node
+ */
+function keyOf(node) {
+  if (!(node instanceof Element)) return node.nodeName;
+  const source = node.matches("tr, li") ? (node.querySelector("[data-key], a") ?? node) : node;
+  const link = source === node ? null : source.getAttribute("href");
+  const key = source.getAttribute("id") ?? source.getAttribute("data-key") ?? link ?? node.classList.item(0);
+  return `${node.nodeName} ${key ?? ""}`;
+}
+
+/**
+ * Makes the children of `target` equal to those of `source`. Reusing nodes preserves focus, typed text and scrolling.
+ * @param {Node} target
+ * @param {Node} source
+ */
+function patchChildren(target, source) {
+  const unused = Map.groupBy([...target.childNodes], keyOf);
+  const nodes = [...source.childNodes].map((wanted) => {
+    const existing = unused.get(keyOf(wanted))?.shift();
+    if (existing) patch(existing, wanted);
+    return existing ?? wanted;
+  });
+  for (const node of [...unused.values()].flat()) node.remove();
+  let next = target.firstChild;
+  for (const node of nodes) {
+    // Moving a node would take away its focus and close its dialog, so its siblings move instead.
+    if (node === next || node.contains(document.activeElement)) next = node.nextSibling;
+    else target.insertBefore(node, next);
+  }
+}
+
+/**
+ * @param {Node} target
+ * @param {Node} source
+ */
+function patch(target, source) {
+  if (!(target instanceof Element && source instanceof Element)) {
+    if (target.nodeValue !== source.nodeValue) target.nodeValue = source.nodeValue;
+    return;
+  }
+  // An open dialog confirms an action on the object as the user saw it.
+  if (target.matches("[data-keep], dialog[open]")) return;
+  for (const name of new Set([...target.getAttributeNames(), ...source.getAttributeNames()])) {
+    const value = source.getAttribute(name);
+    if (name === "open" || name === "disabled" || value === target.getAttribute(name)) continue;
+    if (value === null) target.removeAttribute(name);
+    else target.setAttribute(name, value);
+  }
+  if (target instanceof HTMLInputElement && target.dataset.param && target !== document.activeElement) {
+    target.value = target.defaultValue;
+  }
+  patchChildren(target, source);
+}
+
+/** @param {Update} update */
+function show(update) {
+  const isFirst = shownPath === null;
+  if (shownPath === location.pathname) {
+    patchChildren(main, parse(update.html));
+  } else {
+    main.replaceChildren(parse(update.html));
+    window.scrollTo(0, 0);
+    if (!isFirst && document.activeElement !== search) main.focus({ preventScroll: true });
+  }
+  shownPath = location.pathname;
+  main.removeAttribute("aria-busy");
+  document.title = `${update.title} · Allotment`;
+  patchChildren(element("#identity", HTMLElement), parse(update.identity));
+  setConnection(update.stale ? "Platform unreachable" : "Live", update.stale ? "warning" : "good");
+  const form = main.querySelector("form:has(.preview:empty)");
+  if (form instanceof HTMLFormElement) void preview(form);
+}
+
+/**
+ * @param {string} text
+ * @param {"good" | "warning" | "bad"} tone
+ */
+function setConnection(text, tone) {
+  const badge = element("#connection", HTMLElement);
+  badge.className = `badge ${tone}`;
+  if (badge.textContent !== text) badge.textContent = text;
+}
+
+/** @param {string} message */
+function toast(message) {
+  const box = element("#toast", HTMLElement);
+  box.textContent = message;
+  debounce("toast", TOAST_DURATION_MS, () => box.replaceChildren());
+}
+
+// Talking to the server
+
+/**
+ * @param {string} path
+ * @param {RequestInit} options
+ */
+function call(path, options) {
+  return fetch(`/api${path}`, { ...options, headers: { authorization: `Bearer ${localStorage.getItem("token") ?? ""}` } });
+}
+
+/** Shows the view at the current URL, and reconnects until another view replaces it. */
+async function watch() {
+  stream.abort();
+  stream = new AbortController();
+  const { signal } = stream;
+  while (!signal.aborted) {
+    try {
+      const response = await call(`/views${location.pathname}${location.search}`, { signal });
+      if (response.status === 401) return lock();
+      if (response.body) await readEvents(response.body, show);
+    } catch (error) {
+      // A network error is a TypeError.
+      if (!signal.aborted && !(error instanceof TypeError)) throw error;
+    }
+    if (signal.aborted) return;
+    setConnection("Console stopped", "bad");
+    await new Promise((resolve) => setTimeout(resolve, RETRY_INTERVAL_MS));
+  }
+}
+
+/**
+ * Reads server-sent events. EventSource cannot send the token.
+ * @param {ReadableStream<Uint8Array>} body
+ * @param {(update: Update) => void} onUpdate
+ */
+async function readEvents(body, onUpdate) {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  let rest = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const events = (rest + decoder.decode(chunk.value, { stream: true })).split("\n\n");
+    rest = events.pop() ?? "";
+    const latest = events.findLast((event) => event.startsWith("data: "));
+    if (latest) onUpdate(JSON.parse(latest.slice("data: ".length)));
+  }
+}
+
+function lock() {
+  shownPath = null;
+  main.replaceChildren(element("#locked", HTMLTemplateElement).content.cloneNode(true));
+  main.removeAttribute("aria-busy");
+  element("#identity", HTMLElement).replaceChildren();
+  setConnection("Signed out", "bad");
+}
+
+/**
+ * @param {string} action
+ * @param {HTMLFormElement} form
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<Reply>}
+ */
+async function post(action, form, signal = null) {
+  const body = JSON.stringify(Object.fromEntries(new FormData(form)));
+  const response = await call(`/actions/${action}`, { method: "POST", body, signal });
+  if (response.headers.get("content-type") !== "application/json") throw new Error(await response.text());
+  return response.json();
+}
+
+/** @param {HTMLFormElement} form */
+async function preview(form) {
+  previewRequest.abort();
+  previewRequest = new AbortController();
+  const { signal } = previewRequest;
+  const output = element(".preview", HTMLElement, form);
+  try {
+    const reply = await post(element("[data-preview]", HTMLElement, form).dataset.preview ?? "", form, signal);
+    patchChildren(output, parse(reply.html ?? ""));
+  } catch {
+    if (!signal.aborted) output.replaceChildren();
+  }
+}
+
+/** @param {HTMLFormElement} form */
+async function submit(form) {
+  const button = element("[type=submit]", HTMLButtonElement, form);
+  const outcome = element(".outcome", HTMLElement, form);
+  button.disabled = true;
+  outcome.replaceChildren();
+  try {
+    const reply = await post(form.dataset.action ?? "", form);
+    if (reply.html) {
+      outcome.replaceChildren(parse(reply.html));
+      // An update may have removed the dialog together with its object.
+      if (!outcome.checkVisibility()) toast(outcome.lastElementChild?.lastElementChild?.textContent ?? "");
+      return;
+    }
+    form.closest("dialog")?.close();
+    if (reply.download) save(reply.download);
+    if (reply.message) toast(reply.message);
+    if (reply.location) navigate(reply.location);
+  } catch (error) {
+    outcome.textContent = `The console did not respond: ${error instanceof Error ? error.message : ""}`;
+  } finally {
+    button.disabled = false;
+  }
+}
+
+/** @param {{name: string, text: string}} file */
+function save(file) {
+  const href = URL.createObjectURL(new Blob([file.text], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: file.name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), TOAST_DURATION_MS);
+}
+
+// Navigation
+
+/**
+ * @param {string | URL} url
+ * @param {boolean} replace
+ */
+function navigate(url, replace = false) {
+  history[replace ? "replaceState" : "pushState"](null, "", url);
+  load();
+}
+
+function load() {
+  const token = new URLSearchParams(location.hash.slice(1)).get("token");
+  if (token) {
+    localStorage.setItem("token", token);
+    history.replaceState(null, "", location.pathname + location.search);
+  }
+  for (const timer of ["search", "filter", "preview"]) window.clearTimeout(timers.get(timer));
+  const section = `/${location.pathname.split("/")[1] ?? ""}`;
+  for (const link of document.querySelectorAll("[data-shortcut]")) {
+    link.ariaCurrent = link.getAttribute("href") === section ? "page" : null;
+    if (link.ariaCurrent) link.parentElement?.scrollTo({ left: link instanceof HTMLElement ? link.offsetLeft - 48 : 0 });
+  }
+  if (document.activeElement !== search) {
+    search.value = section === "/search" ? (new URLSearchParams(location.search).get("q") ?? "") : "";
+  }
+  main.setAttribute("aria-busy", "true");
+  void watch();
+}
+
+function runSearch() {
+  navigate(`/search?${new URLSearchParams({ q: search.value })}`, location.pathname === "/search");
+}
+
+/** @param {HTMLInputElement} input */
+function setParameter(input) {
+  const url = new URL(location.href);
+  url.searchParams.delete("page");
+  url.searchParams.set(input.dataset.param ?? "", input.value);
+  navigate(url, true);
+}
+
+/** @param {1 | -1} step */
+function focusRow(step) {
+  const controls = [...main.querySelectorAll("tbody tr")].flatMap((row) => row.querySelector("a, button") ?? []);
+  const current = controls.findIndex((control) => control.closest("tr")?.contains(document.activeElement));
+  const next = controls[Math.max(current + step, 0)];
+  if (next instanceof HTMLElement) next.focus();
+}
+
+function switchTheme() {
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const theme = (localStorage.getItem("theme") ?? system) === "dark" ? "light" : "dark";
+  if (theme === system) localStorage.removeItem("theme");
+  else localStorage.setItem("theme", theme);
+  applyTheme();
+}
+
+function applyTheme() {
+  document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "system";
+}
+
+/** @param {string} id */
+function openDialog(id) {
+  element(`#${CSS.escape(id)}`, HTMLDialogElement).showModal();
+}
+
+/** @param {Element} command */
+async function copy(command) {
+  const code = element("code", HTMLElement, command);
+  getSelection()?.selectAllChildren(code);
+  // The clipboard needs a secure context. Elsewhere, the user copies the selection.
+  if (!window.isSecureContext) return;
+  await navigator.clipboard.writeText(code.textContent ?? "");
+  toast("Copied the command.");
+}
+
+// Events
+
+document.addEventListener("click", (event) => {
+  const target = event.target instanceof Element ? event.target.closest("a, button") : null;
+  if (!target) return;
+  const [href, dialog] = [target.getAttribute("href"), target.getAttribute("data-dialog")];
+  if (href?.startsWith("/") && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+    event.preventDefault();
+    navigate(href);
+  } else if (dialog) openDialog(dialog);
+  else if (target.matches("[data-close]")) target.closest("dialog")?.close();
+  else if (target.matches("[data-copy]") && target.parentElement) void copy(target.parentElement);
+  else if (target.matches("#theme")) switchTheme();
+});
+
+document.addEventListener("input", ({ target }) => {
+  if (target === search) {
+    debounce("search", TYPING_DELAY_MS, runSearch);
+  } else if (target instanceof HTMLInputElement && target.dataset.param) {
+    debounce("filter", TYPING_DELAY_MS, () => setParameter(target));
+  } else if (target instanceof Element) {
+    const form = target.closest("[data-preview]")?.closest("form");
+    if (form) debounce("preview", TYPING_DELAY_MS, () => preview(form));
+  }
+});
+
+document.addEventListener("submit", (event) => {
+  event.preventDefault();
+  if (event.target === search.form) runSearch();
+  else if (event.target instanceof HTMLFormElement) void submit(event.target);
+});
+
+/** @type {Record<string, () => void>} */
+const SHORTCUTS = {
+  "/": () => search.select(),
+  "?": () => openDialog("shortcuts"),
+  j: () => focusRow(1),
+  k: () => focusRow(-1),
+  n: () => navigate("/requests/new"),
+  t: switchTheme,
+};
+let previousKey = "";
+
+document.addEventListener("keydown", (event) => {
+  const isAfterG = previousKey === "g";
+  previousKey = "";
+  if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]")) return;
+  if (event.target instanceof Element && event.target.matches("input, select")) {
+    if (event.key !== "Escape") return;
+    event.preventDefault();
+    return main.focus({ preventScroll: true });
+  }
+  previousKey = event.key;
+  const href = document.querySelector(`[data-shortcut="${CSS.escape(event.key)}"]`)?.getAttribute("href");
+  const shortcut = isAfterG && href ? () => navigate(href) : SHORTCUTS[event.key];
+  if (!shortcut) return;
+  event.preventDefault();
+  shortcut();
+});
+
+// A browser opens only six connections to the console, so a hidden tab gives up its stream.
+document.addEventListener("visibilitychange", () => (document.hidden ? stream.abort() : void watch()));
+
+// Another tab has received a new token or switched the theme.
+window.addEventListener("storage", () => {
+  applyTheme();
+  if (!document.hidden) void watch();
+});
+
+window.addEventListener("popstate", load);
+applyTheme();
+load();
