@@ -140,7 +140,7 @@ fn watch(console: Rc<Console>, location: Location) -> Events {
 async fn perform(console: Rc<Console>, action: String, body: Incoming) -> Result<actions::Reply, Problem> {
     let invalid = |cause: &dyn std::fmt::Display| Problem::Invalid(format!("cannot read the arguments: {cause}"));
     let body = Limited::new(body, MAX_BODY_BYTES).collect().await.map_err(|error| invalid(&error))?;
-    let form = serde_json::from_slice(&body.to_bytes()).map_err(|error| invalid(&error))?;
+    let form: actions::Form = serde_json::from_slice(&body.to_bytes()).map_err(|error| invalid(&error))?;
     // An action with several writes finishes even if the browser leaves.
     let task = spawn_local(async move { Box::pin(actions::perform(&console, &action, &form)).await });
     task.await.map_err(|error| Problem::Failed(error.to_string()))?

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use allotment_api::reasons::Verdict;
+use allotment_core::catalog::{self, Catalog};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 
 use super::requests::new_button;
-use super::summaries::{self, AccessRow, ClusterRow, RequestRow};
+use super::summaries::{self, AccessRow, ClusterRow, ProfileRow, RequestRow};
+use crate::commands::models::version_name;
 use crate::commands::top::rows::{Usage, health_rank, usage};
 use crate::commands::top::snapshot::PurposeSummary;
 use crate::console::cache::Objects;
@@ -167,11 +169,26 @@ async fn expiring(
         let subject = links::cluster(&key.namespace, &key.name);
         all.push(Expiry { at, subject, event: "The idle cluster is deleted".to_owned() });
     }
+    all.extend(expiring_profile_versions(cx, until).await.unwrap_or_default());
     if all.is_empty() {
-        return ui::empty("Nothing that you can read expires soon", "This covers access and idle clusters.");
+        let hint = "This covers the access, idle clusters and cloud profile versions that you can read.";
+        return ui::empty("Nothing expires soon", hint);
     }
     all.sort_by_key(|expiry| expiry.at);
     let (page, pager) = ui::paged_by(cx, "expiring", &all, MAX_ROWS);
     let rows = page.iter().map(|expiry| cells![expiry.subject, expiry.event, ui::time(cx, Some(expiry.at))]);
     html! { (ui::table(&["Object", "Event", "When"], rows)) (pager) }
+}
+
+/// Returns the expiring versions of the CloudProfiles. Private profiles are many, and left to their own view.
+async fn expiring_profile_versions(cx: &Context, until: Timestamp) -> Result<Vec<Expiry>, Problem> {
+    let mut all = Vec::new();
+    for ProfileRow(profile) in cx.list::<ProfileRow>().await?.iter() {
+        let versions = catalog::expiring(&Catalog::default(), &profile.parent, cx.now, until);
+        all.extend(versions.iter().filter(|version| !version.expired).filter_map(|version| {
+            let (at, subject) = (version.expires.as_ref()?.at()?, links::profile("", &version.cloud_profile));
+            Some(Expiry { at, subject, event: format!("{} expires", version_name(version)) })
+        }));
+    }
+    Ok(all)
 }

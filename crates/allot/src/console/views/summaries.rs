@@ -1,8 +1,10 @@
 //! The cached forms of the kinds that have many objects. They wrap the models of `allot top`.
 
+use allotment_api::catalog::CloudProfile;
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, DeletionPolicy, ObjectRef, Purpose};
+use allotment_core::catalog::IndexedCloudProfile;
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::duration::Duration;
@@ -144,6 +146,16 @@ impl Cached for AccessRow {
 impl AccessRow {
     pub(super) fn is_granted(&self) -> bool {
         self.state == Verdict::Granted.as_str()
+    }
+}
+
+pub(super) struct ProfileRow(pub(super) IndexedCloudProfile);
+
+impl Cached for ProfileRow {
+    type Object = CloudProfile;
+
+    fn from_object(profile: CloudProfile) -> Self {
+        ProfileRow(IndexedCloudProfile::new(profile))
     }
 }
 
