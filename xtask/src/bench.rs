@@ -42,6 +42,7 @@ const END_TO_END: &[&str] = &[
     "operators",
     "files",
     "landscape",
+    "console",
 ];
 
 /// The benchmarks that are examples of a library: the name, the example and its arguments.

@@ -4,6 +4,7 @@ mod artifacts;
 mod assets;
 mod bench;
 mod clients;
+mod console;
 mod e2e;
 mod edges;
 mod envtest;
@@ -64,6 +65,12 @@ enum Task {
         /// Run only this script from tests/clients; repeatable
         #[arg(long)]
         only: Vec<String>,
+    },
+    /// Lint the console's script and test the console in Chromium
+    Console {
+        /// Save every view under target/screenshots, and update the README's screenshot
+        #[arg(long)]
+        screenshots: bool,
     },
     /// Run a controller-runtime test suite against `allot envtest`
     Envtest {
@@ -128,6 +135,7 @@ fn main() -> Result<()> {
         Task::Golden { only, tenant, update: false } if !only.is_empty() => golden::show(&only, tenant),
         Task::Golden { update, .. } => golden::check(update),
         Task::Clients { only } => clients::check(&only),
+        Task::Console { screenshots } => console::lint().and_then(|()| console::test(screenshots)),
         Task::Envtest { reference } => envtest::check(reference),
         Task::Faults { soak } => faults::check(soak),
         Task::Live { arguments } => live::run_live(arguments),

@@ -6,7 +6,9 @@ use anyhow::Result;
 
 use crate::npm::{OIDC, Package};
 use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
-use crate::{artifacts, assets, clients, e2e, edges, envtest, faults, generate, golden, live, node, openapi, tidy};
+use crate::{
+    artifacts, assets, clients, console, e2e, edges, envtest, faults, generate, golden, live, node, openapi, tidy,
+};
 
 /// Runs the checks that need only a Rust toolchain.
 pub(crate) fn quick() -> Result<()> {
@@ -28,6 +30,7 @@ pub(crate) fn full(soak: bool) -> Result<()> {
     let programs = || {
         step("Kubernetes programs", || assets::kubernetes().map(drop))?;
         step("envtest suite", || envtest::SUITE.build().map(drop))?;
+        step("browser", || console::install().map(drop))?;
         if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
     };
     concurrently(programs, build)?;
@@ -59,6 +62,7 @@ fn clippy() -> Result<()> {
 fn lints() -> Result<()> {
     clippy()?;
     step("Go lints", || all([envtest::SUITE.lint(), faults::SUITE.lint()]))?;
+    step("JavaScript lints", console::lint)?;
     // This also checks that the libraries compile without the features that only tests enable.
     step("docs", || {
         run(low_priority_cargo()
@@ -93,6 +97,7 @@ fn tests_with_kubernetes(soak: bool) -> Result<()> {
     all([
         step("clients", || clients::check(&[])),
         step("CEL comparison", || live::run_live(["cel"])),
+        step("console", || console::test(false)),
         step("envtest", || envtest::check(false)),
         step("faults", || faults::check(soak)),
         step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded)),

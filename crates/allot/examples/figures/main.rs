@@ -6,6 +6,7 @@
 mod api;
 mod apply;
 mod catalog;
+mod console;
 mod create;
 mod envtest;
 mod files;
@@ -68,6 +69,7 @@ async fn main() -> Result<()> {
         "api" => api::embedded(binary).await,
         "etcd" => api::on_etcd(binary).await,
         "apply" => apply::run(binary).await,
+        "console" => console::run(binary).await,
         "create" => create::create(binary).await,
         "files" => files::run(binary),
         "fleet" => fleet::run(binary).await,

@@ -55,7 +55,8 @@ impl Guard {
     /// Rejects requests that another website caused, and returns the reason.
     pub(super) fn check_origin(&self, method: &Method, headers: &HeaderMap) -> Result<(), &'static str> {
         let host = headers.get(HOST).and_then(|host| host.to_str().ok()).filter(|host| self.is_own_host(host));
-        let host = host.ok_or("the Host header does not name the console; open the URL that `allot console` printed")?;
+        let host =
+            host.ok_or("the Host header does not name the console; open the URL that `allot console` printed")?;
         match headers.get(ORIGIN) {
             Some(origin) if origin.as_bytes() == format!("http://{host}").as_bytes() => Ok(()),
             None if method == Method::GET => Ok(()),

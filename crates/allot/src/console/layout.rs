@@ -142,7 +142,12 @@ pub(super) fn update(console: &Console, view: View, reads: &Reads) -> Update {
         strong { (console.user.as_ref().unwrap_or(&console.platform.context)) }
         div.muted { (console.platform.server.trim_start_matches("https://")) }
     };
-    Update { title: page.title, html: main.into_string(), identity: identity.into_string(), stale: reads.stale.is_some() }
+    Update {
+        title: page.title,
+        html: main.into_string(),
+        identity: identity.into_string(),
+        stale: reads.stale.is_some(),
+    }
 }
 
 fn notices(reads: &Reads) -> Markup {

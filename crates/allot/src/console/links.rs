@@ -27,7 +27,8 @@ pub(super) fn profile(namespace: &str, name: &str) -> Markup {
 
 /// Links to `/SECTION/NAMESPACE/NAME`. The namespace of a cluster-scoped object is empty.
 pub(super) fn object(section: &[&str], namespace: &str, name: &str) -> Markup {
-    let segments: Vec<&str> = section.iter().copied().chain([namespace, name]).filter(|part| !part.is_empty()).collect();
+    let segments: Vec<&str> =
+        section.iter().copied().chain([namespace, name]).filter(|part| !part.is_empty()).collect();
     html! {
         a.object href=(url(&segments, &[])) {
             @if !namespace.is_empty() { span.muted { (namespace) "/" } wbr; }

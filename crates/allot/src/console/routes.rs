@@ -19,9 +19,24 @@ pub(super) const SECTIONS: [Section; 7] = [
     Section { path: "/", label: "Overview", key: 'o', icon: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z" },
     Section { path: "/requests", label: "Requests", key: 'r', icon: "M4 13l3-8h10l3 8v6H4zM4 13h5l1 2h4l1-2h5" },
     Section { path: "/clusters", label: "Clusters", key: 'c', icon: "M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10" },
-    Section { path: "/control-planes", label: "Control planes", key: 'n', icon: "M4 4h16v6H4zM4 14h16v6H4zM8 7h1M8 17h1" },
-    Section { path: "/placement", label: "Placement", key: 'p', icon: "M3 10h5v4H3zM16 4h5v4h-5zM16 16h5v4h-5zM8 12h4M16 6h-4v12h4" },
-    Section { path: "/profiles", label: "Cloud profiles", key: 'f', icon: "M12 4l9 4-9 4-9-4zM3 12l9 4 9-4M3 16l9 4 9-4" },
+    Section {
+        path: "/control-planes",
+        label: "Control planes",
+        key: 'n',
+        icon: "M4 4h16v6H4zM4 14h16v6H4zM8 7h1M8 17h1",
+    },
+    Section {
+        path: "/placement",
+        label: "Placement",
+        key: 'p',
+        icon: "M3 10h5v4H3zM16 4h5v4h-5zM16 16h5v4h-5zM8 12h4M16 6h-4v12h4",
+    },
+    Section {
+        path: "/profiles",
+        label: "Cloud profiles",
+        key: 'f',
+        icon: "M12 4l9 4-9 4-9-4zM3 12l9 4 9-4M3 16l9 4 9-4",
+    },
     Section { path: "/releases", label: "Releases", key: 'e', icon: "M4 4h8l8 8-8 8-8-8zM8 8h1" },
 ];
 

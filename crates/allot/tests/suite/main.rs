@@ -14,6 +14,7 @@ mod catalog_admission;
 mod catalog_apply;
 mod children;
 mod commands;
+mod console;
 mod contract;
 mod controlplanes;
 mod create_cluster;

@@ -4,8 +4,8 @@ use allotment_api::controlplanes::{CommonStatus, Component, ComponentKind, Membe
 use allotment_controllers::controlplanes::transfer::component_api;
 use allotment_core::controlplanes::cluster_name;
 use allotment_core::controlplanes::ownership::owning_control_plane;
-use kube::api::ObjectMeta;
 use kube::ResourceExt;
+use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
 use crate::cli::{ExplainFormat, ExplainNcp, Target};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use allotment_api::catalog::{CachedProfile, CloudProfile, Stored};
 use allotment_core::catalog::{
     CachedShoot, Catalog, Expiring, IndexedCloudProfile, ProfileKey, Rendered, expire_private_profile, expiring,
-    render,    used_versions,
+    render, used_versions,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::time;

@@ -117,8 +117,12 @@ impl<'a, R: Reader> VisibleState<'a, R> {
     }
 
     async fn read_shoots_in(&mut self, namespace: Option<&str>) -> Result<bool> {
-        let list =
-            listing::list_with::<Stored<Shoot>, Stored<Shoot>, _>(self.reader.platform(), namespace, ShootEntry::from, drop);
+        let list = listing::list_with::<Stored<Shoot>, Stored<Shoot>, _>(
+            self.reader.platform(),
+            namespace,
+            ShootEntry::from,
+            drop,
+        );
         let Some(shoots) = unless_forbidden(list.await)? else { return Ok(false) };
         shoots.into_iter().for_each(|shoot| self.snapshot.set_shoot(&shoot.key.clone(), Some(Arc::new(shoot))));
         Ok(true)

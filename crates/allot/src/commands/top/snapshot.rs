@@ -218,7 +218,11 @@ impl ClusterCounts {
     }
 
     /// Counts the Clusters that count against each Purpose's `maxClusters`, and its spares.
-    pub(crate) fn by_purpose(&self, purposes: &[Purpose], labels: &NamespaceLabels) -> BTreeMap<String, (usize, usize)> {
+    pub(crate) fn by_purpose(
+        &self,
+        purposes: &[Purpose],
+        labels: &NamespaceLabels,
+    ) -> BTreeMap<String, (usize, usize)> {
         let (none, unlabelled) = (PurposeCounts::default(), BTreeMap::new());
         let count = |purpose: &Purpose| {
             let totals = self.purposes.get(&purpose.name_any()).unwrap_or(&none);

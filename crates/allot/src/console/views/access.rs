@@ -33,7 +33,8 @@ pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) 
             (None, None) => html! { "When revoked" },
             (ends, _) => ui::time(cx, ends),
         };
-        let actions = html! { div.row { @if access.is_granted() { (download(cx, key, access)) } (revoke(key, access)) } };
+        let actions =
+            html! { div.row { @if access.is_granted() { (download(cx, key, access)) } (revoke(key, access)) } };
         cells![name, access.requested_by, role, state, until, actions]
     });
     html! { (ui::table(&["Access", "Requested by", "Role", "Status", "Ends", "Actions"], rows)) (pager) }

@@ -134,7 +134,8 @@ fn capacity(
             div.muted.small { @if purpose.dedicated { "dedicated" } @else { "shared" } }
         };
         let meter = purpose.clusters.map_or_else(ui::none, |clusters| ui::meter(clusters, purpose.max_clusters));
-        let spares = html! { @if purpose.warm > 0 { (count(purpose.spares)) " / " (purpose.warm) } @else { (ui::none()) } };
+        let spares =
+            html! { @if purpose.warm > 0 { (count(purpose.spares)) " / " (purpose.warm) } @else { (ui::none()) } };
         // A count over some Clusters would understate the usage.
         let tenants = count(clusters.filter(|all| all.is_complete).map(|_| used.tenants));
         cells![name, meter, spares, tenants, count(requests.map(|_| used.waiting))]

@@ -16,11 +16,8 @@ use crate::console::ui::{self, Button, Page, Tone, View, cells};
 
 pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let request = cx.get_complete::<RequestRow>(namespace, name).await?;
-    let (grant, clusters, access) = tokio::join!(
-        cx.fetch::<ClusterRequestGrant>(namespace, name),
-        cx.list::<ClusterRow>(),
-        cx.list::<AccessRow>()
-    );
+    let (grant, clusters, access) =
+        tokio::join!(cx.fetch::<ClusterRequestGrant>(namespace, name), cx.list::<ClusterRow>(), cx.list::<AccessRow>());
     let (key, grant) = (ObjectKey::new(namespace, name), grant.ok().map(|grant| grant.spec));
     let (spec, status) = (&request.spec, request.status.clone().unwrap_or_default());
     let (state, verdict) = (get::status(&request), status.status.unwrap_or(Verdict::Pending));
