@@ -69,7 +69,10 @@ async function checkAccessibility(page) {
   if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
   /** @type {axe.AxeResults} */
   const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'], preload: false })");
-  assert.deepEqual(violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${page.url()} ${id}: ${html}`)), []);
+  assert.deepEqual(
+    violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${page.url()} ${id}: ${html}`)),
+    [],
+  );
 }
 
 /**
@@ -79,7 +82,10 @@ async function checkAccessibility(page) {
  */
 async function requestLifecycle(page, namespace) {
   const purpose = `for-${namespace}`;
-  await platform.apply("Purpose", purpose, { dedicated: true, allowedNamespaces: { matchLabels: { approved: "true" } } });
+  await platform.apply("Purpose", purpose, {
+    dedicated: true,
+    allowedNamespaces: { matchLabels: { approved: "true" } },
+  });
   await page.getByRole("link", { name: "Request a cluster" }).first().click();
   await page.getByLabel("Name", { exact: true }).fill("app");
   await page.getByLabel("Namespace").fill(namespace);
@@ -144,7 +150,8 @@ test("every view is accessible in both themes, and fits a narrow screen", async 
       for (const width of [1280, 390]) {
         await page.emulateMedia({ colorScheme });
         await page.setViewportSize({ width, height: 900 });
-        if (directory) await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
+        if (directory)
+          await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
         assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${view} at ${width}`);
         // Colors do not depend on the width, so two of the four combinations cover everything.
         if ((colorScheme === "light") === (width === 1280)) await checkAccessibility(page);
@@ -178,9 +185,22 @@ test("hostile text stays text", async () => {
   };
   const permissions = [{ rules: [{ apiGroups: [""], resources: ["configmaps"], verbs: ["get"] }] }];
   const access = { requestRef: { name: "ledger" }, permissions };
-  const manifest = { apiVersion: "cluster.openmcp.cloud/v1", kind: "AccessRequest", metadata: { name: "odd" }, spec: access };
-  await platform.run("KUBECTL", ["create", "-n", "payments", "-f", "-", "--as", HOSTILE, "--as-group", "system:masters"], JSON.stringify(manifest));
-  for (const view of ["/requests/payments/ledger", `/search?q=${encodeURIComponent(HOSTILE)}`, `/clusters/a/${encodeURIComponent(HOSTILE)}`]) {
+  const manifest = {
+    apiVersion: "cluster.openmcp.cloud/v1",
+    kind: "AccessRequest",
+    metadata: { name: "odd" },
+    spec: access,
+  };
+  await platform.run(
+    "KUBECTL",
+    ["create", "-n", "payments", "-f", "-", "--as", HOSTILE, "--as-group", "system:masters"],
+    JSON.stringify(manifest),
+  );
+  for (const view of [
+    "/requests/payments/ledger",
+    `/search?q=${encodeURIComponent(HOSTILE)}`,
+    `/clusters/a/${encodeURIComponent(HOSTILE)}`,
+  ]) {
     await page.goto(view);
     await check();
   }

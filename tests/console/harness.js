@@ -67,7 +67,8 @@ export async function openPage(browser, url) {
   const errors = [];
   page.on("pageerror", (error) => errors.push(error.message));
   page.on("console", (message) => {
-    if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) errors.push(message.text());
+    if (message.type() === "error" && !message.text().startsWith("Failed to load resource"))
+      errors.push(message.text());
   });
   page.on("request", (request) => {
     if (new URL(request.url()).origin !== new URL(url).origin) errors.push(`request to ${request.url()}`);
@@ -128,7 +129,9 @@ export class Platform {
   run(name, args, input = "") {
     const options = { cwd: ROOT, env: { ...this.env, KUBECONFIG: this.kubeconfig } };
     return new Promise((resolve, reject) => {
-      const child = execFile(program(name), args, options, (error, stdout) => (error ? reject(error) : resolve(stdout)));
+      const child = execFile(program(name), args, options, (error, stdout) =>
+        error ? reject(error) : resolve(stdout),
+      );
       // The program may exit without reading its input.
       child.stdin?.on("error", () => {}).end(input);
     });
@@ -148,7 +151,11 @@ export class Platform {
   apply(kind, key, spec) {
     const [name, namespace] = key.split("/").reverse();
     const apiVersion = `cluster.openmcp.cloud/${kind === "AccessRequest" ? "v1" : "v1alpha1"}`;
-    return this.run("KUBECTL", ["apply", "-f", "-"], JSON.stringify({ apiVersion, kind, metadata: { name, namespace }, spec }));
+    return this.run(
+      "KUBECTL",
+      ["apply", "-f", "-"],
+      JSON.stringify({ apiVersion, kind, metadata: { name, namespace }, spec }),
+    );
   }
 
   /**
@@ -158,7 +165,15 @@ export class Platform {
   async createTenant(namespace) {
     await this.kubectl("create", "namespace", namespace);
     await this.kubectl("create", "serviceaccount", "dev", "-n", namespace);
-    await this.kubectl("create", "rolebinding", "dev", "-n", namespace, "--clusterrole=edit", `--serviceaccount=${namespace}:dev`);
+    await this.kubectl(
+      "create",
+      "rolebinding",
+      "dev",
+      "-n",
+      namespace,
+      "--clusterrole=edit",
+      `--serviceaccount=${namespace}:dev`,
+    );
     const config = JSON.parse(await this.kubectl("config", "view", "--raw", "--minify", "-o", "json"));
     config.users[0].user = { token: (await this.kubectl("create", "token", "dev", "-n", namespace)).trim() };
     config.contexts[0].context.namespace = namespace;

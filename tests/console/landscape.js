@@ -7,11 +7,16 @@ import { ROOT, eventually } from "./harness.js";
 
 /** @param {import("./harness.js").Platform} platform */
 export async function populate(platform) {
-  for (const namespace of ["payments", "storefront", "team-green"]) await platform.kubectl("create", "namespace", namespace);
+  for (const namespace of ["payments", "storefront", "team-green"])
+    await platform.kubectl("create", "namespace", namespace);
   const files = ["projects/garden", "projects/projects", "catalog/central", "catalog/longer", "control-planes/demo"];
   await platform.kubectl("apply", ...files.flatMap((file) => ["-f", `examples/${file}.yaml`]));
   const fleet = await readFile(path.join(ROOT, "examples/fleet/hosted.yaml"), "utf8");
-  await platform.run("KUBECTL", ["apply", "-f", "-"], fleet.replaceAll("PAYLOAD", path.join(ROOT, "examples/fleet/payload")));
+  await platform.run(
+    "KUBECTL",
+    ["apply", "-f", "-"],
+    fleet.replaceAll("PAYLOAD", path.join(ROOT, "examples/fleet/payload")),
+  );
   await eventually(() => platform.kubectl("apply", "-n", "garden-records", "-f", "examples/projects/shoot.yaml"));
 
   await platform.apply("Purpose", "preview", { dedicated: false, maxTenants: 2, maxClusters: 1 });
@@ -27,9 +32,19 @@ export async function populate(platform) {
   }
   await platform.apply("ClusterRequest", "storefront/redesign", { purposes: ["preview"] });
   await platform.apply("ClusterRequest", "payments/legacy", { purposes: ["mcp"], kubernetes: { version: "1.19" } });
-  for (const [key, reason] of Object.entries({ "storefront/redesign": "MaxClustersReached", "payments/legacy": "VersionNotOffered" })) {
+  for (const [key, reason] of Object.entries({
+    "storefront/redesign": "MaxClustersReached",
+    "payments/legacy": "VersionNotOffered",
+  })) {
     const [namespace = "", name = ""] = key.split("/");
-    await platform.kubectl("wait", "-n", namespace, `clusterrequest/${name}`, `--for=jsonpath={.status.reason}=${reason}`, "--timeout=60s");
+    await platform.kubectl(
+      "wait",
+      "-n",
+      namespace,
+      `clusterrequest/${name}`,
+      `--for=jsonpath={.status.reason}=${reason}`,
+      "--timeout=60s",
+    );
   }
 }
 

@@ -155,7 +155,7 @@ fn notices(reads: &Reads) -> Markup {
     let more = reads.undecodable.len() - names.len();
     html! {
         @if let Some(cause) = &reads.stale {
-            div id="stale" { (ui::notice(Tone::Warning, "This page may be out of date", html! { (cause) "; retrying" })) }
+            div id="stale" { (ui::notice(Tone::Warning, "This page may be out of date", format!("{cause}; retrying"))) }
         }
         @if !names.is_empty() {
             div id="undecodable" {

@@ -91,7 +91,7 @@ pub(super) fn table(headings: &[&str], rows: impl IntoIterator<Item = Vec<Markup
             thead { tr { @for heading in headings { th scope="col" { (heading) } } } }
             tbody {
                 @for row in rows {
-                    tr { @for (heading, cell) in headings.iter().zip(row) { td data-label=(heading) { div { (cell) } } } }
+                    tr { @for (label, cell) in headings.iter().zip(row) { td data-label=(label) { div { (cell) } } } }
                 }
             }
         }

@@ -159,7 +159,10 @@ function toast(message) {
  * @param {RequestInit} options
  */
 function call(path, options) {
-  return fetch(`/api${path}`, { ...options, headers: { authorization: `Bearer ${localStorage.getItem("token") ?? ""}` } });
+  return fetch(`/api${path}`, {
+    ...options,
+    headers: { authorization: `Bearer ${localStorage.getItem("token") ?? ""}` },
+  });
 }
 
 /** Shows the view at the current URL, and reconnects until another view replaces it. */
@@ -286,7 +289,8 @@ function load() {
   const section = `/${location.pathname.split("/")[1] ?? ""}`;
   for (const link of document.querySelectorAll("[data-shortcut]")) {
     link.ariaCurrent = link.getAttribute("href") === section ? "page" : null;
-    if (link.ariaCurrent) link.parentElement?.scrollTo({ left: link instanceof HTMLElement ? link.offsetLeft - 48 : 0 });
+    if (link.ariaCurrent)
+      link.parentElement?.scrollTo({ left: link instanceof HTMLElement ? link.offsetLeft - 48 : 0 });
   }
   if (document.activeElement !== search) {
     search.value = section === "/search" ? (new URLSearchParams(location.search).get("q") ?? "") : "";

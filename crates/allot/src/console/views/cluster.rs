@@ -43,7 +43,8 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
         (ui::card("Tenants", tenants(cx, &cluster)))
         (ui::card("Access", ui::or_problem(&access, |all| {
             let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
-            let rows: Vec<_> = all.entries().filter(|(_, it)| it.cluster.as_ref() == Some(&key) && is_current(it)).collect();
+            let named = all.entries().filter(|(_, access)| access.cluster.as_ref() == Some(&key));
+            let rows: Vec<_> = named.filter(|(_, access)| is_current(access)).collect();
             access::table(cx, &rows, "Tenants request access on the pages of their requests.")
         })))
         @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }

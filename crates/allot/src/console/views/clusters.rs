@@ -63,7 +63,7 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
                 (ui::empty("No clusters yet", html! {
                     p {
                         "The platform creates clusters for requests."
-                        @if !clusters.is_complete { " Shared clusters in other namespaces appear only on their requests." }
+                        @if !clusters.is_complete { " A shared cluster appears only on your request." }
                     }
                     (new_button())
                 }))

@@ -92,7 +92,8 @@ pub(in crate::console) fn preview(result: &Result<Preview, Problem>, command: &[
             @match result {
                 Ok(preview) => {
                     @let tone = summaries::tone(preview.verdict.unwrap_or(Verdict::Pending).as_str());
-                    (ui::notice(tone, &format!("This request {}", preview.summary), preview.message.as_deref().unwrap_or_default()))
+                    @let message = preview.message.as_deref().unwrap_or_default();
+                    (ui::notice(tone, &format!("This request {}", preview.summary), message))
                     @if let Some(reason) = &preview.prefix {
                         (ui::notice(Tone::Warning, "The prefix would not be honored", reason))
                     }

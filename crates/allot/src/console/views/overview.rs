@@ -28,9 +28,10 @@ pub(in crate::console) async fn show(cx: &Context) -> View {
         tokio::join!(cx.list::<RequestRow>(), cx.list::<ClusterRow>(), cx.list::<AccessRow>());
     let purposes = summaries::purposes(cx, clusters.as_ref().ok()).await;
     let expiring = expiring(cx, &clusters, &access).await;
+    let waiting = ui::or_problem(&requests, |requests| waiting(cx, requests));
     let body = html! {
         (stats(requests.as_ref().ok(), clusters.as_ref().ok()))
-        (ui::card_with("Pending and denied requests", by_reason(requests.as_ref().ok()), ui::or_problem(&requests, |requests| waiting(cx, requests))))
+        (ui::card_with("Pending and denied requests", by_reason(requests.as_ref().ok()), waiting))
         div.columns {
             (ui::card("Capacity per Purpose", ui::or_problem(&purposes, |purposes| {
                 capacity(cx, purposes, clusters.as_ref().ok(), requests.as_ref().ok())

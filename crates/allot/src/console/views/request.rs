@@ -77,7 +77,9 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
 pub(super) fn remedies(rejections: &Rejections) -> Markup {
     html! {
         ul.remedies {
-            @for (reason, remedy) in &rejections.remedies { li { (ui::badge(Tone::Neutral, reason)) span { (remedy) } } }
+            @for (reason, remedy) in &rejections.remedies {
+                li { (ui::badge(Tone::Neutral, reason)) span { (remedy) } }
+            }
         }
     }
 }

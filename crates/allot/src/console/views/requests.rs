@@ -32,7 +32,10 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
         div.card {
             div.toolbar { (ui::tabs(cx, "status", &tabs)) (ui::filter(cx, "Filter requests")) }
             @if requests.iter().next().is_none() {
-                (ui::empty("No requests yet", html! { p { "A request gets your team a shared or dedicated cluster." } (new_button()) }))
+                (ui::empty("No requests yet", html! {
+                    p { "A request gets your team a shared or dedicated cluster." }
+                    (new_button())
+                }))
             } @else if page.is_empty() {
                 (ui::empty("No requests match", "Change the filter or select another status."))
             } @else {
