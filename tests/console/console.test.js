@@ -14,6 +14,19 @@ import { populate, views } from "./landscape.js";
 /** @typedef {import("playwright-core").Page} Page */
 
 const HOSTILE = `</td><img/src=x/onerror=alert(1)><script>alert("x")</script>`;
+/** The rules whose result depends on the theme or the width. */
+const VISUAL_RULES = ["color-contrast", "scrollable-region-focusable"];
+/** @typedef {{colorScheme: "light" | "dark", width: number, rules?: string[]}} Variant */
+/** @type {Variant[]} */
+const VARIANTS = [
+  { colorScheme: "light", width: 1280 },
+  { colorScheme: "dark", width: 390, rules: VISUAL_RULES },
+];
+/** @type {Variant[]} */
+const SCREENSHOT_VARIANTS = [
+  { colorScheme: "light", width: 390, rules: VISUAL_RULES },
+  { colorScheme: "dark", width: 1280, rules: VISUAL_RULES },
+];
 
 const platform = await Platform.create();
 const browser = await launchBrowser();
@@ -64,11 +77,16 @@ async function confirm(page, label, command) {
   await page.getByRole("dialog").getByRole("button", { name: label }).click();
 }
 
-/** @param {Page} page */
-async function checkAccessibility(page) {
+/**
+ * Runs axe with all its default rules, or only with `rules`.
+ * @param {Page} page
+ * @param {string[]} [rules]
+ */
+async function checkAccessibility(page, rules) {
   if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
-  /** @type {axe.AxeResults} */
-  const { violations } = await page.evaluate("axe.run({ resultTypes: ['violations'], preload: false })");
+  const options = JSON.stringify({ resultTypes: ["violations"], preload: false, runOnly: rules });
+  /** @type {axe.Result[]} */
+  const violations = await page.evaluate(`axe.run(${options}).then((results) => results.violations)`);
   assert.deepEqual(
     violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${page.url()} ${id}: ${html}`)),
     [],
@@ -100,9 +118,11 @@ async function requestLifecycle(page, namespace) {
   await page.waitForURL(`/requests/${namespace}/app`);
   await see(page, "ClusterRequest in namespace");
   await see(page, "Denied: NamespaceNotAllowed");
-  const shown = await page.locator(".notice > div, .remedies span").allTextContents();
-  const printed = await platform.run("ALLOT", ["explain", "request", "app", "-n", namespace]);
-  assert.ok(shown.length >= 3 && shown.every((text) => printed.includes(text)), `${shown}\n${printed}`);
+  await eventually(async () => {
+    const shown = await page.locator(".notice > div, .remedies span").allTextContents();
+    const printed = await platform.run("ALLOT", ["explain", "request", "app", "-n", namespace]);
+    assert.ok(shown.length >= 3 && shown.every((text) => printed.includes(text)), `${shown}\n${printed}`);
+  });
 
   await platform.kubectl("label", "namespace", namespace, "approved=true");
   await see(page.locator(".page-header"), "Ready");
@@ -142,20 +162,23 @@ async function requestLifecycle(page, namespace) {
 test("every view is accessible in both themes, and fits a narrow screen", async () => {
   const page = await open();
   const directory = process.env.SCREENSHOTS;
+  const variants = directory ? [...VARIANTS, ...SCREENSHOT_VARIANTS] : VARIANTS;
   for (const [name, view] of Object.entries(await views(platform))) {
-    await page.goto(view);
-    await page.locator("main:not([aria-busy], :has(.columns .preview:empty))").waitFor();
+    // Staying in the document saves loading axe again.
+    await page.evaluate((url) => {
+      history.pushState(null, "", url);
+      dispatchEvent(new PopStateEvent("popstate"));
+    }, view);
+    await page.locator("main:not([aria-busy], :has(.preview:empty))").waitFor();
     assert.deepEqual(await page.locator(".problem").allTextContents(), [], view);
-    for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
-      for (const width of [1280, 390]) {
-        await page.emulateMedia({ colorScheme });
-        await page.setViewportSize({ width, height: 900 });
-        if (directory)
-          await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
-        assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${view} at ${width}`);
-        // Colors do not depend on the width, so two of the four combinations cover everything.
-        if ((colorScheme === "light") === (width === 1280)) await checkAccessibility(page);
+    for (const { colorScheme, width, rules } of variants) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 900 });
+      if (directory) {
+        await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
       }
+      assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${view} at ${width}`);
+      await checkAccessibility(page, rules);
     }
   }
 });
@@ -212,7 +235,7 @@ test("hostile text stays text", async () => {
 test("the keyboard navigates, searches and switches the theme", async () => {
   const page = await open();
   await page.keyboard.type("gc");
-  await page.getByRole("heading", { name: "Clusters" }).waitFor();
+  await page.getByRole("heading", { name: "Clusters", exact: true }).waitFor();
   await page.keyboard.type("/legacy");
   await see(page, "1 result for");
   for (const key of ["Escape", "j", "Enter"]) await page.keyboard.press(key);

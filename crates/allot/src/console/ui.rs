@@ -244,7 +244,7 @@ pub(super) fn labels(labels: &BTreeMap<String, String>) -> Markup {
     if labels.is_empty() {
         return none();
     }
-    html! { @for (key, value) in labels { div.small { (key) "=" (value) } } }
+    html! { div.row { @for (key, value) in labels { code.label { (key) "=" (value) } } } }
 }
 
 /// Renders a button that opens a dialog, whose form posts to an action. `id` must be unique on the page.

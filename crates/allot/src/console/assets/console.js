@@ -102,8 +102,9 @@ function patch(target, source) {
     if (target.nodeValue !== source.nodeValue) target.nodeValue = source.nodeValue;
     return;
   }
-  // An open dialog confirms an action on the object as the user saw it.
+  // An open dialog confirms an action on the object as the user saw it. A closed one starts over.
   if (target.matches("[data-keep], dialog[open]")) return;
+  if (target.matches("dialog")) target.replaceChildren();
   for (const name of new Set([...target.getAttributeNames(), ...source.getAttributeNames()])) {
     const value = source.getAttribute(name);
     if (name === "open" || name === "disabled" || value === target.getAttribute(name)) continue;
@@ -113,7 +114,10 @@ function patch(target, source) {
   if (target instanceof HTMLInputElement && target.dataset.param && target !== document.activeElement) {
     target.value = target.defaultValue;
   }
+  // A new first option arrives selected, and would replace the user's choice.
+  const choice = target instanceof HTMLSelectElement ? target.selectedOptions.item(0) : null;
   patchChildren(target, source);
+  if (choice) choice.selected = true;
 }
 
 /** @param {Update} update */
