@@ -38,6 +38,7 @@ pub(super) struct VisibleState<'a, R> {
     pub(super) is_complete: bool,
     /// The inputs that the user cannot read.
     pub(super) unseen: Vec<String>,
+    lacks_bindings: bool,
 }
 
 /// A view and the inputs that it lacks.
@@ -45,7 +46,10 @@ pub(super) struct VisibleState<'a, R> {
 pub(crate) struct Report<T> {
     #[serde(flatten)]
     pub(crate) view: T,
-    pub(crate) unseen: Vec<String>,
+    unseen: Vec<String>,
+    /// Whether SeedBindings are among them. If so, a Seed may be in reach or out of reach despite the view.
+    #[serde(skip)]
+    pub(crate) lacks_bindings: bool,
 }
 
 impl Scope {
@@ -57,7 +61,7 @@ impl Scope {
 impl<'a, R: Reader> VisibleState<'a, R> {
     /// Reads the Seeds and the policy.
     pub(super) async fn read(reader: &'a R, scope: Scope) -> Result<Self, ListError> {
-        let mut state = VisibleState { reader, snapshot: Snapshot::default(), is_complete: true, unseen: Vec::new() };
+        let mut state = VisibleState { reader, snapshot: Snapshot::default(), is_complete: true, unseen: Vec::new(), lacks_bindings: false };
         for seed in reader.list::<Seed>(None, PAGE_SIZE).await? {
             state.snapshot.set_seed(&seed.name_any(), Some(Arc::new(seed)));
         }
@@ -113,7 +117,7 @@ impl<'a, R: Reader> VisibleState<'a, R> {
     /// Notes the unseen inputs, and attaches them to a view.
     pub(super) fn report<T>(self, view: T) -> Report<T> {
         self.unseen.iter().for_each(|input| self.reader.note(&format!("note: you cannot read {input}")));
-        Report { view, unseen: self.unseen }
+        Report { view, unseen: self.unseen, lacks_bindings: self.lacks_bindings }
     }
 
     async fn read_shoots_in(&mut self, namespace: Option<&str>) -> Result<bool> {
@@ -153,7 +157,10 @@ impl<'a, R: Reader> VisibleState<'a, R> {
         for namespace in namespaces.iter().filter(|namespace| namespace.starts_with(GARDEN_NAMESPACE)) {
             match self.list::<SeedBinding>(Some(namespace)).await? {
                 Some(bindings) => bindings.iter().for_each(|binding| self.add_binding(binding, &mut known)),
-                None => self.unseen.push(format!("the SeedBindings in namespace {namespace}")),
+                None => {
+                    self.unseen.push(format!("the SeedBindings in namespace {namespace}"));
+                    self.lacks_bindings = true;
+                }
             }
         }
         known.iter().for_each(|(name, group)| self.snapshot.policy.assume_group(name, group));

@@ -1,23 +1,21 @@
 //! One control plane, as `allot explain ncp` and `allot certs` describe it.
 
-use std::marker::PhantomData;
-
 use allotment_api::controlplanes::{
-    Component, NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd, names,
+    Component, NestedAPIServer, NestedControllerManager, NestedEtcd, names,
 };
 use allotment_core::controlplanes::cluster_name;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
+use kube::core::PartialObjectMeta;
 use maud::{Markup, html};
 
 use super::control_planes::{ControlPlaneSummary, phase_badge};
 use super::lists;
 use super::reader::CacheReader;
 use crate::commands::models::{
-    Object, SecretSummary, is_outdated, manager, member_state, not_ready, phase, read_certificates, read_components,
+    SecretSummary, is_outdated, manager, member_state, not_ready, phase, read_certificates, read_components,
     requested_version,
 };
-use crate::console::cache::Cached;
 use crate::console::context::Context;
 use crate::console::ui::{self, Page, Tone, View, cells};
 use crate::output::counted;
@@ -26,28 +24,16 @@ use crate::output::counted;
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(14 * 24);
 const OUTDATED: &str = "The latest spec has not been reconciled yet.";
 
-/// A cached form without content, for a kind whose changes only trigger a rendering.
-struct Trigger<K>(PhantomData<K>);
-
-impl<K: Object> Cached for Trigger<K> {
-    type Object = K;
-
-    fn from_object(_: K) -> Self {
-        Trigger(PhantomData)
-    }
-}
-
 pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
-    // Without the permission to watch, the page is still refreshed periodically.
-    let _ = futures::join!(
-        cx.list_in::<ControlPlaneSummary>(namespace),
-        cx.list_in::<Trigger<NestedEtcd>>(namespace),
-        cx.list_in::<Trigger<NestedAPIServer>>(namespace),
-        cx.list_in::<Trigger<NestedControllerManager>>(namespace),
+    // These watches only trigger the next rendering. Without them, the periodic refresh shows the changes.
+    let _ = tokio::join!(
+        cx.list_in::<PartialObjectMeta<NestedEtcd>>(namespace),
+        cx.list_in::<PartialObjectMeta<NestedAPIServer>>(namespace),
+        cx.list_in::<PartialObjectMeta<NestedControllerManager>>(namespace),
     );
-    let (ncp, reader) = (cx.fetch::<NestedControlPlane>(namespace, name).await?, CacheReader::new(cx));
+    let (ncp, reader) = (cx.get_complete::<ControlPlaneSummary>(namespace, name).await?, CacheReader::new(cx));
     let (components, secrets) =
-        futures::join!(read_components(&reader, &ncp), read_certificates(&cx.platform.client, &ncp));
+        tokio::join!(read_components(&reader, &ncp), read_certificates(&cx.platform.client, &ncp));
     let (components, status) = (components?, ncp.status.clone().unwrap_or_default().common);
     let endpoint = ncp.spec.control_plane_endpoint.as_ref().map(|endpoint| html! { code { (endpoint.url()) } });
     let mut facts = vec![

@@ -42,11 +42,11 @@ struct Node {
     lines: Vec<(String, String)>,
 }
 
-/// Renders the picture. `is_certain` is false if there may be SeedBindings that the user cannot read.
-pub(super) fn render(rows: &[Row<'_>], seeds: &[SeedSummary], is_certain: bool) -> Markup {
+/// Renders the picture. Rows of the same group must be adjacent.
+pub(super) fn render(rows: &[Row<'_>], seeds: &[SeedSummary]) -> Markup {
     let mut projects: Vec<Node> = Vec::new();
     for row in rows {
-        projects.push(Node { y: next_y(&projects), ..Node::of_projects(row, is_certain) });
+        projects.push(Node { y: next_y(&projects), ..Node::of_projects(row) });
     }
     let (groups, seeds) = (group_nodes(rows, &projects), seed_nodes(rows, &projects, seeds));
     let height = projects.iter().chain(seeds.iter().map(|(node, _)| node)).map(Node::bottom).max().unwrap_or(TOP) + 1;
@@ -128,7 +128,7 @@ impl Node {
         Node { column, y: TOP, height: (lines.len() + 1) * LINE_HEIGHT + 2 * PADDING, tone, title, lines }
     }
 
-    fn of_projects(row: &Row<'_>, is_certain: bool) -> Self {
+    fn of_projects(row: &Row<'_>) -> Self {
         let plain = |text: &str| (text.to_owned(), String::new());
         let (title, mut lines) = match row.projects[..] {
             [] => ("Outside any project".to_owned(), Vec::new()),
@@ -136,13 +136,12 @@ impl Node {
             _ => (counted(row.projects.len(), "project"), truncated(row.projects.iter().copied().map(plain).collect())),
         };
         lines.extend(bindings(row, "Project").as_deref().map(plain));
-        let (tone, remark) = match (row.reach.seeds.len(), is_certain) {
-            (0, _) => (Tone::Bad, "no Seed in reach".to_owned()),
-            (count, false) => (Tone::Neutral, format!("at most {}", counted(count, "Seed"))),
-            (count, true) if row.reach.sources.is_empty() => (Tone::Neutral, counted(count, "Seed") + " in reach"),
-            (count, true) => (Tone::Info, counted(count, "Seed") + " in reach"),
+        let tone = match (row.reach.seeds.is_empty(), row.reach.sources.is_empty()) {
+            (true, _) => Tone::Bad,
+            (false, true) => Tone::Neutral,
+            (false, false) => Tone::Info,
         };
-        lines.push(plain(&remark));
+        lines.push(plain(&format!("{} in reach", counted(row.reach.seeds.len(), "Seed"))));
         Node::new(PROJECTS, tone, title, lines)
     }
 

@@ -62,16 +62,19 @@ fn projects_view(cx: &Context, map: &MapReport) -> Markup {
     if all_seeds.is_empty() {
         return ui::empty("No Seeds", "An operator must register a Seed before Shoots can be placed.");
     }
-    let is_certain = map.report.unseen.is_empty();
+    if map.report.lacks_bindings {
+        return unknown_reach();
+    }
+    let projects = ProjectLinks::new(map);
     let (page, _) = ui::paged(cx, "page", &rows);
-    let headings = ["Projects", "Group", "SeedBindings", if is_certain { "Can reach" } else { "May reach" }, "Excluded"];
+    let headings = ["Projects", "Group", "SeedBindings", "Can reach", "Excluded"];
     let empty = lists::empty(cx, "No projects", "This group has no projects.");
     html! {
-        @if !page.is_empty() { (diagram::render(&page[..page.len().min(MAX_ROWS)], all_seeds, is_certain)) }
+        @if !page.is_empty() { (diagram::render(&page[..page.len().min(MAX_ROWS)], all_seeds)) }
         @if rows.len() > MAX_ROWS {
             p.pad.small.muted { "The picture shows the first rows of the table. Use the filter to see others." }
         }
-        (lists::table(cx, "page", &rows, &headings, |row| table_row(cx, map, row), empty))
+        (lists::table(cx, "page", &rows, &headings, |row| table_row(cx, map, &projects, row), empty))
     }
 }
 
@@ -96,7 +99,7 @@ fn rows<'a>(cx: &Context, map: &'a MapReport) -> Vec<Row<'a>> {
     rows
 }
 
-fn table_row(cx: &Context, map: &MapReport, Row { group, projects, reach }: &Row<'_>) -> Vec<Markup> {
+fn table_row(cx: &Context, map: &MapReport, links: &ProjectLinks<'_>, Row { group, projects, reach }: &Row<'_>) -> Vec<Markup> {
     let seed_links = |names: &[String]| lists::inline(names, |name| seeds::link(cx, name));
     let unknown = html! { span.muted { "none visible" } };
     let (shown, others) = reach.excluded.split_at(reach.excluded.len().min(MAX_EXCLUSIONS));
@@ -108,25 +111,36 @@ fn table_row(cx: &Context, map: &MapReport, Row { group, projects, reach }: &Row
         }
     };
     cells![
-        project_names(map, projects),
+        links.render(projects),
         html! { @if group.is_none() && !map.is_complete { (unknown) } @else { (lists::optional(*group)) } },
-        html! {
-            @if reach.sources.is_empty() && !map.report.unseen.is_empty() { (unknown) }
-            @else { (lists::inline(&reach.sources, |source| html! { (source.to_string()) })) }
-        },
+        lists::inline(&reach.sources, |source| html! { (source.to_string()) }),
         html! { @if reach.seeds.is_empty() { (ui::badge(Tone::Bad, "No Seed")) } @else { (seed_links(&reach.seeds)) } },
         excluded,
     ]
 }
 
-/// Renders the first few projects, with links to their Shoots.
-pub(super) fn project_names(map: &MapReport, projects: &[impl AsRef<str>]) -> Markup {
-    let link = |project: &str| {
-        let namespace = map.policy.projects().find(|(name, _)| *name == project).map_or("", |(_, namespace)| namespace);
-        html! { a.object href=(url(&["placement"], &[("namespace", namespace), ("view", "shoots")])) { (project) } }
-    };
-    match projects {
-        [] => html! { "Outside any project" },
-        _ => lists::inline(projects, |project| link(project.as_ref())),
+/// Renders the placeholder for a map that would be a guess.
+pub(super) fn unknown_reach() -> Markup {
+    ui::empty("The reach is unknown", "SeedBindings decide which Seeds a project can reach, and you cannot read them.")
+}
+
+/// The namespace of each project, for links to its Shoots.
+pub(super) struct ProjectLinks<'a>(BTreeMap<&'a str, &'a str>);
+
+impl<'a> ProjectLinks<'a> {
+    pub(super) fn new(map: &'a MapReport) -> Self {
+        ProjectLinks(map.policy.projects().collect())
+    }
+
+    /// Renders the first few projects.
+    pub(super) fn render(&self, projects: &[impl AsRef<str>]) -> Markup {
+        let link = |project: &str| {
+            let query = [("namespace", self.0.get(project).copied().unwrap_or_default()), ("view", "shoots")];
+            html! { a.object href=(url(&["placement"], &query)) { (project) } }
+        };
+        match projects {
+            [] => html! { "Outside any project" },
+            _ => lists::inline(projects, |project| link(project.as_ref())),
+        }
     }
 }

@@ -62,7 +62,7 @@ impl Stage {
     }
 
     /// Returns the value of the query parameter `state`, the label and the color.
-    fn look(self) -> (&'static str, &'static str, Tone) {
+    fn appearance(self) -> (&'static str, &'static str, Tone) {
         match self {
             Stage::Failed => ("failed", "Failed", Tone::Bad),
             Stage::Updating => ("updating", "Updating", Tone::Info),
@@ -111,10 +111,10 @@ pub(in crate::console) async fn show(cx: &Context, provider: &str, config: &str)
     let mut clusters: Vec<_> = fleet.clusters.iter().filter(is_match).map(|it| (Stage::of(it), it)).collect();
     let mut tabs = vec![("", "All", clusters.len())];
     for stage in Stage::ALL {
-        let ((value, label, _), count) = (stage.look(), clusters.iter().filter(|(own, _)| *own == stage).count());
+        let ((value, label, _), count) = (stage.appearance(), clusters.iter().filter(|(own, _)| *own == stage).count());
         tabs.extend((count > 0 || cx.param("state") == value).then_some((value, label, count)));
     }
-    clusters.retain(|(stage, _)| ["", stage.look().0].contains(&cx.param("state")));
+    clusters.retain(|(stage, _)| ["", stage.appearance().0].contains(&cx.param("state")));
     clusters.sort_by_key(|(stage, _)| *stage);
     let table = lists::table(
         cx,
@@ -148,7 +148,7 @@ fn caveat(is_complete: bool) -> Markup {
 fn cluster_row(stage: Stage, cluster: &ClusterView) -> Vec<Markup> {
     cells![
         links::cluster(&cluster.namespace, &cluster.name),
-        ui::badge(stage.look().2, &cluster.reason),
+        ui::badge(stage.appearance().2, &cluster.reason),
         lists::optional(cluster.release.version.as_ref()),
         cluster.message,
         lists::optional(cluster.release.cluster_profile.as_ref()),
@@ -171,7 +171,7 @@ fn progress(fleet: &FleetView) -> Markup {
     let (mut segments, mut start) = (Vec::new(), 0);
     for stage in Stage::ALL.into_iter().rev() {
         let count = stage.count(fleet);
-        segments.extend((count > 0).then_some((stage.look(), start, count)));
+        segments.extend((count > 0).then_some((stage.appearance(), start, count)));
         start += count;
     }
     let path = ["releases", fleet.provider.as_str(), fleet.provider_config.as_str()];

@@ -3,7 +3,7 @@
 use allotment_core::placement::views::{Reach, SeedSummary};
 use maud::{Markup, html};
 
-use super::placement::project_names;
+use super::placement::{ProjectLinks, unknown_reach};
 use super::reader::CacheReader;
 use super::scope::Scope;
 use super::{lists, shoots};
@@ -31,16 +31,19 @@ pub(in crate::console) async fn show(cx: &Context, name: &str) -> View {
         ("Reserved by", lists::optional(summary.reserved_by.as_ref())),
         ("Taints", lists::inline(&seed.spec.taints, |taint| html! { (taint.key) })),
     ];
+    let projects = ProjectLinks::new(&map);
     let row = |reach: &Reach| {
         let exclusion = reach.excluded.iter().find(|exclusion| exclusion.seeds.iter().any(|seed| seed == name));
         let verdict = match exclusion {
             Some(exclusion) => ui::badge(Tone::Bad, exclusion.reason.as_str()),
-            None if map.report.unseen.is_empty() => ui::badge(Tone::Good, "In reach"),
-            None => ui::badge(Tone::Neutral, "Unknown"),
+            None => ui::badge(Tone::Good, "In reach"),
         };
-        cells![project_names(&map, &reach.projects), verdict, lists::optional(exclusion.map(|it| &it.cause))]
+        cells![projects.render(&reach.projects), verdict, lists::optional(exclusion.map(|it| &it.cause))]
     };
-    let reach = lists::table(cx, "projects", &map.report.view.reach, &["Projects", "Verdict", "Why"], row, html! {});
+    let reach = match map.report.lacks_bindings {
+        true => unknown_reach(),
+        false => lists::table(cx, "projects", &map.report.view.reach, &["Projects", "Verdict", "Why"], row, html! {}),
+    };
     let conditions = seed.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let body = html! {
         (reader.caveats())

@@ -1,6 +1,6 @@
 //! One Shoot, as `allot explain shoot` describes it.
 
-use allotment_api::catalog::{Shoot, Stored};
+use allotment_api::reasons::PlacementReason;
 use allotment_core::catalog::{Candidate, ProfileKey, ProfileKind, UsedEntry, Verdict};
 use allotment_core::placement::ShootEntry;
 use allotment_core::placement::views::{Outcome, SeedVerdict};
@@ -18,9 +18,7 @@ use crate::console::ui::{self, Page, Tone, View, cells};
 use crate::output::counted;
 
 pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
-    // The cache has only summaries. Its watch triggers the next rendering.
-    let _ = cx.list_in::<ShootSummary>(namespace).await;
-    let shoot = decoded("Shoot", &cx.fetch::<Stored<Shoot>>(namespace, name).await?)?;
+    let shoot = decoded("Shoot", &cx.get_complete::<ShootSummary>(namespace, name).await?)?;
     let reader = CacheReader::new(cx);
     let report = ShootReport::of_stored(&reader, namespace, shoot).await?;
     let entry = ShootEntry::from(report.shoot.clone());
@@ -31,7 +29,7 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
     };
     let body = html! {
         (reader.caveats())
-        @if let Some(placement) = &report.placement { (outcome(placement, &state)) }
+        @if let Some(placement) = &report.placement { (outcome(&report, placement, &state)) }
         @if let Some(deletion) = report.deletion() { (ui::notice(Tone::Warning, "Deletion", lists::sentence(&deletion))) }
         (ui::card("Details", details(cx, namespace, &report, &entry)))
         (ui::card_with("Seeds", if entry.seed.is_some() { "The other verdicts apply to a migration" } else { "" }, seeds))
@@ -50,10 +48,15 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
     Ok(Page::new(name, body).subtitle(format!("Shoot in {namespace}")).badges(badge).actions(map))
 }
 
+/// Returns whether the user can read the SeedBindings and the profile, which both restrict the Seeds.
+fn is_certain(report: &ShootReport, placement: &PlacementReport) -> bool {
+    !placement.lacks_bindings && report.root.is_some()
+}
+
 /// Renders the outcome. If inputs are missing, a pending Shoot gets the scheduler's message instead of a guess.
-fn outcome(placement: &PlacementReport, state: &ShootState) -> Markup {
+fn outcome(report: &ShootReport, placement: &PlacementReport, state: &ShootState) -> Markup {
     let is_computed = !matches!(placement.view.outcome, Outcome::Bound { .. } | Outcome::Delegated { .. });
-    let body = match is_computed && !placement.unseen.is_empty() {
+    let body = match is_computed && !is_certain(report, placement) {
         true => html! { "The scheduler reports: " (state.problem.as_deref().unwrap_or("nothing yet")) },
         false => html! {
             (lists::sentence(&placement.outcome()))
@@ -76,7 +79,7 @@ fn details(cx: &Context, namespace: &str, report: &ShootReport, entry: &ShootEnt
     }
     if let Some(placement) = &report.placement {
         let sources = &placement.view.sources;
-        if !sources.is_empty() || placement.unseen.is_empty() {
+        if !placement.lacks_bindings {
             facts.push(("SeedBindings", lists::inline(sources, |source| html! { (source.to_string()) })));
         }
         facts.push(("Strategy", html! { (format!("{:?}", placement.view.strategy)) }));
@@ -86,9 +89,11 @@ fn details(cx: &Context, namespace: &str, report: &ShootReport, entry: &ShootEnt
 }
 
 fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -> Markup {
-    // A SeedBinding or a profile that the user cannot read may exclude more Seeds.
-    let is_certain = placement.unseen.is_empty() && report.root.is_some();
+    let is_certain = is_certain(report, placement);
     let row = |SeedVerdict { seed, failures }: &SeedVerdict| {
+        // A binding that the user cannot read may reserve the Seed for this very project.
+        let is_known = |reason| !placement.lacks_bindings || reason != PlacementReason::SeedReserved;
+        let failures: Vec<_> = failures.iter().filter(|failure| is_known(failure.reason)).collect();
         let is_host = matches!(&placement.view.outcome, Outcome::Bound { seed: host } if *host == seed.name);
         let verdict = match (is_host, failures.is_empty(), is_certain) {
             (true, ..) => ui::badge(Tone::Good, "Bound"),
@@ -97,7 +102,7 @@ fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -
             (false, true, false) => ui::badge(Tone::Neutral, "Unknown"),
         };
         let reasons = html! {
-            @if failures.is_empty() && !is_host && !is_certain { "Passes the filters that you can read." }
+            @if failures.is_empty() && !is_host && !is_certain { "Depends on objects that you cannot read." }
             @for failure in failures {
                 div.finding {
                     strong { (failure.reason.as_str()) } " " (failure.cause)
