@@ -63,6 +63,16 @@ export async function views(platform) {
     "request-new": "/requests/new",
     clusters: "/clusters",
     cluster: `/clusters/${cluster}`,
+    "control-planes": "/control-planes",
+    "control-plane": "/control-planes/default/demo",
+    placement: "/placement",
+    seed: "/placement/seeds/paris",
+    shoot: "/placement/shoots/garden-records/app",
+    profiles: "/profiles?within=all",
+    profile: "/profiles/central",
+    "private-profile": "/profiles/team-green/own",
+    releases: "/releases",
+    fleet: "/releases/local/hosted",
     search: "/search?q=re",
   };
 }
