@@ -60,7 +60,7 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
         cx,
         "page",
         &shown,
-        &["Control plane", "Phase", "Version", "Runtime", "Waiting for", "Created"],
+        &["Control plane", "Phase", "Version", "Runtime", "Problem", "Created"],
         |(key, plane)| row(cx, key, plane),
         lists::empty(cx, "No control planes", hint),
     );

@@ -7,6 +7,8 @@ use crate::console::ui;
 
 /// Maximum number of items in a table cell.
 const MAX_ITEMS: usize = 6;
+/// Maximum number of items in a table cell with one item per line.
+const MAX_LINES: usize = 3;
 
 /// Renders one page of a table, or `empty`. The query parameter `param` selects the page.
 pub(super) fn table<T>(
@@ -40,6 +42,15 @@ pub(super) fn inline<T>(items: &[T], render: impl Fn(&T) -> Markup) -> Markup {
         @if items.is_empty() { (ui::none()) }
         @for (index, item) in items.iter().take(MAX_ITEMS).enumerate() { @if index > 0 { ", " } (render(item)) }
         @if items.len() > MAX_ITEMS { span.muted { " and " (items.len() - MAX_ITEMS) " more" } }
+    }
+}
+
+/// Renders the first few items below each other, and counts the rest.
+pub(super) fn stacked<T>(items: &[T], render: impl Fn(&T) -> Markup) -> Markup {
+    html! {
+        @if items.is_empty() { (ui::none()) }
+        @for item in items.iter().take(MAX_LINES) { div { (render(item)) } }
+        @if items.len() > MAX_LINES { div.muted { "and " (items.len() - MAX_LINES) " more" } }
     }
 }
 

@@ -103,9 +103,10 @@ fn table_row(cx: &Context, map: &MapReport, links: &ProjectLinks<'_>, Row { grou
     let seed_links = |names: &[String]| lists::inline(names, |name| seeds::link(cx, name));
     let unknown = html! { span.muted { "none visible" } };
     let (shown, others) = reach.excluded.split_at(reach.excluded.len().min(MAX_EXCLUSIONS));
+    let subject = |seeds: usize| if seeds == 1 { "It " } else { "Each " };
     let excluded = html! {
         @if shown.is_empty() { (ui::none()) }
-        @for exclusion in shown { div.finding { (seed_links(&exclusion.seeds)) div.small.muted { (exclusion.cause) } } }
+        @for exclusion in shown { div.finding { (seed_links(&exclusion.seeds)) div.small.muted { (subject(exclusion.seeds.len())) (exclusion.cause) } } }
         @if !others.is_empty() {
             span.muted { "and " (others.iter().map(|exclusion| exclusion.seeds.len()).sum::<usize>()) " more" }
         }

@@ -141,10 +141,10 @@ fn children(cx: &Context, view: &CatalogView, parent: &str) -> Markup {
 fn comparison_cards(cx: &Context, Comparison { differences, rendered, .. }: &Comparison) -> Markup {
     let conflict = |conflict: &Conflict| {
         let [parent, own] = [&conflict.parent_value, &conflict.child_value].map(|value| html! { code.path { (value) } });
-        cells![path(&conflict.path), conflict.reason, parent, own]
+        cells![html! { (path(&conflict.path)) div.small.muted { (conflict.reason) } }, parent, own]
     };
     let conflicts =
-        lists::table(cx, "conflicts", &rendered.conflicts, &["Path", "Reason", "Parent", "Here"], conflict, html! {});
+        lists::table(cx, "conflicts", &rendered.conflicts, &["Path", "Parent", "Here"], conflict, html! {});
     let faults = lists::table(
         cx,
         "faults",

@@ -38,19 +38,28 @@ pub(in crate::console) async fn show(cx: &Context, name: &str) -> View {
             Some(exclusion) => ui::badge(Tone::Bad, exclusion.reason.as_str()),
             None => ui::badge(Tone::Good, "In reach"),
         };
-        cells![projects.render(&reach.projects), verdict, lists::optional(exclusion.map(|it| &it.cause))]
+        cells![projects.render(&reach.projects), verdict, lists::optional(exclusion.map(|it| format!("The Seed {}", it.cause)))]
     };
     let reach = match map.report.lacks_bindings {
         true => unknown_reach(),
         false => lists::table(cx, "projects", &map.report.view.reach, &["Projects", "Verdict", "Why"], row, html! {}),
     };
     let conditions = seed.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    // The conditions of an externally managed Seed may have no transition time.
+    let conditions = lists::table(
+        cx,
+        "conditions",
+        conditions,
+        &["Condition", "Status", "Reason", "Message"],
+        |it| cells![it.type_, ui::badge(Tone::Neutral, &it.status), ui::text(&it.reason), ui::text(&it.message)],
+        ui::conditions(cx, &[]),
+    );
     let body = html! {
         (reader.caveats())
         (ui::card("Details", ui::facts(facts)))
         (ui::card("Projects", reach))
         (lists::card(html! { h2 { (scope.qualify("Shoots")) } (ui::filter(cx, "Filter Shoots")) }, shoots))
-        (ui::card("Conditions", ui::conditions(cx, conditions)))
+        (ui::card("Conditions", conditions))
         (scope.command(&["allot", "placement", "map"]))
     };
     Ok(Page::new(name, body).subtitle("Seed").badges(availability(summary)).actions(scope.switcher(cx)))

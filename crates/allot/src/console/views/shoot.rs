@@ -105,7 +105,7 @@ fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -
             @if failures.is_empty() && !is_host && !is_certain { "Depends on objects that you cannot read." }
             @for failure in failures {
                 div.finding {
-                    strong { (failure.reason.as_str()) } " " (failure.cause)
+                    strong { (failure.reason.as_str()) ":" } " the Seed " (failure.cause)
                     div.small.muted { (lists::sentence(&failure.remedy)) }
                 }
             }

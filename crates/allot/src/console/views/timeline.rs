@@ -70,10 +70,10 @@ fn row(cx: &Context, version: &Expiring, span: SignedDuration, are_shoots_visibl
                 }
             }
             td data-label="Profiles" {
-                div { (lists::inline(&version.profiles, |profile| links::profile(&profile.namespace, &profile.name))) }
+                div { (lists::stacked(&version.profiles, |profile| links::profile(&profile.namespace, &profile.name))) }
             }
             td data-label="Shoots" {
-                div { @if are_shoots_visible { (lists::inline(&version.shoots, shoot_link)) } @else { span.muted { "not visible" } } }
+                div { @if are_shoots_visible { (lists::stacked(&version.shoots, shoot_link)) } @else { span.muted { "not visible" } } }
             }
         }
     }
