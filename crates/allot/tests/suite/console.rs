@@ -1,5 +1,7 @@
 //! `allot console` over plain HTTP: its guards, its permissions and its actions. `tests/console` drives a browser.
 
+mod views;
+
 use std::path::Path;
 use std::process::Stdio;
 
