@@ -61,7 +61,13 @@ impl Scope {
 impl<'a, R: Reader> VisibleState<'a, R> {
     /// Reads the Seeds and the policy.
     pub(super) async fn read(reader: &'a R, scope: Scope) -> Result<Self, ListError> {
-        let mut state = VisibleState { reader, snapshot: Snapshot::default(), is_complete: true, unseen: Vec::new(), lacks_bindings: false };
+        let mut state = VisibleState {
+            reader,
+            snapshot: Snapshot::default(),
+            is_complete: true,
+            unseen: Vec::new(),
+            lacks_bindings: false,
+        };
         for seed in reader.list::<Seed>(None, PAGE_SIZE).await? {
             state.snapshot.set_seed(&seed.name_any(), Some(Arc::new(seed)));
         }

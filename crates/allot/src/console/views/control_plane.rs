@@ -1,8 +1,6 @@
 //! One control plane, as `allot explain ncp` and `allot certs` describe it.
 
-use allotment_api::controlplanes::{
-    Component, NestedAPIServer, NestedControllerManager, NestedEtcd, names,
-};
+use allotment_api::controlplanes::{Component, NestedAPIServer, NestedControllerManager, NestedEtcd, names};
 use allotment_core::controlplanes::cluster_name;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -101,7 +99,8 @@ fn certificates(cx: &Context, secrets: &[SecretSummary]) -> Markup {
     for secret in secrets {
         for certificate in &secret.certificates {
             let (end, names) = (certificate.not_after, lists::inline(&certificate.sans, |name| html! { (name) }));
-            let subject = html! { (certificate.subject) @if !certificate.sans.is_empty() { div.small.muted { (names) } } };
+            let subject =
+                html! { (certificate.subject) @if !certificate.sans.is_empty() { div.small.muted { (names) } } };
             rows.push((end, cells![secret.name, expiry(cx, end), secret.source(), subject]));
         }
         if secret.certificates.is_empty() {

@@ -101,7 +101,8 @@ fn seed_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node], seeds: &[SeedSummary])
         classes.entry((users, holder)).or_default().push(seed);
     }
     // Placing each box at the mean height of its neighbors avoids most crossings.
-    let mean = |users: &[usize]| users.iter().map(|user| projects[*user].center()).sum::<usize>().checked_div(users.len());
+    let mean =
+        |users: &[usize]| users.iter().map(|user| projects[*user].center()).sum::<usize>().checked_div(users.len());
     let mut classes = Vec::from_iter(classes);
     classes.sort_by_key(|((users, _), _)| mean(users).unwrap_or(usize::MAX));
     let (mut nodes, mut free) = (Vec::new(), TOP);

@@ -20,7 +20,11 @@ pub(super) fn table<T>(
     empty: Markup,
 ) -> Markup {
     let (page, pager) = ui::paged(cx, param, items);
-    if page.is_empty() { empty } else { html! { (ui::table(headings, page.iter().map(row))) (pager) } }
+    if page.is_empty() {
+        empty
+    } else {
+        html! { (ui::table(headings, page.iter().map(row))) (pager) }
+    }
 }
 
 /// Renders a card with controls above a list.

@@ -99,7 +99,12 @@ fn rows<'a>(cx: &Context, map: &'a MapReport) -> Vec<Row<'a>> {
     rows
 }
 
-fn table_row(cx: &Context, map: &MapReport, links: &ProjectLinks<'_>, Row { group, projects, reach }: &Row<'_>) -> Vec<Markup> {
+fn table_row(
+    cx: &Context,
+    map: &MapReport,
+    links: &ProjectLinks<'_>,
+    Row { group, projects, reach }: &Row<'_>,
+) -> Vec<Markup> {
     let seed_links = |names: &[String]| lists::inline(names, |name| seeds::link(cx, name));
     let unknown = html! { span.muted { "none visible" } };
     let (shown, others) = reach.excluded.split_at(reach.excluded.len().min(MAX_EXCLUSIONS));

@@ -25,7 +25,8 @@ pub(in crate::console) async fn cloud(cx: &Context, name: &str) -> View {
     let indexed = IndexedCloudProfile::new(decoded("CloudProfile", &stored)?);
     let (scope, reader) = (Scope::of(cx).await?, CacheReader::new(cx));
     let view = CloudProfileReport::observe(&reader, &indexed, scope.namespace()).await?;
-    let shoots = shoots_card(cx, scope.namespace(), &scope.qualify("Shoots"), &ProfileKey::Cloud(name.to_owned())).await;
+    let shoots =
+        shoots_card(cx, scope.namespace(), &scope.qualify("Shoots"), &ProfileKey::Cloud(name.to_owned())).await;
     let (report, spec) = (CloudProfileReport::new(&indexed, &view, scope.namespace(), cx.now), indexed.parent.spec());
     let count = |names: &[String], is_visible| html! { @if is_visible { (names.len()) } @else { "not visible" } };
     let kubernetes = spec.kubernetes.as_ref().map(|kubernetes| kubernetes.versions.as_slice()).unwrap_or_default();
@@ -52,14 +53,18 @@ pub(in crate::console) async fn cloud(cx: &Context, name: &str) -> View {
         (ui::card("Conditions", ui::conditions(cx, &indexed.status.conditions)))
         (scope.command(&["allot", "explain", "cloudprofile", name]))
     };
-    Ok(Page::new(name, body).subtitle("CloudProfile").badges(terminating(&indexed.metadata)).actions(scope.switcher(cx)))
+    Ok(Page::new(name, body)
+        .subtitle("CloudProfile")
+        .badges(terminating(&indexed.metadata))
+        .actions(scope.switcher(cx)))
 }
 
 pub(in crate::console) async fn private(cx: &Context, namespace: &str, name: &str) -> View {
     let stored = cx.get::<Stored<CachedProfile>>(namespace, name).await?;
     let (private, reader) = (decoded("PrivateCloudProfile", &stored)?, CacheReader::new(cx));
     let view = PrivateProfileReport::observe(&reader, &private).await?;
-    let shoots = shoots_card(cx, Some(namespace), "Shoots", &ProfileKey::Private(ObjectKey::new(namespace, name))).await;
+    let shoots =
+        shoots_card(cx, Some(namespace), "Shoots", &ProfileKey::Private(ObjectKey::new(namespace, name))).await;
     let (report, status) = (PrivateProfileReport::new(&private, &view, cx.now), &private.status);
     let parent = &private.spec.parent.name;
     let comparison = view.catalog.profile(parent).map(|indexed| Comparison::new(&private, &indexed.parent));
@@ -140,11 +145,11 @@ fn children(cx: &Context, view: &CatalogView, parent: &str) -> Markup {
 
 fn comparison_cards(cx: &Context, Comparison { differences, rendered, .. }: &Comparison) -> Markup {
     let conflict = |conflict: &Conflict| {
-        let [parent, own] = [&conflict.parent_value, &conflict.child_value].map(|value| html! { code.path { (value) } });
+        let [parent, own] =
+            [&conflict.parent_value, &conflict.child_value].map(|value| html! { code.path { (value) } });
         cells![html! { (path(&conflict.path)) div.small.muted { (conflict.reason) } }, parent, own]
     };
-    let conflicts =
-        lists::table(cx, "conflicts", &rendered.conflicts, &["Path", "Parent", "Here"], conflict, html! {});
+    let conflicts = lists::table(cx, "conflicts", &rendered.conflicts, &["Path", "Parent", "Here"], conflict, html! {});
     let faults = lists::table(
         cx,
         "faults",
@@ -166,9 +171,10 @@ fn difference_row(difference: &Difference) -> Vec<Markup> {
     let (badge, value) = match &difference.change {
         Change::Added { value } => (ui::badge(Tone::Good, "Added"), entry(value)),
         Change::Removed { value } => (ui::badge(Tone::Bad, "Removed"), entry(value)),
-        Change::Changed { before, after } => {
-            (ui::badge(Tone::Info, "Changed"), html! { del.muted { (format_value(before)) } " → " (format_value(after)) })
-        }
+        Change::Changed { before, after } => (
+            ui::badge(Tone::Info, "Changed"),
+            html! { del.muted { (format_value(before)) } " → " (format_value(after)) },
+        ),
     };
     cells![path(&difference.path), badge, html! { div.path { (value) } }]
 }

@@ -34,7 +34,9 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
     let count = |days: i64| versions.partition_point(|version| expires_by(version, end(days)));
     let periods = PERIODS.map(|(value, label, days)| (value, label, count(days)));
     let timeline = match &versions[..count(days)] {
-        [] => lists::empty(cx, "No visible version expires in this period", "Select a longer period to see later dates."),
+        [] => {
+            lists::empty(cx, "No visible version expires in this period", "Select a longer period to see later dates.")
+        }
         versions => timeline::render(cx, "versions", versions, view.shoots_listed),
     };
     let body = html! {

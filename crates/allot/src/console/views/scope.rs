@@ -32,7 +32,8 @@ impl Scope {
         let mut names = cx.namespaces().await;
         names.truncate(MAX_CHOICES);
         let lists = join_all(names.iter().map(|name| cx.list_in::<ShootSummary>(name))).await;
-        let choices: Vec<String> = names.into_iter().zip(lists).filter_map(|(name, list)| list.ok().map(|_| name)).collect();
+        let choices: Vec<String> =
+            names.into_iter().zip(lists).filter_map(|(name, list)| list.ok().map(|_| name)).collect();
         let namespace = selected.unwrap_or_else(|| choices.first().unwrap_or(&cx.platform.namespace).clone());
         Ok(Scope { namespace: Some(namespace), choices })
     }

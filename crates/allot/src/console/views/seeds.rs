@@ -38,7 +38,11 @@ pub(in crate::console) async fn show(cx: &Context, name: &str) -> View {
             Some(exclusion) => ui::badge(Tone::Bad, exclusion.reason.as_str()),
             None => ui::badge(Tone::Good, "In reach"),
         };
-        cells![projects.render(&reach.projects), verdict, lists::optional(exclusion.map(|it| format!("The Seed {}", it.cause)))]
+        cells![
+            projects.render(&reach.projects),
+            verdict,
+            lists::optional(exclusion.map(|it| format!("The Seed {}", it.cause)))
+        ]
     };
     let reach = match map.report.lacks_bindings {
         true => unknown_reach(),

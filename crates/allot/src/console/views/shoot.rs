@@ -119,7 +119,12 @@ fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -
 fn settings(cx: &Context, report: &ShootReport) -> Markup {
     let row = |used: &UsedEntry| {
         let tone = if used.verdict == Verdict::Ok { Tone::Good } else { Tone::Bad };
-        cells![html! { code.path { (used.path) } }, used.value, ui::badge(tone, &usage_verdict(used)), usage_detail(used)]
+        cells![
+            html! { code.path { (used.path) } },
+            used.value,
+            ui::badge(tone, &usage_verdict(used)),
+            usage_detail(used)
+        ]
     };
     html! {
         div.pad {

@@ -42,7 +42,8 @@ impl Cached for ShootSummary {
             Stored::Unread(shoot) => (CachedShoot::from_undecodable(shoot), None, false),
         };
         let entry = ShootEntry::from(shoot);
-        let invalid = || ShootState { label: "Invalid", tone: Tone::Bad, problem: Some("the spec cannot be decoded".into()) };
+        let invalid =
+            || ShootState { label: "Invalid", tone: Tone::Bad, problem: Some("the spec cannot be decoded".into()) };
         let state = if is_decodable { ShootState::of(&entry) } else { invalid() };
         ShootSummary { usage: Arc::new(usage), seed: entry.seed, state, region }
     }

@@ -144,7 +144,8 @@ async fn explains_a_shoot(garden: &Garden, admin: &Session<'_>, ada: &Session<'_
     garden.admin.can(Create, &waiting).await;
     garden.admin.wait_for(&waiting, |shoot| shoot["status"]["conditions"][0]["status"] == "False").await;
     for session in [admin, ada] {
-        let (page, report) = (session.page(path, "RegionMismatch").await, session.json("explain shoot web -n garden-shop"));
+        let (page, report) =
+            (session.page(path, "RegionMismatch").await, session.json("explain shoot web -n garden-shop"));
         page.has(report["placement"]["message"].as_str().expect("a message"));
         page.has_fields(&report["uses"], &["path", "value"]).lacks("Feasible");
         assert_eq!(items(&report["placement"]["seeds"]).len(), 2, "{report}");
@@ -165,12 +166,12 @@ async fn explains_a_shoot(garden: &Garden, admin: &Session<'_>, ada: &Session<'_
 
 /// `eve` can read the Shoots of a project, but not its SeedBindings.
 async fn does_not_guess_from_partial_data(env: &TestEnv, garden: &Garden) {
-    let rbac = |kind: &str| {
-        json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": {"namespace": "garden-shop", "name": "eve"}})
-    };
+    let rbac = |kind: &str| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": {"namespace": "garden-shop", "name": "eve"}});
     let (mut role, mut grant) = (rbac("Role"), rbac("RoleBinding"));
-    role["rules"] = json!([{"apiGroups": ["core.gardener.cloud"], "resources": ["shoots"], "verbs": ["get", "list", "watch"]}]);
-    (grant["roleRef"], grant["subjects"]) = (json!({"kind": "Role", "name": "eve"}), json!([{"kind": "User", "name": "eve"}]));
+    role["rules"] =
+        json!([{"apiGroups": ["core.gardener.cloud"], "resources": ["shoots"], "verbs": ["get", "list", "watch"]}]);
+    (grant["roleRef"], grant["subjects"]) =
+        (json!({"kind": "Role", "name": "eve"}), json!([{"kind": "User", "name": "eve"}]));
     // Only a binding that eve cannot see keeps this Shoot off the Seed.
     let mut waiting = shoot("garden-shop/excluded", "eu");
     waiting["spec"]["seedSelector"] = json!({"matchLabels": {"name.seed.gardener.cloud/shared": "true"}});
@@ -195,13 +196,18 @@ async fn compares_profiles(garden: &Garden, admin: &Session<'_>, ada: &Session<'
     garden.admin.can(Create, &manifest("PrivateCloudProfile", "garden-shop/own", spec)).await;
     garden.admin.can(Create, &manifest("PrivateCloudProfile", "garden-lab/secret", json!({"parent": "central"}))).await;
     let mut events = ada.console.watch("/profiles/garden-shop/own").await;
-    Page::next(&mut events, "spec.machineTypes[large]").await.has("<script>alert(").lacks("The parent takes precedence");
+    Page::next(&mut events, "spec.machineTypes[large]")
+        .await
+        .has("<script>alert(")
+        .lacks("The parent takes precedence");
 
     let versions = json!([{"version": "1.36.2"}, {"version": "1.35.1", "expirationDate": in_days(200)},
         {"version": "1.34.1", "expirationDate": in_days(10)}]);
-    let spec = json!({"machineTypes": [machine("small", "2"), machine("large", "4")], "kubernetes": {"versions": versions}});
+    let spec =
+        json!({"machineTypes": [machine("small", "2"), machine("large", "4")], "kubernetes": {"versions": versions}});
     garden.admin.can(Merge(json!({"spec": spec})), &manifest("CloudProfile", "central", json!({}))).await;
-    let (page, diff) = (Page::next(&mut events, "The parent takes precedence").await, ada.json("catalog diff own -n garden-shop"));
+    let (page, diff) =
+        (Page::next(&mut events, "The parent takes precedence").await, ada.json("catalog diff own -n garden-shop"));
     page.has_fields(&diff["profiles"][0]["differences"], &["path"]);
     page.has_fields(&diff["profiles"][0]["conflicts"], &["path", "reason", "parentValue", "childValue"]);
 
@@ -256,7 +262,8 @@ fn nested(kind: &str, spec: Value) -> Value {
 async fn describes_a_control_plane(garden: &Garden, admin: &Session<'_>, ada: &Session<'_>) {
     let mut list = ada.console.watch("/control-planes").await;
     list.wait_for("No control planes").await;
-    let kinds = [("etcd", "NestedEtcd"), ("apiserver", "NestedAPIServer"), ("controllerManager", "NestedControllerManager")];
+    let kinds =
+        [("etcd", "NestedEtcd"), ("apiserver", "NestedAPIServer"), ("controllerManager", "NestedControllerManager")];
     let mut plane = nested("NestedControlPlane", json!({}));
     for (field, kind) in kinds {
         plane["spec"][field] = json!({"apiVersion": plane["apiVersion"], "kind": kind, "name": "demo"});
@@ -295,7 +302,8 @@ async fn follows_a_rollout(env: &TestEnv, garden: &Garden, admin: &Session<'_>, 
         let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "product",
             "annotations": {"include.release.openshift.io/self-managed-high-availability": "true"}}});
         let (directory, text) = (env.path().join(version), object.to_string());
-        payload::write(&directory, version, &[("release-manifests/0000_10_product_00.json", &*text)]).expect("a payload");
+        payload::write(&directory, version, &[("release-manifests/0000_10_product_00.json", &*text)])
+            .expect("a payload");
         directory
     };
     admin.page("/releases", "No fleets").await;
