@@ -293,3 +293,19 @@ test("a page recovers from restarts of the platform and the console", async () =
   await page.goto(second.url);
   await see(page, "payments/restarted");
 });
+
+test("long lists are paged", async () => {
+  const items = Array.from({ length: 51 }, (_, index) => ({
+    apiVersion: "cluster.openmcp.cloud/v1alpha1",
+    kind: "ClusterRequest",
+    metadata: { name: `bulk-${100 + index}`, namespace: "default" },
+    spec: { purposes: ["unknown"] },
+  }));
+  await platform.run("KUBECTL", ["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+  const page = await open();
+  await page.goto("/requests?q=bulk");
+  await see(page, "1–50 of 51");
+  await page.getByRole("link", { name: "Next" }).click();
+  await see(page, "51–51 of 51");
+  assert.deepEqual(await page.locator("tbody a").allTextContents(), ["default/bulk-150"]);
+});

@@ -115,7 +115,7 @@ impl Cache {
 
     /// Returns the store of a kind in one namespace or all, and starts its watch if necessary.
     pub(super) fn store(&self, kind: &Kind, namespace: Option<&str>) -> Result<Arc<Store>, Problem> {
-        if kind.resource.plural == "secrets" && !kind.is_metadata_only {
+        if kind.resource.plural == "secrets" {
             return Err(Problem::Failed("the console does not cache Secrets".to_owned()));
         }
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,7 +4,7 @@
 //!
 //! # Guarantees
 //! - Only a request with the token gets data or performs an action.
-//! - The caller's credentials never reach the browser, and the data of Secrets is never cached.
+//! - The caller's credentials never reach the browser, and Secrets are never cached.
 //! - Objects leave the cache within one access check after the caller loses the permission to list them.
 
 mod actions;
