@@ -16,6 +16,7 @@ mod live;
 mod node;
 mod npm;
 mod openapi;
+mod release;
 mod run;
 mod server;
 mod tidy;
@@ -103,6 +104,16 @@ enum Task {
         #[arg(trailing_var_arg = true)]
         command: Vec<std::ffi::OsString>,
     },
+    /// Build an OCI image of `allot` without Docker
+    Image(release::image::Options),
+    /// Build an archive with the stripped binary and shell completions, and its checksum
+    Dist(release::dist::Options),
+    /// Package the crates, install `allot` from the packages and run its demo
+    Package {
+        /// Also let Cargo verify each package separately, and install from a git URL
+        #[arg(long)]
+        soak: bool,
+    },
     /// Regenerate committed files from the Kubernetes sources
     #[command(subcommand)]
     Generate(Generate),
@@ -142,6 +153,9 @@ fn main() -> Result<()> {
         Task::External => e2e::run_suite(e2e::Mode::External).and_then(|()| live::check_guides()),
         Task::Node { test: true, .. } => node::lint_scripts().and_then(|()| node::test(false)),
         Task::Node { command, .. } => node::exec(&command),
+        Task::Image(options) => release::image::build(options),
+        Task::Dist(options) => release::dist::build(options),
+        Task::Package { soak } => release::package::check(soak),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),

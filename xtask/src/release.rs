@@ -1,0 +1,9 @@
+//! Builds what a release consists of: the crates, a binary archive and a container image.
+
+mod archive;
+pub(crate) mod dist;
+pub(crate) mod image;
+pub(crate) mod package;
+
+/// The version that all crates of the workspace share.
+const VERSION: &str = env!("CARGO_PKG_VERSION");

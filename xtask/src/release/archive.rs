@@ -1,0 +1,38 @@
+//! Reproducible tar archives and their checksums.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use crate::run::output;
+
+/// The modification time of all entries, 2000-01-01. tar warns about 0 when it extracts.
+const MODIFIED: &str = "@946684800";
+
+/// Returns a GNU tar command for files in `dir`. Its output depends only on their names, contents and execute bits.
+///
+/// Symbolic links are followed, so that callers can stage large files without copying them.
+pub(super) fn tar(dir: &Path, archive: &Path) -> Command {
+    let mut command = Command::new("tar");
+    command.env_remove("TAR_OPTIONS").arg("--force-local").arg("--file").arg(archive).arg("--directory").arg(dir);
+    command.args(["--format=gnu", "--sort=name", "--mtime", MODIFIED, "--dereference", "--hard-dereference"]);
+    command.args(["--numeric-owner", "--owner=0", "--group=0", "--mode=u=rwX,go=rX,a-s"]);
+    command
+}
+
+/// Returns the SHA-256 digest of a file in hexadecimal.
+pub(super) fn sha256(file: &Path) -> Result<String> {
+    let input = fs::File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let line = output(Command::new("sha256sum").stdin(input))?;
+    Ok(line.split_whitespace().next().context("sha256sum printed nothing")?.to_owned())
+}
+
+/// Makes `source` appear at the relative `path` under `dir`.
+pub(super) fn stage(dir: &Path, path: &Path, source: &Path) -> Result<()> {
+    let source = source.canonicalize().with_context(|| format!("cannot read {}", source.display()))?;
+    let link = dir.join(path);
+    fs::create_dir_all(link.parent().unwrap_or(dir))?;
+    std::os::unix::fs::symlink(source, &link).with_context(|| format!("cannot add {}", path.display()))
+}

@@ -1,0 +1,229 @@
+//! `cargo xtask image`: an OCI image archive, built without Docker or a base image.
+//!
+//! The only layer holds the program, and this machine's shared libraries for it and CA certificates. The test node builds
+//! all of its images this way.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::{Value, json};
+
+use super::archive::{sha256, stage, tar};
+use super::{VERSION, dist};
+use crate::run::{info, run};
+
+const BIN_DIR: &str = "usr/local/bin";
+/// The locations of the CA certificates on Debian and on Fedora. The image uses the first.
+const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
+
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Use this program as it is, instead of a stripped release build of `allot`
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+    /// Name of the image
+    #[arg(long, value_name = "NAME:TAG", default_value_t = format!("allot:{VERSION}"))]
+    tag: String,
+    /// The archive to write, or - for standard output [default: target/dist/allot-image.tar]
+    #[arg(long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Add another program, such as a credential plugin; repeatable
+    #[arg(long, value_name = "FILE")]
+    with: Vec<PathBuf>,
+    /// User and group ID that run the program and own /data
+    #[arg(long, value_name = "ID", default_value_t = 65532)]
+    user: u32,
+    /// Arguments that are part of the entry point
+    #[arg(last = true)]
+    arguments: Vec<String>,
+}
+
+/// Writes the image archive. The same inputs always give the same digest.
+pub(crate) fn build(options: Options) -> Result<()> {
+    let (name, tag) = qualify(&options.tag)?;
+    let staging = tempfile::tempdir()?;
+    let program = match &options.binary {
+        Some(binary) => binary.clone(),
+        None => dist::strip(&dist::release_binary()?, staging.path())?,
+    };
+    let layout = Layout::new(staging.path().join("layout"))?;
+    let layer = write_layer(staging.path(), &program, &options)?;
+    let layer = layout.add_file(&layer, "application/vnd.oci.image.layer.v1.tar")?;
+
+    let mut entry_point = vec![format!("/{}", installed_path(&program)?.display())];
+    entry_point.extend(options.arguments);
+    let config = json!({
+        "os": "linux",
+        "architecture": platform()?.architecture,
+        "config": {"Entrypoint": entry_point, "Env": [format!("PATH=/{BIN_DIR}")], "User": format!("{0}:{0}", options.user)},
+        "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]},
+    });
+    let config = layout.add_json(&config, "application/vnd.oci.image.config.v1+json")?;
+    // Docker before version 25 reads only this file.
+    let docker = json!([{"RepoTags": [options.tag], "Config": blob_path(&config), "Layers": [blob_path(&layer)]}]);
+    let manifest = json!({"schemaVersion": 2, "mediaType": MANIFEST_TYPE, "config": config, "layers": [layer]});
+    let mut manifest = layout.add_json(&manifest, MANIFEST_TYPE)?;
+    manifest["annotations"] = json!({"io.containerd.image.name": name, "org.opencontainers.image.ref.name": tag});
+    layout.write("manifest.json", &docker)?;
+    layout.write("index.json", &json!({"schemaVersion": 2, "manifests": [manifest]}))?;
+
+    let archive = options.output.unwrap_or_else(|| dist::default_dir().join("allot-image.tar"));
+    if let Some(dir) = archive.parent() {
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    }
+    run(tar(&layout.dir, &archive).args(["--create", "oci-layout", "index.json", "manifest.json", "blobs"]))?;
+    info(&format!("wrote {}@{} to {}", options.tag, digest(&manifest), archive.display()));
+    Ok(())
+}
+
+/// Writes the image's files to a tar archive in `staging`, and returns its path.
+fn write_layer(staging: &Path, program: &Path, options: &Options) -> Result<PathBuf> {
+    let (files, layer) = (staging.join("files"), staging.join("layer.tar"));
+    // ldd omits the loader for some Go programs that need it.
+    let mut libraries = BTreeSet::from_iter(Some(PathBuf::from(platform()?.loader)).filter(|path| path.exists()));
+    for program in std::iter::once(program).chain(options.with.iter().map(PathBuf::as_path)) {
+        stage(&files, &installed_path(program)?, program)?;
+        // ldd fails for a static program, and then lists nothing.
+        let listing = Command::new("ldd").arg(program).output().context("cannot run ldd")?.stdout;
+        libraries.extend(parse_ldd(&String::from_utf8_lossy(&listing)).context(program.display().to_string())?);
+    }
+    for library in &libraries {
+        stage(&files, library.strip_prefix("/")?, library)?;
+    }
+    let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.exists());
+    let bundle = bundle.context("this machine has no CA certificates; install the package ca-certificates")?;
+    stage(&files, Path::new(CA_BUNDLES[0]).strip_prefix("/")?, bundle)?;
+    run(tar(&files, &layer).args(["--create", "."]))?;
+
+    let owner = [format!("--owner={}", options.user), format!("--group={}", options.user)];
+    for (dir, mode, owner) in [("./data", "--mode=0700", &owner[..]), ("./tmp", "--mode=1777", &[])] {
+        fs::create_dir(files.join(dir))?;
+        run(tar(&files, &layer).args(owner).args([mode, "--append", dir]))?;
+    }
+    Ok(layer)
+}
+
+fn installed_path(program: &Path) -> Result<PathBuf> {
+    Ok(Path::new(BIN_DIR).join(program.file_name().with_context(|| format!("{} is no file", program.display()))?))
+}
+
+/// Returns the paths of the libraries in the output of `ldd`.
+fn parse_ldd(listing: &str) -> Result<Vec<PathBuf>> {
+    let resolved = listing.lines().filter_map(|line| line.trim().split_once(" => "));
+    resolved
+        .map(|(library, location)| match location.rsplit_once(" (0x") {
+            Some((path, _)) => Ok(path.into()),
+            None => bail!("the library {library} is not installed"),
+        })
+        .collect()
+}
+
+/// Returns an image's name with its registry, which is how the kubelet looks it up, and its tag.
+fn qualify(name: &str) -> Result<(String, &str)> {
+    let tag = name.rsplit_once(':').map_or("", |(_, tag)| tag);
+    ensure!(!tag.is_empty() && !tag.contains('/') && !name.contains('@'), "--tag {name}: expected NAME:TAG");
+    let registry = match name.split_once('/') {
+        Some((host, _)) if host.contains(['.', ':']) || host == "localhost" => "",
+        Some(_) => "docker.io/",
+        None => "docker.io/library/",
+    };
+    Ok((format!("{registry}{name}"), tag))
+}
+
+struct Platform {
+    architecture: &'static str,
+    loader: &'static str,
+}
+
+fn platform() -> Result<Platform> {
+    match (std::env::consts::OS, std::env::consts::ARCH) {
+        ("linux", "x86_64") => Ok(Platform { architecture: "amd64", loader: "/lib64/ld-linux-x86-64.so.2" }),
+        ("linux", "aarch64") => Ok(Platform { architecture: "arm64", loader: "/lib/ld-linux-aarch64.so.1" }),
+        (os, arch) => bail!("cannot build an image on {os}/{arch}; use Linux on x86-64 or ARM64"),
+    }
+}
+
+/// A directory in the OCI image layout.
+struct Layout {
+    dir: PathBuf,
+}
+
+impl Layout {
+    fn new(dir: PathBuf) -> Result<Self> {
+        fs::create_dir_all(dir.join("blobs/sha256"))?;
+        let layout = Layout { dir };
+        layout.write("oci-layout", &json!({"imageLayoutVersion": "1.0.0"}))?;
+        Ok(layout)
+    }
+
+    fn write(&self, name: &str, document: &Value) -> Result<PathBuf> {
+        let path = self.dir.join(name);
+        fs::write(&path, document.to_string())?;
+        Ok(path)
+    }
+
+    /// Stores a document as a blob, and returns its descriptor.
+    fn add_json(&self, document: &Value, media_type: &str) -> Result<Value> {
+        self.add_file(&self.write("blob", document)?, media_type)
+    }
+
+    /// Moves a file to the blobs, and returns its descriptor.
+    fn add_file(&self, file: &Path, media_type: &str) -> Result<Value> {
+        let digest = format!("sha256:{}", sha256(file)?);
+        let descriptor = json!({"mediaType": media_type, "digest": digest, "size": fs::metadata(file)?.len()});
+        fs::rename(file, self.dir.join(blob_path(&descriptor)))?;
+        Ok(descriptor)
+    }
+}
+
+fn digest(descriptor: &Value) -> &str {
+    descriptor["digest"].as_str().unwrap_or_default()
+}
+
+fn blob_path(descriptor: &Value) -> String {
+    format!("blobs/{}", digest(descriptor).replace(':', "/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_get_the_default_registry() {
+        for (name, expected) in [
+            ("allot:1", Some("docker.io/library/allot:1")),
+            ("team/allot:1", Some("docker.io/team/allot:1")),
+            ("registry.example/allot:1", Some("registry.example/allot:1")),
+            ("registry:5000/allot:1", Some("registry:5000/allot:1")),
+            ("localhost/allot:1", Some("localhost/allot:1")),
+            ("allot", None),
+            ("registry:5000/allot", None),
+            ("allot@sha256:00", None),
+        ] {
+            assert_eq!(qualify(name).ok(), expected.map(|name| (name.to_owned(), "1")), "{name}");
+        }
+    }
+
+    #[test]
+    fn missing_library_is_an_error() {
+        let listing = "\tlinux-vdso.so.1 (0x7f00)\n\tlibc.so.6 => /my lib/libc.so.6 (0x7f01)\n";
+        assert_eq!(parse_ldd(listing).unwrap(), [Path::new("/my lib/libc.so.6")]);
+        assert!(parse_ldd("\tlibz.so.1 => not found\n").unwrap_err().to_string().contains("libz.so.1"));
+    }
+
+    #[test]
+    fn same_program_gives_the_same_archive() {
+        let dir = tempfile::tempdir().unwrap();
+        let [first, second] = ["first", "second"].map(|name| {
+            let (binary, output) = (Some("/bin/sh".into()), dir.path().join(name));
+            let (tag, with, arguments) = ("sh:1".to_owned(), Vec::new(), Vec::new());
+            build(Options { binary, tag, output: Some(output.clone()), with, user: 1, arguments }).unwrap();
+            sha256(&output).unwrap()
+        });
+        assert_eq!(first, second);
+    }
+}
