@@ -3,6 +3,7 @@
 
 mod go;
 pub(crate) mod node;
+pub(crate) mod system;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -104,11 +105,18 @@ fn python(dir: &Path) -> Result<PathBuf> {
     let python = venv.join("bin/python");
     let stamp = venv.join("packages");
     let expected = PYTHON_PACKAGES.join("\n");
-    if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == expected) {
+    if python.is_file() && std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == expected) {
         return Ok(python);
     }
     info("installing Python packages");
-    run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv))?;
+    let pip = system::pip_wheel()?;
+    run(Command::new("python3")
+        .args(["-m", "venv", "--clear"])
+        .args(pip.is_some().then_some("--without-pip"))
+        .arg(&venv))?;
+    if let Some(wheel) = pip {
+        run(Command::new(&python).arg(wheel.join("pip")).args(["install", "--quiet", "--no-index"]).arg(&wheel))?;
+    }
     run(Command::new(&python)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"])
         .args(PYTHON_PACKAGES))?;

@@ -136,8 +136,20 @@ enum Generate {
     },
 }
 
+impl Task {
+    /// Returns whether the task can run Go or Python.
+    fn needs_test_tools(&self) -> bool {
+        let is_release = matches!(self, Task::Image(_) | Task::Dist(_) | Task::Package { .. });
+        !is_release && !matches!(self, Task::Verify { quick: true, .. } | Task::Fix | Task::Edges | Task::Tidy)
+    }
+}
+
 fn main() -> Result<()> {
-    match Cli::parse().task {
+    let task = Cli::parse().task;
+    if task.needs_test_tools() {
+        assets::system::ensure()?;
+    }
+    match task {
         Task::Verify { quick: true, .. } => verify::quick(),
         Task::Verify { soak, .. } => verify::full(soak),
         Task::Bench(arguments) => bench::run_all(&arguments),

@@ -19,6 +19,11 @@ pub(crate) fn target_dir() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
+/// Returns the path of xtask. Unlike `current_exe`, it stays valid after a build has replaced the file.
+pub(crate) fn executable() -> Result<PathBuf> {
+    Ok(std::path::absolute(std::env::args_os().next().context("xtask was started without a name")?)?)
+}
+
 /// Creates a temporary directory for a test server under the target directory.
 pub(crate) fn server_dir(name: &str) -> Result<TempDir> {
     let parent = target_dir().join("test-servers");

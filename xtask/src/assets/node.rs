@@ -73,7 +73,7 @@ pub(crate) fn registry() -> Result<PathBuf> {
     Ok(dir.join("usr/bin/docker-registry"))
 }
 
-fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, &[&str]) -> Result<()>) -> Result<()> {
+pub(super) fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, &[&str]) -> Result<()>) -> Result<()> {
     let (stamp, expected) = (dir.join("packages"), packages.join(", "));
     if fs::read_to_string(&stamp).is_ok_and(|installed| installed == expected) {
         return Ok(());
@@ -92,6 +92,17 @@ fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
 }
 
 fn unpack_debian(dir: &Path, packages: &[&str]) -> Result<()> {
+    unpack_downloads(dir, &["download"], packages)
+}
+
+/// Unpacks packages together with those of their dependencies that this machine lacks.
+pub(super) fn unpack_debian_closure(dir: &Path, packages: &[&str]) -> Result<()> {
+    let download = ["install", "--download-only", "--reinstall", "--no-install-recommends", "--yes"];
+    // Nothing is installed, so dpkg's lock, which needs root, is unnecessary.
+    unpack_downloads(dir, &[&download[..], &["--option", "Debug::NoLocking=true"]].concat(), packages)
+}
+
+fn unpack_downloads(dir: &Path, download: &[&str], packages: &[&str]) -> Result<()> {
     // The machine's own package lists may be missing or outdated.
     let (lists, downloads) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let apt = || {
@@ -102,9 +113,13 @@ fn unpack_debian(dir: &Path, packages: &[&str]) -> Result<()> {
         command
     };
     output(apt().arg("update"))?;
-    output(apt().current_dir(&downloads).arg("download").args(packages))?;
-    for package in fs::read_dir(&downloads)? {
-        output(Command::new("dpkg-deb").arg("--extract").arg(package?.path()).arg(dir))?;
+    let archives = format!("Dir::Cache::Archives={}", downloads.path().display());
+    output(apt().current_dir(&downloads).args(["--option", &archives]).args(download).args(packages))?;
+    for file in fs::read_dir(&downloads)? {
+        let file = file?.path();
+        if file.extension().is_some_and(|extension| extension == "deb") {
+            output(Command::new("dpkg-deb").arg("--extract").arg(file).arg(dir))?;
+        }
     }
     Ok(())
 }
