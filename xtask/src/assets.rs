@@ -54,6 +54,13 @@ pub(crate) struct Assets {
     pub(crate) helm: Vec<(&'static str, PathBuf)>,
 }
 
+impl Assets {
+    /// Returns the variables through which tests find each helm, such as `HELM_4`.
+    pub(crate) fn helm_variables(&self) -> impl Iterator<Item = (String, &Path)> {
+        self.helm.iter().map(|(major, path)| (format!("HELM_{major}"), path.as_path()))
+    }
+}
+
 /// Installs any missing tools.
 pub(crate) fn install() -> Result<Assets> {
     let dir = assets_dir()?;

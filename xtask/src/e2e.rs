@@ -31,6 +31,7 @@ pub(crate) fn run_suite(mode: Mode) -> Result<()> {
     let tests = [artifacts::test("crates/allot/src/main.rs")?, artifacts::test("crates/allot/tests/suite/main.rs")?];
     artifacts::run_tests(&tests, |command| {
         command.envs(assets.kubectl.last().map(|(_, path)| ("KUBECTL", path)));
+        command.envs(assets.helm_variables());
         command.env("PATH", &path).env("ALLOTMENT_KUBERNETES", &kubernetes).env("ALLOTMENT_REGISTRY", &registry);
         command.envs(packaged.as_ref().map(|dir| ("ALLOTMENT_PACKAGED_KUBERNETES", dir)));
         command.env("PROMTOOL", &promtool);

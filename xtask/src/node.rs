@@ -10,7 +10,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
-use crate::run::{info, output, root, run, target_dir};
+use crate::run::{executable, info, output, root, run, target_dir};
 use crate::{artifacts, assets};
 
 const SCRIPTS: &str = "tests/node";
@@ -21,17 +21,26 @@ pub(crate) fn exec(command: &[OsString]) -> Result<()> {
     Err(node()?.args(command).exec()).context("cannot start the test node")
 }
 
-/// Runs every test of the `node` target in a new cluster, or prints why this machine cannot.
+/// Runs every test of the `node` target in a new cluster, or prints why this machine cannot. A soak run repeats the
+/// chart's tests with other settings.
 pub(crate) fn test(soak: bool) -> Result<()> {
     if let Err(reason) = check_machine() {
         info(&format!("skipping the tests on a real kubelet: {reason:#}"));
         return Ok(());
     }
     let tests = artifacts::test("crates/allot/tests/node/main.rs")?;
-    let mut node = node()?;
-    node.current_dir(tests.package_dir()).envs(soak.then_some(("ALLOTMENT_SOAK", "1")));
-    // The tests share one Deployment of the controllers, and one test restarts it.
-    run(node.arg(&tests.executable).args(["--include-ignored", "--test-threads=1"]))
+    let run_tests = |variable: Option<(&str, &str)>, filter: Option<&str>| {
+        let mut node = node()?;
+        node.current_dir(tests.package_dir()).envs(variable);
+        // The tests share one release of the chart, and some tests replace it.
+        run(node.arg(&tests.executable).args(["--include-ignored", "--test-threads=1"]).args(filter))
+    };
+    run_tests(soak.then_some(("ALLOTMENT_SOAK", "1")), None)?;
+    if soak {
+        run_tests(Some(("NODE_HELM", "3")), Some("chart::"))?;
+        run_tests(Some(("NODE_STORAGE", "etcd")), Some("chart::"))?;
+    }
+    Ok(())
 }
 
 /// Runs ShellCheck on the node's scripts.
@@ -59,6 +68,7 @@ fn node() -> Result<Command> {
     command.env("NODE_LOGS", logs.canonicalize()?);
     command.env("NODE_ASSETS", assets::node::install()?.canonicalize()?);
     command.env("ALLOTMENT_KUBERNETES", assets::kubernetes()?.canonicalize()?);
+    command.env("NODE_XTASK", executable()?).envs(assets::install()?.helm_variables());
     Ok(command)
 }
 

@@ -120,8 +120,10 @@ fn soak_tests() -> Result<()> {
     step("soak", || {
         let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
         let programs = assets::kubernetes()?;
-        let kubectl = assets::install()?.kubectl.pop().map(|(_, path)| ("KUBECTL", path));
+        let assets = assets::install()?;
+        let kubectl = assets.kubectl.last().map(|(_, path)| ("KUBECTL", path));
         let mut command = cargo();
+        command.envs(assets.helm_variables());
         command.env("PROMTOOL", assets::node::promtool()?).env("PATH", Package::install(OIDC)?.path);
         run(command.args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
     })?;

@@ -1,4 +1,4 @@
-//! The Deployment in `deploy/controllers`. The harness checks the first installation.
+//! The controllers' Pod, which is the same in the chart and in `deploy/controllers`.
 
 use crate::harness::Kubectl;
 

@@ -8,6 +8,10 @@ use std::time::{Duration, Instant};
 
 use tempfile::NamedTempFile;
 
+use crate::helm;
+
+/// The default name of the image that `cargo xtask image` builds.
+pub(crate) const IMAGE: &str = concat!("allot:", env!("CARGO_PKG_VERSION"));
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -28,7 +32,12 @@ impl Kubectl {
             return None;
         }
         DEPLOYED.call_once(deploy_controllers);
-        Some(Kubectl { namespace, kubeconfig: None })
+        Some(Kubectl::at(namespace))
+    }
+
+    /// Selects another namespace. The caller must have called [`Self::node`].
+    pub(crate) fn at(namespace: &'static str) -> Self {
+        Kubectl { namespace, kubeconfig: None }
     }
 
     /// Runs `allot` in this namespace.
@@ -59,15 +68,21 @@ impl Kubectl {
     /// Repeats a command until it succeeds and prints `expected`.
     #[track_caller]
     pub(crate) fn wait_for(&self, arguments: &str, expected: &str) {
+        self.wait_until(arguments, "", |printed| printed == expected);
+    }
+
+    /// Repeats a command with this standard input until it succeeds and `is_expected` accepts its output.
+    #[track_caller]
+    pub(crate) fn wait_until(&self, arguments: &str, input: &str, is_expected: impl Fn(&str) -> bool) {
         let started = Instant::now();
         loop {
-            let result = self.try_run(arguments, "");
-            if result.as_deref() == Ok(expected) {
+            let result = self.try_run(arguments, input);
+            if result.as_deref().is_ok_and(&is_expected) {
                 return;
             }
             assert!(
                 started.elapsed() < TIMEOUT,
-                "kubectl {arguments}: expected {expected:?}, got {result:?}\n{}",
+                "kubectl {arguments}: timed out with {result:?}\n{}",
                 self.try_run("get pods,pvc,events", "").unwrap_or_default()
             );
             std::thread::sleep(POLL_INTERVAL);
@@ -87,6 +102,11 @@ pub(crate) fn import_image_with(name: &str, program: &Path, extra: Option<&Path>
     output(&mut command, "").expect("the import succeeds");
 }
 
+/// Runs containerd's client.
+pub(crate) fn ctr(arguments: &[&str]) {
+    output(Command::new("ctr").arg("--namespace=k8s.io").args(arguments), "").expect("ctr succeeds");
+}
+
 /// Runs `allot` with space-separated arguments.
 pub(crate) fn allot(arguments: &str) -> String {
     output(Command::new(ALLOT).args(arguments.split(' ')), "").expect(arguments)
@@ -97,16 +117,25 @@ pub(crate) fn report_skip(reason: &str) {
     let _ = writeln!(std::io::stderr(), "skipping {}: {reason}", std::thread::current().name().unwrap_or("test"));
 }
 
-/// Follows the documented installation without retries: one apply must suffice, and Ready must mean usable.
+/// Follows the documented installation without retries: Ready must mean usable.
 fn deploy_controllers() {
-    import_image(concat!("allot:", env!("CARGO_PKG_VERSION")), Path::new(ALLOT));
-    let system = Kubectl { namespace: "allot-system", kubeconfig: None };
-    system.run("apply -f deploy/controllers");
-    system.run("rollout status deployment/allot-controllers --timeout=5m --request-timeout=0");
+    let image = NamedTempFile::new().expect("a temporary file");
+    let mut xtask = Command::new(std::env::var_os("NODE_XTASK").expect("NODE_XTASK is set"));
+    output(xtask.args(["image", "--binary", ALLOT, "--output"]).arg(image.path()), "").expect("the image is built");
+    ctr(&["images", "import", image.path().to_str().expect("a UTF-8 path")]);
+
+    let system = Kubectl::at("allot-system");
+    system.run("create namespace allot-system");
+    system.run("label namespace allot-system pod-security.kubernetes.io/enforce=restricted");
+    if helm::is_on_etcd() {
+        helm::start_etcd(&system);
+    }
+    helm::install(&[]);
     system.run("apply -f examples/request.yaml -n team-a");
 }
 
-fn output(command: &mut Command, input: &str) -> Result<String, String> {
+/// Runs a command in the repository's root. Returns its standard output, or its standard error if it fails.
+pub(crate) fn output(command: &mut Command, input: &str) -> Result<String, String> {
     command.current_dir(ROOT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the command starts");
     child.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("the command reads its input");

@@ -1,10 +1,12 @@
 //! End-to-end tests on a real kubelet. Run them with `cargo xtask node --test`.
 //!
-//! The tests run one at a time and share the Deployment from `deploy/controllers`.
+//! The tests run one at a time and share one release of the chart in `deploy/chart`.
 
+mod chart;
 mod control_planes;
 mod deployment;
 mod harness;
+mod helm;
 mod releases;
 mod seeds;
 mod transfer;

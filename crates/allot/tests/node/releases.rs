@@ -4,10 +4,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::Kubectl;
+use crate::harness::{IMAGE, Kubectl};
 
 const UPDATER: &str = include_str!("../../../../deploy/updater/deployment.yaml");
-const IMAGE: &str = concat!("allot:", env!("CARGO_PKG_VERSION"));
 const INCLUDE: &str = "annotations: {include.release.openshift.io/edge: 'true'}";
 
 #[test]

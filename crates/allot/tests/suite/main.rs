@@ -12,6 +12,7 @@ mod bootstrap;
 mod catalog;
 mod catalog_admission;
 mod catalog_apply;
+mod chart;
 mod children;
 mod commands;
 mod console;

@@ -1,0 +1,126 @@
+//! The life of a Helm release. The harness checks the first installation, and each test leaves a release behind.
+
+use crate::harness::{IMAGE, Kubectl, ctr, report_skip};
+use crate::helm;
+
+const REQUEST: &str = include_str!("../../../../examples/request.yaml");
+const ACCESS: &str = include_str!("../../../../examples/access.yaml");
+const LEADER: &str = "get lease allot-controllers -o jsonpath={.spec.holderIdentity}";
+const ROLLOUT: &str = "rollout status deployment/allot-controllers --timeout=5m --request-timeout=0";
+
+/// A team with access to its own cluster, in which it has stored a Secret.
+struct Team {
+    platform: Kubectl,
+    cluster: Kubectl,
+}
+
+impl Team {
+    fn grant(namespace: &'static str) -> Self {
+        let platform = Kubectl::at(namespace);
+        let manifests = format!("{REQUEST}---\n{ACCESS}").replace("team-a", namespace).replace("configmaps", "secrets");
+        // The API server may still hold a connection to a webhook server that has ended.
+        platform.wait_until("apply -f -", &manifests, |_| true);
+        let cluster = Kubectl::connect(&platform.allot("access build --wait"));
+        cluster.wait_for("get secrets -o name", "");
+        cluster.run("create secret generic kept --from-literal=password=plaintext");
+        Team { platform, cluster }
+    }
+
+    /// Checks that the kubeconfig still works, and that the data is still there.
+    #[track_caller]
+    fn assert_intact(&self) {
+        self.cluster.wait_for("get secret kept -o go-template={{.data.password|base64decode}}", "plaintext");
+    }
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn clusters_survive_a_killed_leader_and_an_upgrade() {
+    let Some(system) = Kubectl::node("allot-system") else { return };
+    system.run("diff --server-side --force-conflicts -f deploy/crds");
+    let before = Team::grant("before-kill");
+
+    let leader = system.run(LEADER);
+    let (pod, _) = leader.split_once('_').expect("the identity starts with the Pod's name");
+    let container = system.run(&format!("get pod {pod} -o jsonpath={{..containerStatuses[0].containerID}}"));
+    ctr(&["tasks", "kill", "--signal=SIGKILL", container.trim_start_matches("containerd://")]);
+    system.wait_until(LEADER, "", |holder| !holder.is_empty() && holder != leader);
+    before.assert_intact();
+    let after = Team::grant("after-kill");
+
+    helm::install(&["--set=leaseSeconds=20"]);
+    system.wait_for("get lease allot-controllers -o jsonpath={.spec.leaseDurationSeconds}", "20");
+    before.assert_intact();
+    after.assert_intact();
+    if helm::is_on_etcd() {
+        let stored = helm::etcd_contents();
+        assert!(stored.contains("kept") && !stored.contains("cGxhaW50ZXh0"), "the Secret is not encrypted in etcd");
+    }
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn uninstall_keeps_objects_and_blocks_nothing() {
+    let Some(system) = Kubectl::node("allot-system") else { return };
+    let team = Team::grant("uninstall");
+    team.platform.run("create rolebinding alice --clusterrole=admin --user=alice");
+    let permissions = "auth can-i --list --as=alice";
+    let can_write = |rules: &str| {
+        let is_ours = |rule: &&str| rule.contains(".openmcp.cloud") || rule.contains(".gardener.cloud");
+        rules.lines().filter(is_ours).any(|rule| !rule.ends_with("[get list watch]"))
+    };
+    team.platform.wait_until(permissions, "", can_write);
+
+    helm::uninstall(&system);
+    assert_eq!(system.run("get mutatingwebhookconfigurations,validatingwebhookconfigurations -o name"), "");
+    team.platform.run("get clusterrequest/build accessrequest/build clusterrequestgrant/build");
+    team.platform
+        .wait_for("label --overwrite clusterrequest build kept=true -o jsonpath={.metadata.labels.kept}", "true");
+    // Nothing validates writes now, so users must not be able to make any.
+    team.platform.wait_until(permissions, "", |rules| !can_write(rules));
+
+    helm::install(&[]);
+    team.assert_intact();
+    team.platform.wait_until(permissions, "", can_write);
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn release_adopts_the_manifests_of_version_0_1() {
+    let Some(system) = Kubectl::node("allot-system") else { return };
+    // Building version 0.1 would take too long. The compatibility tests cover the data that it wrote.
+    ctr(&["images", "tag", &format!("docker.io/library/{IMAGE}"), "docker.io/library/allot:0.1.0"]);
+    adopt(&system, "crates/allot/tests/compat/v0.1/deploy", "old-manifests");
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn release_adopts_the_current_manifests() {
+    let Some(system) = Kubectl::node("allot-system") else { return };
+    adopt(&system, "deploy/controllers", "current-manifests");
+}
+
+/// Replaces the release with the manifests in `dir`, grants a cluster, and upgrades to the chart as the manual says.
+fn adopt(system: &Kubectl, dir: &str, namespace: &'static str) {
+    if helm::is_on_etcd() {
+        return report_skip("the manifests use a volume");
+    }
+    helm::uninstall(system);
+    // Make the kept volume look as if the manifests had created it.
+    system.run("annotate pvc allot-clusters helm.sh/resource-policy- meta.helm.sh/release-name-");
+    system.run(&format!("apply -f {dir}"));
+    system.run(ROLLOUT);
+    // The Pod of version 0.1 is ready before the leader has registered its webhooks.
+    system.wait_for("get clusterrole allotment:requests-edit -o jsonpath={.kind}", "ClusterRole");
+    let team = Team::grant(namespace);
+
+    helm::install(&["--take-ownership"]);
+    assert_eq!(system.run("get deployment allot-controllers -o jsonpath={.spec..image}"), IMAGE);
+    assert_eq!(
+        system.run(r"get pvc allot-clusters -o jsonpath={.metadata.annotations.helm\.sh/resource-policy}"),
+        "keep"
+    );
+    team.assert_intact();
+    // Version 0.1 lacks the permissions for projects, so this role exists only with the chart's rules.
+    system.run("get clusterrole allotment:project-admin");
+}

@@ -1,0 +1,160 @@
+//! Renders the chart in `deploy/chart` with Helm 3 and 4. The tests on a real kubelet install it.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use allotment_machinery::rbac::PolicyRule;
+use allotment_machinery::{json, yaml};
+use serde_json::Value;
+
+const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
+const DEPLOYMENT: &str = include_str!("../../../../deploy/controllers/deployment.yaml");
+const ON_ETCD: &str = "replicas=3,storage.type=etcd,storage.etcd.servers={https://a:2379,https://b:2379},\
+    storage.etcd.prefix=/p,storage.etcd.tls.secretName=client,encryption.secretName=keys";
+
+#[test]
+#[ignore = "needs Helm"]
+fn chart_passes_lint_and_names_this_version() {
+    embedded_only!("it needs no API server");
+    for values in ["", ON_ETCD] {
+        for result in helm(&["lint", "--strict"], values) {
+            result.expect(values);
+        }
+    }
+    let objects = render("");
+    let labels = &find(&objects, "Deployment")["metadata"]["labels"];
+    assert_eq!(labels["helm.sh/chart"], concat!("allotment-", env!("CARGO_PKG_VERSION")));
+    assert_eq!(labels["app.kubernetes.io/version"], env!("CARGO_PKG_VERSION"));
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn rules_equal_those_that_the_controllers_require() {
+    embedded_only!("it needs no API server");
+    let all = rules(&render(""));
+    assert_eq!(all, rules(&parse(RBAC)));
+    for (values, dropped) in [
+        ("features.gardener=false", "*.gardener.cluster.openmcp.cloud"),
+        ("features.projects=false", "clusterrolebindings clusterroles namespaces rolebindings"),
+        (
+            "features.catalog=false",
+            "*.core.gardener.cloud clusterrolebindings clusterroles namespaces rolebindings subjectaccessreviews",
+        ),
+    ] {
+        let name = |rule: &PolicyRule| match rule.resources[0].as_str() {
+            "*" => format!("*.{}", rule.api_groups[0]),
+            resource => resource.to_owned(),
+        };
+        let names: BTreeSet<String> = all.difference(&rules(&render(values))).map(name).collect();
+        assert_eq!(Vec::from_iter(names).join(" "), dropped, "{values}");
+    }
+    let minimal = render("features.catalog=false,features.controlPlanes=false");
+    let cluster_wide = find(&minimal, "ClusterRole")["rules"].to_string();
+    for resource in ["configmaps", "deployments", "leases", "pods", "serviceaccounts", "statefulsets"] {
+        assert!(!cluster_wide.contains(resource), "{resource} in {cluster_wide}");
+    }
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn default_pod_has_every_setting_of_the_manifests() {
+    embedded_only!("it needs no API server");
+    let (chart, manifests) = (render(""), parse(DEPLOYMENT));
+    let [chart, manifests] = [&chart, &manifests].map(|objects| &find(objects, "Deployment")["spec"]);
+    for path in ["/selector", "/strategy", "/template/spec/securityContext", "/template/spec/volumes"] {
+        assert_eq!(chart.pointer(path), manifests.pointer(path), "{path}");
+    }
+    let [chart, manifests] = [chart, manifests].map(|spec| &spec["template"]["spec"]["containers"][0]);
+    for field in ["image", "ports", "readinessProbe", "securityContext", "resources", "volumeMounts"] {
+        assert_eq!(chart[field], manifests[field], "{field}");
+    }
+    assert!(items(&manifests["args"]).iter().all(|argument| items(&chart["args"]).contains(argument)), "{chart}");
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn etcd_and_encryption_files_come_from_secrets() {
+    embedded_only!("it needs no API server");
+    let objects = render(ON_ETCD);
+    assert!(objects.iter().all(|object| object["kind"] != "PersistentVolumeClaim"));
+    let pod = &find(&objects, "Deployment")["spec"]["template"]["spec"];
+    let container = &pod["containers"][0];
+    let flag = |name: &str| {
+        let mut arguments = items(&container["args"]).iter().filter_map(Value::as_str);
+        arguments.find_map(|argument| argument.strip_prefix(name)?.strip_prefix('=')).expect(name)
+    };
+    assert_eq!([flag("--etcd-servers"), flag("--etcd-prefix")], ["https://a:2379,https://b:2379", "/p"]);
+    for (name, secret, key) in [
+        ("--etcd-cafile", "client", "ca.crt"),
+        ("--etcd-certfile", "client", "tls.crt"),
+        ("--etcd-keyfile", "client", "tls.key"),
+        ("--encryption-key-file", "keys", "keys"),
+    ] {
+        let (dir, file) = flag(name).rsplit_once('/').expect("a path");
+        let mount = items(&container["volumeMounts"]).iter().find(|mount| mount["mountPath"] == dir).expect(name);
+        let volume = items(&pod["volumes"]).iter().find(|volume| volume["name"] == mount["name"]).expect(name);
+        assert_eq!((volume["secret"]["secretName"].as_str(), file), (Some(secret), key), "{name}");
+    }
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn invalid_values_are_rejected() {
+    embedded_only!("it needs no API server");
+    for (values, message) in [
+        ("replica=2", "replica"),
+        ("leaseSeconds=1", "leaseSeconds"),
+        ("clusters.url=http://plain", "url"),
+        ("replicas=2", "only one replica can use a volume"),
+        ("storage.type=etcd", "needs at least one client URL"),
+        ("storage.etcd.servers={https://a}", "has no effect on a volume"),
+        (&format!("{ON_ETCD},storage.etcd.tls.keyKey="), "set both certKey and keyKey"),
+    ] {
+        for result in helm(&["template"], values) {
+            let error = result.expect_err(values);
+            assert!(error.contains(message), "{values}: {error}");
+        }
+    }
+}
+
+/// Runs Helm 3 and Helm 4 on the chart, and returns the output or the error of each.
+fn helm(arguments: &[&str], values: &str) -> [Result<String, String>; 2] {
+    ["HELM_3", "HELM_4"].map(|variable| {
+        let mut command = Command::new(std::env::var_os(variable).expect("xtask sets the path of helm"));
+        command.args(arguments).arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/chart"));
+        let output = command.args(["--namespace=allot-system", "--set", values]).output().expect("helm runs");
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() {
+            Ok(text(&output.stdout))
+        } else {
+            Err(text(&output.stdout) + &text(&output.stderr))
+        }
+    })
+}
+
+/// Returns the chart's objects without its hooks. Both versions of Helm must agree on them.
+fn render(values: &str) -> Vec<Value> {
+    let [third, fourth] = helm(&["template", "--no-hooks"], values).map(|result| parse(&result.expect(values)));
+    assert_eq!(third, fourth, "{values}");
+    fourth
+}
+
+fn parse(text: &str) -> Vec<Value> {
+    let documents = yaml::parse_stream(text).expect("YAML");
+    documents.into_iter().map(|document| serde_json::from_str(&document.value.to_string()).expect("JSON")).collect()
+}
+
+fn find<'a>(objects: &'a [Value], kind: &str) -> &'a Value {
+    objects.iter().find(|object| object["kind"] == kind).expect(kind)
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().expect("a list")
+}
+
+/// Returns the rules of all roles, with one verb and resource each.
+fn rules(objects: &[Value]) -> BTreeSet<PolicyRule> {
+    let lists = objects.iter().map(|object| json::parse(object["rules"].to_string().as_bytes()).expect("JSON"));
+    let rules: Vec<_> = lists.flat_map(|list| PolicyRule::list_from_json(Some(&list))).collect();
+    rules.iter().flat_map(PolicyRule::break_down).collect()
+}

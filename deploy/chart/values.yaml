@@ -1,0 +1,101 @@
+image:
+  # No image is published. Build one with `cargo xtask image` and push it to your registry.
+  repository: allot
+  # Defaults to the chart's appVersion.
+  tag: ""
+  # Takes precedence over the tag, as in "sha256:…".
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# More than one replica needs storage.type=etcd.
+replicas: 1
+# A standby replaces a crashed leader after this many seconds, plus a few more.
+leaseSeconds: 15
+
+# Where the logical clusters are stored. The platform's own objects are always stored in the cluster's API server.
+storage:
+  # "volume" or "etcd". Changing it does not move any data.
+  type: volume
+  volume:
+    size: 10Gi
+    # Defaults to the cluster's default StorageClass.
+    storageClassName: ""
+    # A PersistentVolumeClaim to use instead of the chart's.
+    existingClaim: ""
+  etcd:
+    # Client URLs, such as https://etcd-0.etcd.example:2379.
+    servers: []
+    # The prefix of all keys. Defaults to /allotment.
+    prefix: ""
+    tls:
+      # A Secret with etcd's CA and a client certificate. The default keys are those that cert-manager writes.
+      secretName: ""
+      caKey: ca.crt
+      # Leave both empty if etcd needs no client certificate.
+      certKey: tls.crt
+      keyKey: tls.key
+
+# Encrypts the Secrets in logical clusters at rest.
+encryption:
+  # A Secret that contains a file from `allot store new-key`. Empty disables encryption.
+  secretName: ""
+  key: keys
+
+# The Service in front of the logical clusters.
+clusters:
+  # The URL in issued kubeconfigs. The default works only inside the cluster. Proxies must pass TLS through.
+  # With etcd, the Pods must be able to reach it.
+  url: https://allot-clusters.allot-system.svc
+  service:
+    type: ClusterIP
+    annotations: {}
+
+# Turning a feature off removes its permissions, and the controllers start without it.
+features:
+  # CloudProfiles, PrivateCloudProfiles and Shoots. Turn it off on a cluster where Gardener serves them.
+  catalog: true
+  # Projects, groups, Seeds and Shoot placement. They need the catalog.
+  projects: true
+  # Nested control planes and the `nested` provider.
+  controlPlanes: true
+  # The `gardener` provider.
+  gardener: true
+
+# Further flags of `allot controllers`, such as --tenant-max-bytes=1Gi.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+  limits: {memory: 2Gi}
+
+podDisruptionBudget:
+  enabled: true
+  # With one replica, 0 blocks every drain of its node.
+  maxUnavailable: 1
+
+# Set the IDs to null where the cluster assigns them, as OpenShift does.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # By default, the kubelet makes the private keys group-accessible on every mount.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+affinity: {}
+topologySpreadConstraints:
+- topologyKey: kubernetes.io/hostname
+  maxSkew: 1
+  whenUnsatisfiable: ScheduleAnyway
+  labelSelector:
+    matchLabels: {app: allot-controllers}
