@@ -1,5 +1,6 @@
 //! Repository checks that lints do not cover: module comments, file length, forbidden strings and broken links.
 
+mod includes;
 mod links;
 
 use std::path::Path;
@@ -70,6 +71,7 @@ fn check_file(file: &str, violations: &mut Vec<String>) -> Result<()> {
         if !text.starts_with("//!") {
             violations.push(format!("{file}: must start with a //! module comment"));
         }
+        violations.extend(includes::check(file, &text));
         for (number, _) in unordered_selects(&text) {
             violations.push(format!("{file}:{number}: add `biased;` to make tokio::select! deterministic"));
         }

@@ -25,8 +25,8 @@ macro_rules! module {
     ($project:ident, $dir:literal) => {
         Module {
             project: Project::$project,
-            go_mod: include_str!(concat!("../../../../tests/kube/", $dir, "/go.mod")),
-            go_sum: include_str!(concat!("../../../../tests/kube/", $dir, "/go.sum")),
+            go_mod: include_str!(concat!("../../embedded/go-modules/", $dir, "/go.mod")),
+            go_sum: include_str!(concat!("../../embedded/go-modules/", $dir, "/go.sum")),
         }
     };
 }

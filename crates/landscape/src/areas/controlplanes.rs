@@ -8,7 +8,7 @@ use super::{Area, Defaults, Manifest, Ownership, Roles};
 use crate::admission::controlplanes::ControlPlaneAdmission;
 use crate::error::LandscapeError;
 
-const PROVIDER: &str = include_str!("../../../../examples/nested.yaml");
+const PROVIDER: &str = include_str!("../../embedded/nested.yaml");
 
 pub(crate) const AREA: Area = Area {
     // `ExternalLandscape::with_control_planes` adds the area if the API server allows it.

@@ -9,8 +9,8 @@ use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, writ
 use crate::admission::requests::RequestsAdmission;
 use crate::error::LandscapeError;
 
-const PROVIDER: &str = include_str!("../../../../examples/provider.yaml");
-const PURPOSES: &str = include_str!("../../../../examples/purposes.yaml");
+const PROVIDER: &str = include_str!("../../embedded/provider.yaml");
+const PURPOSES: &str = include_str!("../../embedded/purposes.yaml");
 
 pub(crate) const AREA: Area = Area {
     is_enabled: |_| true,

@@ -13,7 +13,7 @@ use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 
 /// The published manifest, which is the source of the required rules.
-const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
+const RBAC: &str = include_str!("../../embedded/rbac.yaml");
 
 /// An invalid namespace name. It cannot have RoleBindings, so a review for it returns only cluster-wide rules.
 const NO_NAMESPACE: &str = "-";

@@ -15,10 +15,10 @@ use serde_json::json;
 use super::{Steps, request_cluster, use_cluster, wait_until};
 use crate::exit::Outcome;
 
-const LANDSCAPE: &str = include_str!("../../../../../examples/gardener/landscape.yaml");
-const BINDING: &str = include_str!("../../../../../examples/gardener/binding.yaml");
-const PROVIDER: &str = include_str!("../../../../../examples/gardener/provider.yaml");
-const OTHER_SHOOT: &str = include_str!("../../../../../examples/gardener/shoot.yaml");
+const LANDSCAPE: &str = include_str!("../../../embedded/gardener/landscape.yaml");
+const BINDING: &str = include_str!("../../../embedded/gardener/binding.yaml");
+const PROVIDER: &str = include_str!("../../../embedded/gardener/provider.yaml");
+const OTHER_SHOOT: &str = include_str!("../../../embedded/gardener/shoot.yaml");
 
 pub(super) async fn run(client: &Client, release: &FleetRelease, steps: &mut Steps) -> Outcome {
     create_landscape(client, steps).await?;

@@ -14,7 +14,7 @@ use crate::payload::Loader;
 
 macro_rules! example_files {
     ($($name:literal),+) => {
-        [$(($name, include_str!(concat!("../../../../../examples/fleet/payload/release-manifests/", $name)))),+]
+        [$(($name, include_str!(concat!("../../../embedded/release-manifests/", $name)))),+]
     };
 }
 

@@ -19,7 +19,7 @@ use super::template::Template;
 use crate::controlplanes::Problem;
 
 macro_rules! embed {
-    ($($path:literal),* $(,)?) => { &[$(($path, include_str!(concat!("../../../../../channels/", $path)))),*] };
+    ($($path:literal),* $(,)?) => { &[$(($path, include_str!(concat!("../../../embedded/channels/", $path)))),*] };
 }
 
 const EMBEDDED: &[(&str, &str)] = embed![
