@@ -98,6 +98,12 @@ fn options(arguments: &Bootstrap) -> Result<Options> {
         webhook_allowed_addresses: Vec::new(),
         kubeconfig: None,
         provider_dir: None,
+        keyring: None,
+        oidc: None,
+        audit_log: None,
+        url: None,
+        etcd: Default::default(),
+        lease_duration: Duration::from_secs(10),
         environment: "default".to_owned(),
     })
 }

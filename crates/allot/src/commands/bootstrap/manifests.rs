@@ -14,8 +14,8 @@ use crate::commands::files::{ALL_KINDS, Input, decode_error};
 
 const FIELD_MANAGER: &str = "allot-bootstrap";
 const PLATFORM_PURPOSE: &str = "platform";
-const RBAC: &str = include_str!("../../../../../deploy/controllers/rbac.yaml");
-const DEPLOYMENT: &str = include_str!("../../../../../deploy/controllers/deployment.yaml");
+const RBAC: &str = include_str!("../../../embedded/controllers/rbac.yaml");
+const DEPLOYMENT: &str = include_str!("../../../embedded/controllers/deployment.yaml");
 
 /// The objects in the user's files.
 #[derive(Debug)]
