@@ -22,7 +22,7 @@ const REASONS: [&str; 19] = [
     "RequestEntityTooLarge",
     "ServerTimeout",
     "ServiceUnavailable",
-    "StoreReadError",
+    "StorageReadError",
     "Timeout",
     "TooManyRequests",
     "Unauthorized",
