@@ -20,7 +20,7 @@
 //! - deletes, which carry a UID precondition;
 //! - applies of CRDs, which are updated at the start of each term;
 //! - applies of webhook configurations, which are checked every minute;
-//! - writes to logical clusters, whose store only one process has open.
+//! - writes to logical clusters in an embedded store, which only one process has open.
 //!
 //! A suspension goes unnoticed if the wall clock is set back during it.
 
