@@ -44,7 +44,8 @@ impl Package {
         run(self.npm().args(["run", "--silent", "lint"]))
     }
 
-    fn npm(&self) -> Command {
+    /// Returns an `npm` command in the package's directory.
+    pub(crate) fn npm(&self) -> Command {
         let mut command = Command::new("npm");
         command.current_dir(&self.dir).env("PATH", &self.path).env("NPM_CONFIG_UPDATE_NOTIFIER", "false");
         command

@@ -25,12 +25,11 @@ pub(crate) fn quick() -> Result<()> {
 pub(crate) fn full(soak: bool) -> Result<()> {
     check_sources()?;
     step("shell scripts", node::lint_scripts)?;
-    step("OIDC issuer scripts", || Package::install(OIDC)?.lint())?;
     step("generated files", || generate::types(true))?;
     let programs = || {
         step("Kubernetes programs", || assets::kubernetes().map(drop))?;
         step("envtest suite", || envtest::SUITE.build().map(drop))?;
-        step("browser", || console::install().map(drop))?;
+        step("browser and npm packages", || console::install().and(Package::install(OIDC).map(drop)))?;
         if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
     };
     concurrently(programs, build)?;
@@ -62,7 +61,7 @@ fn clippy() -> Result<()> {
 fn lints() -> Result<()> {
     clippy()?;
     step("Go lints", || all([envtest::SUITE.lint(), faults::SUITE.lint()]))?;
-    step("JavaScript lints", console::lint)?;
+    step("JavaScript lints", || all([console::lint(), Package::install(OIDC)?.lint()]))?;
     // This also checks that the libraries compile without the features that only tests enable.
     step("docs", || {
         run(low_priority_cargo()
