@@ -226,6 +226,9 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
     let server = start(&key).await;
     let workload = Workload::create(&env).await;
     let mut versions = vec![workload.verify().await];
+    check(&env, "store new-key wrong", 0, "Added key");
+    let wrong_key = format!("--encryption-key-file=wrong {}", etcd.flags().join(" "));
+    check(&env, &format!("store migrate --to etcd --data-dir data {wrong_key}"), 14, "add that key");
     migrate("etcd", 10, "Stop the server first");
     server.interrupt().await;
     migrate("etcd", 0, "is now in etcd prefix /allotment");

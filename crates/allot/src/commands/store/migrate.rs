@@ -11,7 +11,12 @@ use crate::platform::transfer::{Content, DirectoryLocation, EtcdLocation, Locati
 
 /// Runs or resumes a migration.
 pub(crate) async fn run(arguments: StoreMigrate) -> Outcome {
-    let mut directory = DirectoryLocation::new(data_dir(arguments.data_dir, &arguments.encryption)?);
+    let dir = data_dir(arguments.data_dir, &arguments.encryption)?;
+    if matches!(arguments.to, Engine::Etcd) {
+        // Connecting binds an empty prefix to the key, so a wrong key must fail first.
+        dir.check_keyring()?;
+    }
+    let mut directory = DirectoryLocation::new(dir);
     let mut etcd = EtcdLocation::connect(&arguments.etcd, arguments.encryption.keyring()?).await?;
     let (source, target): (&mut dyn Location, &mut dyn Location) = match arguments.to {
         Engine::Etcd => (&mut directory, &mut etcd),
