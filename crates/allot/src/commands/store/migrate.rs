@@ -64,7 +64,7 @@ mod tests {
 
     use allotment_machinery::object::Encoded;
     use allotment_pki::RandomKeys;
-    use allotment_store::{Embedded, Expect, Key, Options, Resource, Store as _, Template, Tenant, Write};
+    use allotment_store::{Embedded, Expect, Key, Keyring, Options, Resource, Store as _, Template, Tenant, Write};
     use async_trait::async_trait;
 
     use super::*;
@@ -146,6 +146,21 @@ mod tests {
         let body = object.as_object().and_then(Encoded::of).unwrap();
         store.commit(Write::Put { key, expect: Expect::Absent, body }).await.unwrap();
         store.close().await;
+    }
+
+    #[tokio::test]
+    async fn reading_with_a_key_leaves_a_plain_source_plain() {
+        let temp = tempfile::tempdir().unwrap();
+        let root = temp.path().join("from");
+        let dir = DataDir::inspect(&root).unwrap();
+        write(&root, "first").await;
+        dir.new_identity(&RandomKeys, 1_800_000_000).unwrap();
+        dir.set_address(([127, 0, 0, 1], 7443).into()).unwrap();
+        let keyring = Keyring::parse(&Keyring::generate_line()).unwrap();
+        let mut source = DirectoryLocation::new(dir.with_keyring(Some(keyring)));
+        assert_eq!(source.read_exclusively().await.unwrap().objects.object_count(), 1);
+        source.close().await;
+        assert_eq!(allotment_store::check(&root.join("store")).await.unwrap().objects, 1);
     }
 
     #[tokio::test]

@@ -125,7 +125,14 @@ impl Location for DirectoryLocation {
         if !self.dir.has_initialized_store() {
             return Err(no_platform(self));
         }
-        let opened = Embedded::open_with(&self.dir.store(), Options::default(), self.dir.keyring().cloned()).await;
+        // A keyring would encrypt a plain store for good, even if the migration then fails.
+        let (path, keyring) = (self.dir.store(), self.dir.keyring().cloned());
+        let opened = match Embedded::open(&path, Options::default()).await {
+            Err(OpenError::Io { .. }) if keyring.is_some() => {
+                Embedded::open_with(&path, Options::default(), keyring).await
+            }
+            opened => opened,
+        };
         let store = self.source.insert(opened.map_err(offline_store_failure)?);
         Ok(PlatformData { objects: store.export().await?, identity })
     }
