@@ -91,6 +91,14 @@ impl PlacementReport {
 
     /// Describes the outcome.
     pub(crate) fn outcome(&self) -> String {
+        let depends_on_bindings = match &self.view.outcome {
+            Outcome::Schedulable { .. } | Outcome::Unschedulable(_) => true,
+            Outcome::Rejected(refusal) => refusal.reason == PlacementReason::SeedReserved,
+            Outcome::Bound { .. } | Outcome::Delegated { .. } => false,
+        };
+        if self.lacks_bindings && depends_on_bindings {
+            return "unknown: cannot read the SeedBindings".to_owned();
+        }
         match &self.view.outcome {
             Outcome::Bound { seed } => format!("bound to Seed {seed}"),
             Outcome::Schedulable { seed } => format!("would be bound to Seed {seed}"),
@@ -98,6 +106,11 @@ impl PlacementReport {
             Outcome::Rejected(refusal) => format!("would be rejected: {refusal}"),
             Outcome::Delegated { scheduler } => format!("left to the scheduler {scheduler}"),
         }
+    }
+
+    /// Returns whether a failed filter is certain. An unreadable binding may reserve the Seed for this very project.
+    pub(crate) fn is_known(&self, reason: PlacementReason) -> bool {
+        !self.lacks_bindings || reason != PlacementReason::SeedReserved
     }
 
     /// Returns the lines for the head of the text output.
@@ -113,11 +126,14 @@ impl PlacementReport {
     pub(crate) fn table(&self) -> Option<String> {
         let mut rows = Vec::new();
         for SeedVerdict { seed, failures } in &self.view.seeds {
+            let failures: Vec<_> = failures.iter().filter(|failure| self.is_known(failure.reason)).collect();
             let row = |verdict: &str, detail| {
                 vec![seed.name.clone(), seed.region.clone(), seed.load(), verdict.to_owned(), detail]
             };
             if matches!(&self.view.outcome, Outcome::Bound { seed: host } if *host == seed.name) {
                 rows.push(row("bound", String::new()));
+            } else if failures.is_empty() && self.lacks_bindings {
+                rows.push(row("unknown", "depends on SeedBindings that you cannot read".to_owned()));
             } else if failures.is_empty() {
                 rows.push(row("feasible", String::new()));
             }

@@ -38,8 +38,11 @@ impl MapReport {
 pub(crate) async fn run(target: &Target, arguments: cli::PlacementMap) -> Outcome {
     let platform = Platform::connect(target).await?;
     let report = MapReport::load(&platform, arguments.namespace.as_deref()).await?.report;
+    if report.lacks_bindings {
+        output::note("warning: the reach is uncertain; a reserved Seed may be in reach, and any other out of reach");
+    }
     output::data(&match arguments.output {
-        MapFormat::Table => tables(&report.view),
+        MapFormat::Table => tables(&report.view, report.lacks_bindings),
         MapFormat::Json => output::json(&report)?,
         MapFormat::Yaml => output::yaml(&report)?,
         MapFormat::Dot => Diagram::new(&report.view).to_dot(),
@@ -47,10 +50,14 @@ pub(crate) async fn run(target: &Target, arguments: cli::PlacementMap) -> Outcom
     })
 }
 
-fn tables(map: &PlacementMap) -> String {
+fn tables(map: &PlacementMap, lacks_bindings: bool) -> String {
     let projects: Vec<_> = map.reach.iter().map(project_row).collect();
     let seeds: Vec<_> = map.seeds.iter().map(seed_row).collect();
-    let projects = output::table(&["PROJECTS", "BINDINGS", "SEEDS", "NOT SELECTED", "RESERVED FOR OTHERS"], &projects);
+    let heading = match lacks_bindings {
+        true => ["PROJECTS", "VISIBLE BINDINGS", "POSSIBLE SEEDS", "NOT SELECTED", "RESERVED, OWNER UNKNOWN"],
+        false => ["PROJECTS", "BINDINGS", "SEEDS", "NOT SELECTED", "RESERVED FOR OTHERS"],
+    };
+    let projects = output::table(&heading, &projects);
     let seeds = output::table(&["SEED", "PROVIDER", "REGION", "AVAILABLE", "SHOOTS", "RESERVED BY"], &seeds);
     format!("{projects}\n\n{seeds}")
 }

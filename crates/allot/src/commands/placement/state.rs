@@ -48,7 +48,7 @@ pub(crate) struct Report<T> {
     pub(crate) view: T,
     unseen: Vec<String>,
     /// Whether SeedBindings are among them. If so, a Seed may be in reach or out of reach despite the view.
-    #[serde(skip)]
+    #[serde(rename = "lacksBindings", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_bindings: bool,
 }
 

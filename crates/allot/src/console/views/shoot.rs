@@ -1,6 +1,5 @@
 //! One Shoot, as `allot explain shoot` describes it.
 
-use allotment_api::reasons::PlacementReason;
 use allotment_core::catalog::{Candidate, ProfileKey, ProfileKind, UsedEntry, Verdict};
 use allotment_core::placement::ShootEntry;
 use allotment_core::placement::views::{Outcome, SeedVerdict};
@@ -91,9 +90,7 @@ fn details(cx: &Context, namespace: &str, report: &ShootReport, entry: &ShootEnt
 fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -> Markup {
     let is_certain = is_certain(report, placement);
     let row = |SeedVerdict { seed, failures }: &SeedVerdict| {
-        // A binding that the user cannot read may reserve the Seed for this very project.
-        let is_known = |reason| !placement.lacks_bindings || reason != PlacementReason::SeedReserved;
-        let failures: Vec<_> = failures.iter().filter(|failure| is_known(failure.reason)).collect();
+        let failures: Vec<_> = failures.iter().filter(|failure| placement.is_known(failure.reason)).collect();
         let is_host = matches!(&placement.view.outcome, Outcome::Bound { seed: host } if *host == seed.name);
         let verdict = match (is_host, failures.is_empty(), is_certain) {
             (true, ..) => ui::badge(Tone::Good, "Bound"),

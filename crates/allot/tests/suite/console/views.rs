@@ -47,11 +47,15 @@ impl<'a> Session<'a> {
     }
 
     fn json(&self, command: &str) -> Value {
+        serde_json::from_str(&self.text(&format!("{command} -o json"))).expect("JSON")
+    }
+
+    fn text(&self, command: &str) -> String {
         let mut allot = allot(self.env);
-        let output = allot.env("KUBECONFIG", &self.kubeconfig).args(command.split(' ')).args(["-o", "json"]).output();
+        let output = allot.env("KUBECONFIG", &self.kubeconfig).args(command.split(' ')).output();
         let output = output.expect("the command runs");
         assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
-        serde_json::from_slice(&output.stdout).expect("JSON")
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 }
 
@@ -184,6 +188,11 @@ async fn does_not_guess_from_partial_data(env: &TestEnv, garden: &Garden) {
     page.has("you cannot read the SeedBindings in namespace garden-shop").lacks("would be bound").lacks("Feasible");
     page.part("tr", "/seeds/shared").has("Unknown");
     page.part("tr", "/seeds/private").lacks("SeedReserved");
+    let text = eve.text("explain shoot excluded");
+    assert!(text.contains("unknown: cannot read the SeedBindings"), "{text}");
+    assert!(!text.contains("SeedReserved") && !text.contains("would be bound"), "{text}");
+    assert!(!eve.text("placement map").contains("RESERVED FOR OTHERS"));
+    assert_eq!(eve.json("placement map")["lacksBindings"], true);
     eve.page("/placement", "The reach is unknown").await.has("This page may be incomplete").lacks("<svg");
     eve.page("/profiles/central", "not visible").await.lacks("not blocked<");
 }
