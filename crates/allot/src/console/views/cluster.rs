@@ -45,7 +45,11 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
             let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
             let named = all.entries().filter(|(_, access)| access.cluster.as_ref() == Some(&key));
             let rows: Vec<_> = named.filter(|(_, access)| is_current(access)).collect();
-            access::table(cx, &rows, "Tenants request access on the pages of their requests.")
+            let table = access::table(cx, &rows, "Tenants request access on the pages of their requests.");
+            html! {
+                @if !all.is_complete { p.pad.muted { "There may be other access in namespaces that you cannot read." } }
+                @if all.is_complete || !rows.is_empty() { (table) }
+            }
         })))
         @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }
         (ui::card("Conditions", ui::conditions(cx, conditions)))

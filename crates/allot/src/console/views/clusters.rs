@@ -39,9 +39,11 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
         *live.entry(uid).or_default() += 1;
     }
 
+    // A count over some namespaces would understate the access.
+    let has_all_access = access.as_ref().is_ok_and(|all| all.is_complete);
     let row = |key: &ObjectKey, cluster: &ClusterSummary| {
         let access = html! {
-            @if access.is_ok() { (live.get(cluster.uid.as_str()).unwrap_or(&0)) } @else { (ui::none()) }
+            @if has_all_access { (live.get(cluster.uid.as_str()).unwrap_or(&0)) } @else { (ui::none()) }
         };
         cells![
             links::cluster(&key.namespace, &key.name),

@@ -11,18 +11,24 @@ use super::access;
 use super::summaries::{self, AccessRow, ClusterRow, RequestRow};
 use crate::commands::clusters::get;
 use crate::commands::rejection::Rejections;
+use crate::console::cache::Objects;
 use crate::console::context::Context;
+use crate::console::problem::Problem;
 use crate::console::ui::{self, Button, Page, Tone, View, cells};
 
 pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let request = cx.get_complete::<RequestRow>(namespace, name).await?;
-    let (grant, clusters, access) =
-        tokio::join!(cx.fetch::<ClusterRequestGrant>(namespace, name), cx.list::<ClusterRow>(), cx.list::<AccessRow>());
+    let (grant, clusters, access, own_access) = tokio::join!(
+        cx.fetch::<ClusterRequestGrant>(namespace, name),
+        cx.list::<ClusterRow>(),
+        list_access(cx, namespace),
+        cx.get::<AccessRow>(namespace, name),
+    );
     let (key, grant) = (ObjectKey::new(namespace, name), grant.ok().map(|grant| grant.spec));
     let (spec, status) = (&request.spec, request.status.clone().unwrap_or_default());
     let (state, verdict) = (get::status(&request), status.status.unwrap_or(Verdict::Pending));
     let is_for_request = |access: &AccessRow| access.request.as_ref() == Some(&key);
-    let own_access = access.as_ref().ok().and_then(|all| all.get(namespace, name)).filter(|own| is_for_request(own));
+    let own_access = own_access.ok().filter(|own| is_for_request(own));
     let rejections = Rejections::of(&status);
 
     let cluster = status.cluster_ref.as_ref().map_or_else(ui::none, |cluster| {
@@ -72,6 +78,12 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
     };
     let subtitle = format!("ClusterRequest in namespace {namespace}");
     Ok(Page::new(name, body).subtitle(subtitle).badges(summaries::state(state)).actions(delete(&request, &key)))
+}
+
+/// Lists the visible access. Fails unless that includes `namespace`, so that unreadable access is not shown as none.
+async fn list_access(cx: &Context, namespace: &str) -> Result<Objects<AccessRow>, Problem> {
+    cx.list_in::<AccessRow>(namespace).await?;
+    cx.list::<AccessRow>().await
 }
 
 pub(super) fn remedies(rejections: &Rejections) -> Markup {
