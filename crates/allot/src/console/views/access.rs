@@ -79,6 +79,9 @@ pub(super) fn request(request: &ClusterRequest, current: Option<&AccessRow>) -> 
         None => "Empty lasts until revoked.".to_owned(),
     };
     let body = html! {
+        @if current.is_some() {
+            p { "The role replaces the current permissions. With a new duration, existing kubeconfigs stop working." }
+        }
         div.fields data-preview="preview-access" {
             (ui::field("role", "Role", "On a shared cluster, it applies in your namespace.", html! {
                 select id="role" name="role" { @for role in roles { option selected[role == selected] { (role) } } }
