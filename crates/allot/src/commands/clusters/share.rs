@@ -94,8 +94,14 @@ fn account_name(access: &AccessRequest) -> String {
 
 /// Deletes the ServiceAccount ahead of the garbage collector, because it could read a new request with the same name.
 async fn delete_account(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
-    let Some(account) = scope.get::<ServiceAccount>(&account_name(access)).await? else { return Ok(()) };
-    scope.delete(&account).await
+    let name = account_name(access);
+    match scope.api::<ServiceAccount>().get_opt(&name).await {
+        Ok(Some(account)) => scope.delete(&account).await,
+        Ok(None) => Ok(()),
+        // The access has ended, and usually has no account. The garbage collector deletes any that exists.
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(()),
+        Err(error) => Err(scope.error::<ServiceAccount>(&name, &error)),
+    }
 }
 
 /// Creates the ServiceAccount and its permissions, all owned by the AccessRequest. Returns its token.
