@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -136,22 +135,19 @@ func (c *cluster) waitFor(what string, condition func() bool) {
 	}
 }
 
-func (c *cluster) etcdctlOutput(arguments ...string) ([]byte, error) {
+func (c *cluster) etcdctlCommand(arguments ...string) *exec.Cmd {
 	var urls []string
 	for _, member := range c.members {
 		urls = append(urls, member.url)
 	}
-	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
-	defer cancel()
 	flags := []string{"--endpoints", strings.Join(urls, ","), "--cacert=ca.crt", "--cert=tls.crt", "--key=tls.key", "--command-timeout=30s"}
-	command := exec.CommandContext(ctx, filepath.Join(c.programs, "etcdctl"), append(flags, arguments...)...)
+	command := exec.Command(filepath.Join(c.programs, "etcdctl"), append(flags, arguments...)...)
 	command.Dir = c.dir
-	return command.Output()
+	return command
 }
 
 func (c *cluster) etcdctl(arguments ...string) bool {
-	_, err := c.etcdctlOutput(arguments...)
-	return err == nil
+	return c.etcdctlCommand(arguments...).Run() == nil
 }
 
 // status waits until all members respond, and returns the leader and its revision.
@@ -167,7 +163,7 @@ func (c *cluster) status() (leader *process, revision int64) {
 				}
 			}
 		}
-		output, err := c.etcdctlOutput("endpoint", "status", "--write-out=json")
+		output, err := c.etcdctlCommand("endpoint", "status", "--write-out=json").Output()
 		if err != nil || json.Unmarshal(output, &members) != nil {
 			return false
 		}
@@ -187,7 +183,7 @@ func (c *cluster) compact() {
 	c.waitFor("a compaction", func() bool {
 		_, revision := c.status()
 		// The error is "has been compacted" if an attempt that timed out succeeded and nothing was written since.
-		_, err := c.etcdctlOutput("compact", "--physical", fmt.Sprint(revision))
+		_, err := c.etcdctlCommand("compact", "--physical", fmt.Sprint(revision)).Output()
 		exit, failed := err.(*exec.ExitError)
 		return err == nil || failed && strings.Contains(string(exit.Stderr), "has been compacted")
 	})

@@ -4,13 +4,12 @@ package faults
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
-	mathrand "math/rand/v2"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -25,13 +24,13 @@ var faults = []struct {
 	inject func(*load)
 }{
 	{"kill a replica", func(l *load) {
-		replica := l.cluster.replicas[mathrand.IntN(size)]
+		replica := l.cluster.replicas[rand.IntN(size)]
 		replica.kill()
 		l.awaitWrites(replica)
 		replica.start()
 	}},
 	{"pause a replica and compact", func(l *load) {
-		replica := l.cluster.replicas[mathrand.IntN(size)]
+		replica := l.cluster.replicas[rand.IntN(size)]
 		replica.pause()
 		l.awaitWrites(replica)
 		l.cluster.compact()
@@ -69,7 +68,7 @@ func TestReplicasSurviveFaults(t *testing.T) {
 	schedule := slices.Clone(faults)
 	if os.Getenv("ALLOTMENT_SOAK") != "" {
 		schedule = slices.Repeat(faults, soakRounds)
-		mathrand.Shuffle(len(schedule), func(i, j int) { schedule[i], schedule[j] = schedule[j], schedule[i] })
+		rand.Shuffle(len(schedule), func(i, j int) { schedule[i], schedule[j] = schedule[j], schedule[i] })
 	}
 	for _, fault := range schedule {
 		t.Logf("%v: %s", time.Since(l.epoch).Round(time.Millisecond), fault.name)
@@ -133,17 +132,14 @@ func (l *load) awaitFinalState() {
 	}
 }
 
-// exhaustQuota overwrites a large object until the clients' writes are rejected, and then recovers as an operator would.
+// exhaustQuota overwrites a large value until the clients' writes are rejected, and then recovers as an operator would.
 func exhaustQuota(l *load) {
 	c, rejected := l.cluster, l.outOfSpace.Load()
 	c.waitFor("etcd to reach its quota", func() bool {
-		const path = "/api/v1/namespaces/kube-public/configmaps"
-		noise := make([]byte, 200_000)
-		rand.Read(noise)
-		ballast := configMap("ballast", base64.StdEncoding.EncodeToString(noise), 0)
-		if status, _ := l.send(c.t.Context(), 0, http.MethodPut, path+"/ballast", ballast); status == http.StatusNotFound {
-			l.send(c.t.Context(), 0, http.MethodPost, path, ballast)
-		}
+		// The write fails once the quota is reached.
+		fill := c.etcdctlCommand("put", "/ballast")
+		fill.Stdin = strings.NewReader(strings.Repeat("x", 1_000_000))
+		_ = fill.Run()
 		return l.outOfSpace.Load() >= rejected+writers
 	})
 	for replica := range size {
