@@ -33,4 +33,4 @@ pub use external::{ExternalConfig, ExternalLandscape, LEASE};
 pub use install::definitions::Definitions;
 pub use install::destination::DestinationInstaller;
 pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};
-pub use tenants::{SYSTEM_TENANT, clear_cluster_records};
+pub use tenants::SYSTEM_TENANT;

@@ -24,7 +24,7 @@ use kube::Client;
 use crate::client::client_of;
 use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::quotas::Quotas;
-pub use record::{SYSTEM_TENANT, clear_cluster_records};
+pub use record::SYSTEM_TENANT;
 pub(crate) use shared::SharedTenants;
 
 /// The token issuer of nested control planes, as in the templates. It names no tenant, so tokens survive a migration.

@@ -7,7 +7,7 @@ use allotment_apiserver::auth::AccessConfig;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_pki::{CaBundle, PkiError, PrivateKey, PublicKey, ServiceAccountKeys};
-use allotment_store::{Entry, Key, ListQuery, Resource, Scope, Store, StoreError, Tenant, Write};
+use allotment_store::{Entry, Key, ListQuery, Resource, Scope, Tenant, Write};
 use serde::{Deserialize, Serialize};
 
 use super::access;
@@ -116,20 +116,6 @@ impl Server {
         let keys = ServiceAccountKeys::new(PrivateKey::from_pem(&self.signing_key)?, &verifying)?;
         Ok(access(CaBundle::from_pem(&self.client_authorities)?, keys, &self.issuer))
     }
-}
-
-/// Deletes what earlier leaders have published about logical clusters. Call it when the data of a shared store is
-/// replaced, while no replica is running.
-///
-/// # Errors
-/// Fails if the store is unavailable.
-pub async fn clear_cluster_records(store: &dyn Store) -> Result<(), StoreError> {
-    for resource in [RECORDS, TOMBSTONES] {
-        for entry in store.list(all(resource)).await?.entries {
-            store.commit(deletion(&entry)).await?;
-        }
-    }
-    Ok(())
 }
 
 pub(super) fn deletion(entry: &Entry) -> Write {

@@ -232,11 +232,6 @@ async fn a_lagging_replica_follows_suspension_and_cannot_restore_a_removed_clust
     let error = second.backend.serve("c", server()).await.expect_err("the cluster has a tombstone");
     assert!(error.message.contains("was removed"), "{error}");
     assert!(!store.tenants().await.expect("a list").contains(&Tenant::logical("c")));
-
-    first.backend.serve("d", server()).await.expect("the cluster is served");
-    crate::clear_cluster_records(&store).await.expect("the records are deleted");
-    assert_eq!(second.admin().get("/clusters/d/version").await, 404);
-    second.backend.serve("c", server()).await.expect("the tombstone is gone");
 }
 
 #[tokio::test(start_paused = true)]
