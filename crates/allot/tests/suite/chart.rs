@@ -7,6 +7,8 @@ use allotment_machinery::rbac::PolicyRule;
 use allotment_machinery::{json, yaml};
 use serde_json::Value;
 
+use crate::harness::embedded_only;
+
 const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
 const DEPLOYMENT: &str = include_str!("../../../../deploy/controllers/deployment.yaml");
 const ON_ETCD: &str = "replicas=3,storage.type=etcd,storage.etcd.servers={https://a:2379,https://b:2379},\

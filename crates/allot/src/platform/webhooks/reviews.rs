@@ -240,7 +240,7 @@ mod tests {
         let panicked =
             catch_panic::<u8>(&metrics, async { panic!("injected failure") }).await.expect_err("an error response");
         assert_eq!(panicked.status(), StatusCode::INTERNAL_SERVER_ERROR);
-        assert!(metrics.render().contains("allot_review_panics_total 1"));
+        assert!(metrics.render().await.contains("allot_review_panics_total 1"));
     }
 
     #[tokio::test]

@@ -113,7 +113,12 @@ async fn cluster_api_runs_with_its_webhooks_in_a_granted_cluster() {
     // The mutating webhook sets the timeout, the controller sets the owner, and the conversion webhook moves the field.
     let (checks, check) = api("v1beta2", "MachineHealthCheck");
     create(&checks, json!(check(json!({"clusterName": "web", "selector": {"matchLabels": {"pool": "a"}}})))).await;
-    let check = wait_for(&checks, "web", |check| !check.owner_references().is_empty()).await;
+    let check = eventually(async || {
+        let check = checks.get("web").await?;
+        anyhow::ensure!(!check.owner_references().is_empty(), "the MachineHealthCheck has no owner");
+        Ok(check)
+    })
+    .await;
     assert_eq!(check.owner_references()[0].kind, "Cluster");
     assert_eq!(check.data["spec"]["checks"]["nodeStartupTimeoutSeconds"], 600);
     let converted = api("v1beta1", "MachineHealthCheck").0.get("web").await.unwrap();
