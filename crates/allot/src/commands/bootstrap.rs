@@ -27,6 +27,7 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_controllers::framework::FailureSignal;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use kube::api::DynamicObject;
 use kube::{Client, ResourceExt};
 use tokio::time::{Instant, sleep};
 
@@ -286,7 +287,9 @@ impl Steps<'_> {
             note("Moved: applying the CRDs and the files");
             destination.install().await?;
         }
-        let remaining = self.landscape.objects.iter().filter(|object| !(is_file_applied && is_applied_first(object)));
+        let is_copied =
+            |object: &DynamicObject| is_file_applied && is_applied_first(object) && transfer.plan.moves(object);
+        let remaining = self.landscape.objects.iter().filter(|object| !is_copied(object));
         let (now, pending): (Vec<_>, Vec<_>) =
             remaining.partition(|object| has_admission || !needs_admission(kind_of(object).0));
         manifests::apply(&destination.client, now).await?;

@@ -137,12 +137,12 @@ impl Plan {
 
     /// Returns whether an object of the files has moved with all the values that it specifies.
     pub(super) fn has_applied(&self, manifest: &DynamicObject) -> bool {
-        self.objects.iter().any(|object| {
-            let namespace = object.metadata.namespace.as_deref();
-            (kind_of(object), &object.metadata.name) == (kind_of(manifest), &manifest.metadata.name)
-                && namespace.is_none_or(|it| it == manifest.metadata.namespace.as_deref().unwrap_or("default"))
-                && contains(&object.data, &manifest.data)
-        })
+        self.objects.iter().any(|object| is_same(object, manifest) && contains(&object.data, &manifest.data))
+    }
+
+    /// Returns whether the move copies an object of the files. It skips a Namespace without moved objects, for example.
+    pub(super) fn moves(&self, manifest: &DynamicObject) -> bool {
+        self.namespaces.iter().chain(&self.objects).any(|object| is_same(object, manifest))
     }
 
     /// Returns the control planes whose processes and data are on this machine.
@@ -164,6 +164,13 @@ fn stays(object: &DynamicObject) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns whether a manifest describes a stored object.
+fn is_same(stored: &DynamicObject, manifest: &DynamicObject) -> bool {
+    let namespace = stored.metadata.namespace.as_deref();
+    (kind_of(stored), &stored.metadata.name) == (kind_of(manifest), &manifest.metadata.name)
+        && namespace.is_none_or(|it| it == manifest.metadata.namespace.as_deref().unwrap_or("default"))
 }
 
 /// Returns whether `stored` has every value of `specified`. It also has defaults.

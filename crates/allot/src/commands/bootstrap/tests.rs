@@ -83,6 +83,9 @@ fn plan_orders_objects_by_their_references_and_leaves_credentials() {
     let request =
         |purpose: &str| object(API_VERSION, "ClusterRequest", "web", json!({"spec": {"purposes": [purpose]}}));
     assert!(plan.has_applied(&request("platform")) && !plan.has_applied(&request("mcp")));
+    let moves = |kind: &str, name: &str| plan.moves(&object("v1", kind, name, json!({})));
+    assert!(moves("Namespace", "team") && moves("Secret", "record"));
+    assert!(!moves("Namespace", "empty") && !moves("Secret", "token"));
 }
 
 #[test]
