@@ -259,7 +259,8 @@ impl Steps<'_> {
             Ok(Holder::Other) => {
                 return note(
                     "warning: the bootstrap server stays frozen, because controllers have taken the Lease on the \
-                     platform Cluster; stop them, delete the Lease and run the command again",
+                     platform Cluster. If a move to it has finished, this data directory is an outdated copy. \
+                     Otherwise stop them, delete the Lease and run the command again",
                 );
             }
             Ok(Holder::Bootstrap | Holder::Nobody) => {}

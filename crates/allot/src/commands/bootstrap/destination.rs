@@ -23,6 +23,7 @@ use super::plan::{Hosting, Placement, decide_placement};
 use super::{manifests, retry};
 use crate::cli::Target;
 use crate::client;
+use crate::platform::bootstrap::{Record, State};
 use crate::platform::{CLUSTER_NAME, DataDir, system_env, write_private};
 
 /// The name of the controllers' Deployment and ClusterRole in deploy/controllers.
@@ -41,7 +42,7 @@ pub(super) enum Holder {
     Nobody,
     /// The command, with this data directory.
     Bootstrap,
-    /// Another process holds the Lease, or it was released.
+    /// Another process holds the Lease, it was released, or it was deleted after a move.
     Other,
 }
 
@@ -85,7 +86,11 @@ impl Destination {
         let lease = Api::<Lease>::namespaced(self.client.clone(), SYSTEM_NAMESPACE).get_opt(LEASE).await;
         let lease = lease.with_context(|| format!("cannot read Lease {SYSTEM_NAMESPACE}/{LEASE}"))?;
         Ok(match lease.map(|lease| lease.spec.and_then(|spec| spec.holder_identity)) {
-            None => Holder::Nobody,
+            // The Lease can be deleted. The objects of a finished move must not pass for copies of a failed attempt.
+            None => match Record::read(&self.client).await? {
+                Some(record) if record.state == State::Moved => Holder::Other,
+                _ => Holder::Nobody,
+            },
             Some(Some(holder)) if holder == self.identity => Holder::Bootstrap,
             Some(_) => Holder::Other,
         })
@@ -94,8 +99,8 @@ impl Destination {
     async fn check_lease(&self) -> Result<()> {
         ensure!(
             self.holder().await? != Holder::Other,
-            "the platform Cluster belongs to another landscape, according to Lease {SYSTEM_NAMESPACE}/{LEASE}; use \
-             another cluster, or the --data-dir that it was set up with"
+            "the platform Cluster belongs to another landscape, according to Lease {SYSTEM_NAMESPACE}/{LEASE} or \
+             ConfigMap {SYSTEM_NAMESPACE}/landscape; use another cluster, or the --data-dir that it was set up with"
         );
         Ok(())
     }
