@@ -134,9 +134,12 @@ impl Destination {
         Ok(())
     }
 
-    /// Installs or upgrades the CRDs and RBAC objects.
+    /// Installs or upgrades the CRDs and RBAC objects. A Helm release keeps the permissions that its values select.
     pub(super) async fn install(&self) -> Result<()> {
         self.installer().ensure_kinds().await?;
+        if self.is_helm_release().await? {
+            return Ok(());
+        }
         manifests::apply(&self.client, &manifests::rbac()?).await
     }
 
@@ -154,6 +157,10 @@ impl Destination {
         match placement {
             Placement::Deployment { image: None } => {}
             Placement::Deployment { image: Some(image) } => {
+                ensure!(
+                    !self.is_helm_release().await?,
+                    "Helm manages Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}; omit --image, and run `helm upgrade`"
+                );
                 manifests::apply(&self.client, &manifests::deployment(image)?).await?;
             }
             Placement::Process { .. } => {
@@ -174,8 +181,18 @@ impl Destination {
     }
 
     async fn has_deployment(&self) -> Result<bool> {
+        Ok(self.deployment().await?.is_some())
+    }
+
+    /// Returns whether the chart has adopted the controllers. The manifests would replace its storage and its flags.
+    async fn is_helm_release(&self) -> Result<bool> {
+        let labels = self.deployment().await?.and_then(|deployment| deployment.metadata.labels).unwrap_or_default();
+        Ok(labels.get("app.kubernetes.io/managed-by").is_some_and(|manager| manager == "Helm"))
+    }
+
+    async fn deployment(&self) -> Result<Option<Deployment>> {
         let deployment = self.deployments().get_opt(CONTROLLERS).await;
-        Ok(deployment.with_context(|| format!("cannot read Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))?.is_some())
+        deployment.with_context(|| format!("cannot read Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))
     }
 
     fn deployments(&self) -> Api<Deployment> {
