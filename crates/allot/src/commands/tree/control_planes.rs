@@ -6,6 +6,7 @@ use allotment_api::controlplanes::{ComponentSummary, NestedControlPlane, names};
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::Cluster;
+use allotment_controllers::MOVED_FROM;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
@@ -32,7 +33,9 @@ pub(super) async fn list(platform: &Platform, filter: Option<&str>) -> anyhow::R
 /// Nests each control plane under its Cluster. Those without a Cluster in the tree come last.
 pub(super) fn attach(tree: &mut Value, planes: &[NestedControlPlane], clusters: &[Cluster], filter: Option<&str>) {
     let Some(roots) = tree.as_array_mut() else { return };
-    let names: BTreeMap<_, _> = clusters.iter().filter_map(|cluster| Some((cluster.uid()?, key(cluster)))).collect();
+    // The control plane of a moved Cluster is labelled with the Cluster's first UID.
+    let id = |cluster: &Cluster| cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid());
+    let names: BTreeMap<_, _> = clusters.iter().filter_map(|cluster| Some((id(cluster)?, key(cluster)))).collect();
     let shown = roots.iter().enumerate().filter(|(_, root)| root["kind"] == "Cluster" && root["there"] != false);
     let positions: BTreeMap<_, _> =
         shown.filter_map(|(index, root)| Some((root["name"].as_str()?.to_owned(), index))).collect();
