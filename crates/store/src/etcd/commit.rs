@@ -12,6 +12,9 @@ use crate::history::Change;
 use crate::shared::Proposal;
 use crate::{Entry, Expect, Key, Outcome, Revision, StoreError, Template, Tenant};
 
+/// The comparisons for etcd, the current object, and whether the tenant's template has an object of this name.
+type Precondition = (Vec<Compare>, Option<Arc<Entry>>, bool);
+
 /// Maximum number of times that a write is planned. Another attempt is needed only if its precondition fails in etcd
 /// and then holds again.
 const MAX_ATTEMPTS: usize = 8;
@@ -137,9 +140,8 @@ impl Engine {
         }
     }
 
-    /// Checks `expect` against the mirror. Returns the same check for etcd, the current object, and whether the tenant's
-    /// template has an object of this name.
-    fn precondition(&self, key: &Key, expect: Expect) -> Result<(Vec<Compare>, Option<Arc<Entry>>, bool), StoreError> {
+    /// Checks `expect` against the mirror. Returns the same check for etcd.
+    fn precondition(&self, key: &Key, expect: Expect) -> Result<Precondition, StoreError> {
         let (tenant, object) = (self.layout.tenant(&key.tenant), self.layout.object(key));
         let mirror = self.mirror();
         let record =

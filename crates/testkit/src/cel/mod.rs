@@ -64,7 +64,7 @@ pub struct Report {
 /// Fails if a server does not respond as expected to a valid request.
 pub async fn compare(seed: u64, count: u64, theirs: &Target, ours: &Target) -> Result<Report> {
     let grammar = Grammar::load()?;
-    let sample = yaml::parse(include_str!("../../../cel/tests/cel/sample.yaml"))?;
+    let sample = yaml::parse(include_str!("sample.yaml"))?;
     let rules: Vec<String> = (0..count).map(|number| grammar.rule(&mut Rng::new(seed, number))).collect();
     let (mut theirs, mut ours) = (Client::new(theirs.clone()), Client::new(ours.clone()));
     let mut report = Report::default();

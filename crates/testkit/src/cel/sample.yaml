@@ -1,0 +1,1 @@
+../../../cel/tests/cel/sample.yaml
