@@ -109,7 +109,8 @@ mod tests {
         let (page, _) = page.split_once("## Build").unwrap();
         let published: Vec<&str> = page.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
         assert!(published.contains(&"ready"));
-        let unknown: Vec<_> = published.iter().filter(|row| names().all(|name| name != **row)).collect();
+        let unknown: Vec<_> =
+            published.iter().filter(|row| **row != "NAME" && names().all(|name| name != **row)).collect();
         assert!(unknown.is_empty(), "no benchmark is named {unknown:?}");
     }
 }

@@ -461,14 +461,14 @@ mod tests {
 
     #[test]
     fn invalid_mixes_are_rejected() {
-        for (text, told) in [
+        for (text, expected) in [
             ("get", "not verb=weight"),
             ("fly=1", "unknown verb"),
             ("get=x", "weight of get"),
             ("get=0", "all weights are 0"),
         ] {
             let error = text.parse::<Mix>().unwrap_err().to_string();
-            assert!(error.contains(told), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct Context {
 pub(super) struct Reads {
     /// Each store with the version that the view saw.
     stores: Vec<(Arc<Store>, u64)>,
-    /// The namespaces that stand in for a forbidden list of all namespaces.
+    /// The namespaces to read if listing all namespaces is forbidden.
     pub(super) only_namespaces: BTreeSet<String>,
     /// Why some objects may be out of date.
     pub(super) stale: Option<String>,

@@ -33,7 +33,7 @@ pub(super) fn describe(export: &Export) -> String {
     for entry in export.collection(&platform, &Resource::new("accesspolicies", GROUP)) {
         add("AccessPolicy", &entry, "-", "-");
     }
-    // In external mode, the AccessRequests are not in the backup, so their ServiceAccounts stand in for them.
+    // In external mode, the AccessRequests are not in the backup, so their ServiceAccounts are listed instead.
     let has_requests = export.tenants().any(Tenant::is_platform);
     for tenant in export.tenants() {
         for entry in export.collection(tenant, &service_accounts()) {
