@@ -10,7 +10,7 @@ mod replicas;
 use std::convert::Infallible;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
@@ -23,6 +23,7 @@ use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::BodyExt;
+use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -83,6 +84,13 @@ impl ApiService {
         B: Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
+        self.start(request.map(|body| match body.is_end_stream() {
+            true => RequestBody::default(),
+            false => RequestBody::new(body.map_err(drop)),
+        }))
+    }
+
+    fn start(&self, request: Request<RequestBody>) -> RequestFuture {
         let server = self.server.clone();
         let is_write = !matches!(*request.method(), Method::GET | Method::HEAD);
         let work = allotment_store::with_one_read_barrier(async move { serve(&server, request).await });
@@ -91,6 +99,9 @@ impl ApiService {
         RequestFuture { server: self.server.clone(), work: Some(work), is_write, _running: self.server.tasks().token() }
     }
 }
+
+/// A request body without its type. The pipeline is then compiled once, in this crate, and not by each caller.
+type RequestBody = UnsyncBoxBody<Bytes, ()>;
 
 /// A request's future. The error is a panic payload.
 type Work = Pin<Box<dyn Future<Output = std::thread::Result<Response<ResponseBody>>> + Send>>;
@@ -168,11 +179,7 @@ fn unhandled() -> Response<ResponseBody> {
 }
 
 /// Handles one request.
-async fn serve<B>(server: &ApiServer, request: Request<B>) -> Response<ResponseBody>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
+async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<ResponseBody> {
     let (_running, started) = (server.metrics().begin(), Instant::now());
     let (parts, body) = request.into_parts();
     let query = Query::parse(parts.uri.query().unwrap_or_default());
@@ -192,7 +199,8 @@ where
         (Err(error), _) => status_response(&error, errors_accept(&parts)),
         (Ok(()), None) => not_served(server, &tenant, &parts),
         (Ok(()), Some(state)) => {
-            let work = serve_tenant(server, Arc::clone(&state), &parts, info, &query, body, &mut audit);
+            // Pinned here, because a future that is passed by value is stored twice.
+            let work = pin!(serve_tenant(server, Arc::clone(&state), &parts, info, &query, body, &mut audit));
             state.run_until_removed(work).await.unwrap_or_else(|| not_served(server, &tenant, &parts))
         }
     };
@@ -242,19 +250,15 @@ fn claimed_tenant(parts: &Parts) -> Option<Tenant> {
     Some(Tenant::logical(auth::claimed_issuer(parts)?.rsplit_once(TENANT_PREFIX)?.1))
 }
 
-async fn serve_tenant<B>(
+async fn serve_tenant(
     server: &ApiServer,
     tenant: Arc<TenantState>,
     parts: &Parts,
     info: RequestInfo,
     query: &Query,
-    body: B,
+    body: RequestBody,
     audit: &mut Audit,
-) -> Response<ResponseBody>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
+) -> Response<ResponseBody> {
     let user = match authenticate_and_authorize(server, &tenant, parts, &info, audit).await {
         Ok(user) => user,
         Err(error) => return status_response(&error, errors_accept(parts)),
@@ -321,17 +325,13 @@ impl From<ApiError> for ResourceError {
     }
 }
 
-async fn serve_resource<B>(
+async fn serve_resource(
     cx: &Context,
     parts: &Parts,
     query: &Query,
-    body: B,
+    body: RequestBody,
     audit: &mut Audit,
-) -> Result<Response<ResponseBody>, ResourceError>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
+) -> Result<Response<ResponseBody>, ResourceError> {
     let registry = cx.tenant.registry();
     let info = &cx.info;
     let Some(resource) = registry.find(&info.group, &info.version, &info.resource) else {
@@ -377,11 +377,10 @@ async fn acquire_seat(cx: &Context) -> Result<Option<Seat>, ApiError> {
 }
 
 /// Reads a request body, with a size limit and a timeout.
-async fn read_body<B>(body: B, timeout: Duration) -> Result<Bytes, ApiError>
-where
-    B: Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
+async fn read_body(body: RequestBody, timeout: Duration) -> Result<Bytes, ApiError> {
+    if body.is_end_stream() {
+        return Ok(Bytes::new());
+    }
     match tokio::time::timeout(timeout, collect(body)).await {
         Ok(result) => result,
         Err(_) => Err(ApiError::new(408, "Timeout", "timed out reading the request body")),
@@ -390,17 +389,13 @@ where
 
 /// Collects a body up to the size limit. Discards the excess, so a client that writes everything before reading still
 /// receives the error.
-async fn collect<B>(body: B) -> Result<Bytes, ApiError>
-where
-    B: Body<Data = Bytes>,
-{
-    let mut body = std::pin::pin!(body);
+async fn collect(mut body: RequestBody) -> Result<Bytes, ApiError> {
     // Most bodies arrive in one frame, which needs no copy.
     let mut first = Bytes::new();
     let mut buffer = Vec::new();
     let mut length = 0;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| ApiError::bad_request("the request body ended unexpectedly"))?;
+        let frame = frame.map_err(|()| ApiError::bad_request("the request body ended unexpectedly"))?;
         let Ok(data) = frame.into_data() else { continue };
         length += data.len();
         if length == data.len() {

@@ -110,9 +110,9 @@ pub(crate) async fn handle(call: &Call<'_>) -> Result<render::Rendered, ApiError
 async fn main_resource(call: &Call<'_>) -> Result<Output, ApiError> {
     match call.cx.info.verb {
         "get" => get::get(call).await,
-        "list" => list::list(call).await,
-        "watch" => watch::watch(call).await,
-        // Box the write futures, so the future of a read stays small.
+        // Box the other futures, so the future of a GET stays small.
+        "list" => Box::pin(list::list(call)).await,
+        "watch" => Box::pin(watch::watch(call)).await,
         "create" => Box::pin(create::create(call)).await,
         "update" => Box::pin(update::update(call)).await,
         "patch" => Box::pin(patch::patch(call)).await,

@@ -14,6 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -105,23 +106,25 @@ pub async fn serve(
     limits: Limits,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    let tasks = TaskTracker::new();
-    let slots = Slots::new(&limits);
-    let server = Server { tls, service, limits, stop, tasks };
-    while let Some((stream, from)) = accept(&listener, &server.stop).await {
-        let slot = tokio::select! {
-            biased;
-            () = server.stop.cancelled() => break,
-            slot = slots.acquire(&server.limits) => slot,
-        };
-        let shared = server.clone();
-        server.tasks.spawn(async move { shared.serve_connection(stream, from, slot).await });
-    }
-    server.tasks.close();
-    if tokio::time::timeout(DRAIN_TIMEOUT, server.tasks.wait()).await.is_err() {
-        tracing::warn!("requests were still running when the server stopped");
-    }
+    Server { tls, service: Arc::new(service), limits, stop, tasks: TaskTracker::new() }.run(listener).await;
     Ok(())
+}
+
+/// A [`RequestHandler`] without its type. The HTTP stack is then compiled once, in this crate, and not by each caller.
+trait DynHandler: Send + Sync {
+    fn answer(&self, request: Request<Incoming>) -> BoxFuture<'_, Response<ResponseBody>>;
+
+    fn before_handshake(&self, tenant: Tenant) -> BoxFuture<'_, ()>;
+}
+
+impl<A: RequestHandler> DynHandler for A {
+    fn answer(&self, request: Request<Incoming>) -> BoxFuture<'_, Response<ResponseBody>> {
+        Box::pin(RequestHandler::answer(self, request))
+    }
+
+    fn before_handshake(&self, tenant: Tenant) -> BoxFuture<'_, ()> {
+        Box::pin(RequestHandler::before_handshake(self, tenant))
+    }
 }
 
 /// Accepts the next connection. Returns `None` when the server stops.
@@ -157,15 +160,35 @@ where
 
 /// The state shared by all connections.
 #[derive(Clone)]
-struct Server<A> {
+struct Server {
     tls: Option<Arc<ServerConfig>>,
-    service: A,
+    service: Arc<dyn DynHandler>,
     limits: Limits,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
 
-impl<A: RequestHandler> Server<A> {
+impl Server {
+    /// Accepts connections until the server stops. An `async fn` would be compiled by the crate that awaits it.
+    fn run(self, listener: TcpListener) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let slots = Slots::new(&self.limits);
+            while let Some((stream, from)) = accept(&listener, &self.stop).await {
+                let slot = tokio::select! {
+                    biased;
+                    () = self.stop.cancelled() => break,
+                    slot = slots.acquire(&self.limits) => slot,
+                };
+                let shared = self.clone();
+                self.tasks.spawn(async move { shared.serve_connection(stream, from, slot).await });
+            }
+            self.tasks.close();
+            if tokio::time::timeout(DRAIN_TIMEOUT, self.tasks.wait()).await.is_err() {
+                tracing::warn!("requests were still running when the server stopped");
+            }
+        })
+    }
+
     async fn serve_connection(&self, stream: TcpStream, from: SocketAddr, slot: Slot) {
         slot.state.peer.get_or_init(|| from.ip().to_canonical());
         // Disable Nagle's algorithm, so small responses are not delayed.
@@ -212,17 +235,15 @@ impl<A: RequestHandler> Server<A> {
             state: Arc::clone(state),
             streams: Arc::new(Semaphore::new(self.limits.streams as usize)),
         };
-        let handler = service_fn(move |request| {
-            let handler = handler.clone();
-            async move { handler.handle(request).await }
-        });
+        let handler = service_fn(move |request| handler.clone().handle(request));
         let builder = self.builder();
         let connection = builder.serve_connection(TokioIo::new(stream), handler);
         let mut connection = std::pin::pin!(connection);
         let ended = tokio::select! {
             biased;
             ended = connection.as_mut() => ended,
-            () = self.stop.cancelled() => {
+            // This is polled at every wake-up. With a child token, connections do not contend on one lock.
+            () = self.stop.child_token().cancelled_owned() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
@@ -295,8 +316,8 @@ async fn wait_for_timeout(state: &ConnectionState) -> CloseMode {
 
 /// The HTTP service of one connection.
 #[derive(Clone)]
-struct ConnectionService<A> {
-    service: A,
+struct ConnectionService {
+    service: Arc<dyn DynHandler>,
     tenant: Option<ConnectionTenant>,
     certificates: Option<PeerCertificates>,
     state: Arc<ConnectionState>,
@@ -304,7 +325,7 @@ struct ConnectionService<A> {
     streams: Arc<Semaphore>,
 }
 
-impl<A: RequestHandler> ConnectionService<A> {
+impl ConnectionService {
     async fn handle(self, mut request: Request<Incoming>) -> Result<Response<TrackedBody>, Infallible> {
         let guard = self.state.begin();
         let extensions = request.extensions_mut();

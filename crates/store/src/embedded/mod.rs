@@ -26,6 +26,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -358,7 +359,12 @@ impl Embedded {
     ///
     /// # Errors
     /// See [`Embedded::open`].
-    pub async fn open_on(files: Arc<dyn Files>, options: Options) -> Result<Self, OpenError> {
+    // An `async fn` would have the writer compiled by each crate that awaits it, at that crate's optimization level.
+    pub fn open_on(files: Arc<dyn Files>, options: Options) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(Self::start(files, options))
+    }
+
+    async fn start(files: Arc<dyn Files>, options: Options) -> Result<Self, OpenError> {
         let opened = files.clone();
         let (writer, state, report) = run_io(&files, async move { writer::open(opened, options).await }).await?;
         for segment in report.segments.iter().filter(|segment| segment.torn > 0) {

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
@@ -50,7 +51,12 @@ impl Etcd {
     /// # Errors
     /// Fails if the options are invalid, no supported etcd responds in time, or the stored data cannot be read. A wrong
     /// encryption key changes nothing.
-    pub async fn open(options: EtcdOptions) -> Result<Self, EtcdError> {
+    // An `async fn` would have the engine compiled by each crate that awaits it, at that crate's optimization level.
+    pub fn open(options: EtcdOptions) -> BoxFuture<'static, Result<Self, EtcdError>> {
+        Box::pin(Self::start(options))
+    }
+
+    async fn start(options: EtcdOptions) -> Result<Self, EtcdError> {
         let (barriers, waiting) = mpsc::unbounded_channel();
         let engine = Arc::new(Engine::new(options, barriers)?);
         let (endpoint, link, unsealed) = engine.connect_first().await?;
