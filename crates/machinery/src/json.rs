@@ -8,6 +8,8 @@ mod number;
 mod parse;
 mod write;
 
+use std::cmp::Ordering;
+
 pub use map::Map;
 pub use number::Number;
 pub(crate) use parse::parse_first_within;
@@ -198,14 +200,26 @@ macro_rules! json {
     ($leaf:expr) => { $crate::json::Value::from($leaf) };
 }
 
-/// Returns the number of bytes before the first quote, backslash or control character. It scans 16-byte blocks so that
-/// the compiler can vectorize the comparison.
+/// Returns the number of bytes before the first quote, backslash or control character. It tests eight bytes at a time.
 fn plain_length(text: &[u8]) -> usize {
-    let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..=0x1f);
-    let (blocks, _) = text.as_chunks::<16>();
-    let plain = blocks.iter().take_while(|block| !block.iter().fold(false, |any, byte| any | is_special(byte)));
-    let at = plain.count() * 16;
-    at + text[at..].iter().position(is_special).unwrap_or(text.len() - at)
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    // Sets the high bit of the first byte that is below `limit`. The bits of later bytes are unreliable.
+    let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word & (ONES << 7);
+    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+    let (words, rest) = text.as_chunks::<8>();
+    for (index, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        let special = below(word, 0x20) | equal(word, b'"') | equal(word, b'\\');
+        if special != 0 {
+            return index * 8 + special.trailing_zeros() as usize / 8;
+        }
+    }
+    words.len() * 8 + rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f)).unwrap_or(rest.len())
+}
+
+/// Orders keys like [`str::cmp`]. Most keys differ in their first byte, which saves a call to `memcmp`.
+pub(crate) fn compare_keys(left: &str, right: &str) -> Ordering {
+    left.as_bytes().first().cmp(&right.as_bytes().first()).then_with(|| left.cmp(right))
 }
 
 #[cfg(test)]
@@ -217,6 +231,18 @@ mod tests {
         let value = parse(input.as_bytes()).expect(input);
         assert_eq!(value.to_string(), expect);
         assert_eq!(parse(expect.as_bytes()).expect(expect), value);
+    }
+
+    #[test]
+    fn plain_length_stops_at_the_first_special_byte() {
+        for byte in 0..=u8::MAX {
+            for (at, filler) in (0..19).flat_map(|at| [b' ', b'#', b']', 0x80, 0xff].map(|filler| (at, filler))) {
+                let mut text = [filler; 19];
+                text[at] = byte;
+                let expected = if matches!(byte, b'"' | b'\\' | 0..=0x1f) { at } else { text.len() };
+                assert_eq!(plain_length(&text), expected, "{text:?}");
+            }
+        }
     }
 
     #[test]

@@ -63,7 +63,8 @@ impl Encoded {
 /// Returns the prefix that replaces a stored object's opening brace in a response, such as
 /// `{"apiVersion":"v1","kind":"ConfigMap",`.
 pub fn type_prefix(api_version: &str, kind: &str) -> Vec<u8> {
-    let mut out = b"{\"apiVersion\":".to_vec();
+    let mut out = Vec::with_capacity(32 + api_version.len() + kind.len());
+    out.extend_from_slice(b"{\"apiVersion\":");
     write_string(api_version, &mut out);
     out.extend_from_slice(b",\"kind\":");
     write_string(kind, &mut out);

@@ -51,18 +51,35 @@ pub fn validate(object: &Map, ty: TypeRef<'_>, duplicates: Duplicates) -> Result
     if validator.errors.is_empty() { Ok(()) } else { Err(TypeErrors(validator.errors)) }
 }
 
-struct Validator {
+/// One step of a path. It is formatted only for an error.
+enum Step<'a> {
+    Field(&'a str),
+    Index(usize),
+    Keyed(PathElement),
+}
+
+impl fmt::Display for Step<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Field(name) => write!(f, ".{name}"),
+            Step::Index(index) => write!(f, "[{index}]"),
+            Step::Keyed(element) => element.fmt(f),
+        }
+    }
+}
+
+struct Validator<'a> {
     duplicates: Duplicates,
-    path: Vec<String>,
+    path: Vec<Step<'a>>,
     errors: Vec<(String, String)>,
 }
 
-impl Validator {
+impl<'a> Validator<'a> {
     fn report(&mut self, message: impl Into<String>) {
-        self.errors.push((self.path.concat(), message.into()));
+        self.errors.push((self.path.iter().map(Step::to_string).collect(), message.into()));
     }
 
-    fn value(&mut self, value: &Value, ty: TypeRef<'_>) {
+    fn value(&mut self, value: &'a Value, ty: TypeRef<'_>) {
         if ty.accepts_anything() {
             return;
         }
@@ -75,7 +92,7 @@ impl Validator {
             }
         } else if let Some(scalar) = atom.scalar {
             if let Some(mut message) = scalar_error(scalar, value) {
-                let is_version = matches!(&self.path[..], [first, .., last] if first == ".spec" && last == ".version");
+                let is_version = matches!(&self.path[..], [Step::Field("spec"), .., Step::Field("version")]);
                 if is_version && matches!((scalar, value), (Scalar::String, Value::Number(_))) {
                     message.push_str(": quote the version, as in \"1.30\"");
                 }
@@ -92,10 +109,10 @@ impl Validator {
         }
     }
 
-    fn fields(&mut self, map: &MapAtom<'_>, fields: &Map) {
+    fn fields(&mut self, map: &MapAtom<'_>, fields: &'a Map) {
         for (name, value) in fields.iter() {
             let ty = map.child_type(name);
-            self.path.push(format!(".{name}"));
+            self.path.push(Step::Field(name));
             if ty.is_nothing() {
                 self.report("field not declared in schema");
                 self.path.pop();
@@ -106,26 +123,25 @@ impl Validator {
         }
     }
 
-    fn items(&mut self, list: &ListAtom<'_>, items: &[Value]) {
+    fn items(&mut self, list: &ListAtom<'_>, items: &'a [Value]) {
         let element = list.element();
         let mut seen: Vec<PathElement> = Vec::new();
         for (index, item) in items.iter().enumerate() {
             let step = if list.atomic {
-                format!("[{index}]")
+                Step::Index(index)
             } else {
                 let step = match list.path_element(item) {
                     Ok(step) => step,
                     Err(message) => return self.report(format!("element {index}: {message}")),
                 };
-                let formatted = step.to_string();
                 match seen.binary_search(&step) {
                     Ok(_) if self.duplicates == Duplicates::Refused => {
-                        self.report(format!("duplicate entries for key {formatted}"));
+                        self.report(format!("duplicate entries for key {step}"));
                     }
                     Ok(_) => {}
-                    Err(position) => seen.insert(position, step),
+                    Err(position) => seen.insert(position, step.clone()),
                 }
-                formatted
+                Step::Keyed(step)
             };
             self.path.push(step);
             self.value(item, element);

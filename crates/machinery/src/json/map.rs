@@ -3,7 +3,7 @@
 //! API objects have few fields and are read far more often than modified. A sorted vector needs one allocation,
 //! iterates in canonical order and compares without hashing.
 
-use super::Value;
+use super::{Value, compare_keys};
 
 /// A JSON object with sorted, unique keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -28,7 +28,7 @@ impl Map {
     }
 
     fn find(&self, key: &str) -> Result<usize, usize> {
-        self.entries.binary_search_by(|(candidate, _)| candidate.as_str().cmp(key))
+        self.entries.binary_search_by(|(candidate, _)| compare_keys(candidate, key))
     }
 
     /// Returns the value for `key`.
@@ -103,8 +103,8 @@ impl Map {
     /// Builds an object from unsorted entries. For each repeated key, it calls `on_duplicate` and keeps the last value.
     pub(super) fn from_unsorted(mut entries: Vec<(String, Value)>, mut on_duplicate: impl FnMut(&str)) -> Self {
         entries.shrink_to_fit();
-        if !entries.is_sorted_by(|left, right| left.0 < right.0) {
-            entries.sort_by(|left, right| left.0.cmp(&right.0));
+        if !entries.is_sorted_by(|left, right| compare_keys(&left.0, &right.0).is_lt()) {
+            entries.sort_by(|left, right| compare_keys(&left.0, &right.0));
             entries.dedup_by(|later, earlier| {
                 let same = later.0 == earlier.0;
                 if same {

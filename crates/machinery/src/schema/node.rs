@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use super::pattern::Pattern;
-use crate::json::{Number, Value};
+use crate::json::{Number, Value, compare_keys};
 
 /// The type of a schema node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -217,7 +217,7 @@ impl Schema {
     /// Returns the schema of the declared property `name`.
     pub fn property(&self, name: &str) -> Option<&Schema> {
         self.properties
-            .binary_search_by(|(candidate, _)| (**candidate).cmp(name))
+            .binary_search_by(|(candidate, _)| compare_keys(candidate, name))
             .ok()
             .map(|index| self.properties[index].1.get())
     }
