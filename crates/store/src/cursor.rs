@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 
@@ -65,6 +66,7 @@ pub(crate) struct Cursor {
 impl Cursor {
     pub(crate) fn new(shared: Arc<Shared>, scope: WatchScope, from: Revision) -> Result<Self, StoreError> {
         let notifier = shared.write().register(&scope, from.0)?;
+        notifier.watches.fetch_add(1, Ordering::Relaxed);
         Ok(Cursor {
             shared,
             scope,
@@ -130,10 +132,15 @@ impl Watch for Cursor {
         // Progress stops just before the first undelivered event.
         Revision(more.events.front().map_or(state.revision, |event| event.revision.0 - 1))
     }
+
+    fn fan_out(&self) -> usize {
+        self.notifier.watches.load(Ordering::Relaxed)
+    }
 }
 
 impl Drop for Cursor {
     fn drop(&mut self) {
+        self.notifier.watches.fetch_sub(1, Ordering::Relaxed);
         self.shared.write().unregister(&self.scope);
     }
 }
@@ -177,6 +184,17 @@ mod tests {
             assert_eq!(ready, count - 1, "after {count} writes");
             assert_eq!(cursor.progress(), shared.revision());
         }
+    }
+
+    #[test]
+    fn fan_out_counts_the_watches_of_one_scope() {
+        let shared = shared();
+        let open = |scope| Cursor::new(shared.clone(), scope, shared.revision()).expect("a watch");
+        let (first, second) = (open(WatchScope::All), open(WatchScope::All));
+        let other = open(WatchScope::Tenant(Tenant::logical("t")));
+        assert_eq!((first.fan_out(), other.fan_out()), (2, 1));
+        drop(second);
+        assert_eq!(first.fan_out(), 1);
     }
 
     #[tokio::test]

@@ -140,6 +140,9 @@ impl SharedTemplate {
     }
 }
 
+/// The number of recent events that [`ScopeHistory::since`] examines before it searches.
+const MAX_SCANNED_EVENTS: usize = 32;
+
 /// The uncompacted events of one tenant or collection.
 #[derive(Debug, Default)]
 pub(crate) struct ScopeHistory {
@@ -173,7 +176,11 @@ impl ScopeHistory {
 
     /// Returns the events after `revision`, in order.
     pub(crate) fn since(&self, revision: u64) -> impl DoubleEndedIterator<Item = &Arc<Event>> {
-        self.events.range(self.events.partition_point(|event| event.revision.0 <= revision)..)
+        // Most watchers are close to the end, where a short scan avoids the cache misses of a binary search.
+        let is_seen = |event: &Arc<Event>| event.revision.0 <= revision;
+        let unseen = self.events.iter().rev().take(MAX_SCANNED_EVENTS).position(is_seen);
+        self.events
+            .range(unseen.map_or_else(|| self.events.partition_point(is_seen), |count| self.events.len() - count)..)
     }
 }
 

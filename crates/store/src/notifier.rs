@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
@@ -17,6 +17,8 @@ use crate::{Event, Resource, Tenant, WatchScope};
 pub(crate) struct Notifier {
     /// Fires after events in the scope are published.
     pub(crate) notify: Notify,
+    /// The number of open watches.
+    pub(crate) watches: AtomicUsize,
     /// The scope's latest compacted revision. A watcher that has not reached it has missed an event.
     compact_revision: AtomicU64,
 }

@@ -205,4 +205,9 @@ pub trait Watch: Debug + Send {
 
     /// Returns the revision up to which all events in the scope have been delivered.
     fn progress(&self) -> Revision;
+
+    /// Returns about how many watches have the same scope, including this one.
+    fn fan_out(&self) -> usize {
+        1
+    }
 }

@@ -30,6 +30,11 @@ use crate::status::ApiError;
 const MIN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The interval between bookmarks, for clients that allow them.
 const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
+/// The pause after a frame, for each watch on the same collection. See [`pause_after_frame`].
+const PAUSE_PER_WATCH: Duration = Duration::from_micros(100);
+/// The resolution of the timer. Shorter pauses are skipped.
+const MIN_PAUSE: Duration = Duration::from_millis(1);
+const MAX_PAUSE: Duration = Duration::from_millis(10);
 
 /// Handles a watch request.
 pub(super) async fn watch(call: &Call<'_>) -> Result<Output, ApiError> {
@@ -68,8 +73,10 @@ struct WatchStream {
     converter: Option<Box<Context>>,
     /// The revision of the last event read from `source`.
     last_event: Revision,
-    /// Counts against the tenant's watch limit.
-    _permit: Option<OwnedSemaphorePermit>,
+    /// The earliest time for the next frame.
+    paused_until: Option<Instant>,
+    /// Counts against the tenant's watch limit. In-process watches have none.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 /// Acquires one of the tenant's watch permits. In-process users are exempt.
@@ -134,7 +141,8 @@ async fn open(
     let as_stored = renderer
         .is_as_stored(call.resource)
         .then(|| type_prefix(&call.resource.api_version(), &call.resource.kind.kind));
-    let stream = WatchStream {
+    // Boxed, because `unfold` moves its state for every frame.
+    let stream = Box::new(WatchStream {
         tenant: Arc::clone(&call.cx.tenant),
         resource: call.resource.clone(),
         renderer,
@@ -151,8 +159,9 @@ async fn open(
         guard: WatchGuard::new(call.cx, call.parts),
         converter,
         last_event: Revision::default(),
-        _permit: permit,
-    };
+        paused_until: None,
+        permit,
+    });
     Ok(futures::stream::unfold(stream, |mut stream| async move { stream.next().await.map(|frame| (frame, stream)) }))
 }
 
@@ -171,6 +180,15 @@ fn timeout(cx: &Context, options: &ListOptions) -> Duration {
             MIN_TIMEOUT + MIN_TIMEOUT.mul_f64(f64::from(u16::from_le_bytes(random)) / f64::from(u16::MAX))
         }
     }
+}
+
+/// Returns how long a watch collects events after a frame, if `fan_out` watches receive the same events.
+///
+/// A frame costs far more than an event in it. Without a pause, a collection with many watchers would use the CPU time
+/// that its writers need. An event that follows a quiet period is not delayed.
+fn pause_after_frame(fan_out: usize) -> Option<Duration> {
+    let pause = PAUSE_PER_WATCH.saturating_mul(u32::try_from(fan_out).unwrap_or(u32::MAX));
+    (pause >= MIN_PAUSE).then(|| pause.min(MAX_PAUSE))
 }
 
 /// Waits for the bookmark timer. Never completes if bookmarks are disabled.
@@ -192,6 +210,9 @@ async fn check_due(guard: &mut Option<WatchGuard>) {
 impl WatchStream {
     /// Returns the next frame. If the client has lost access, an error replaces the frame and ends the watch.
     async fn next(&mut self) -> Option<Bytes> {
+        if let Some(until) = self.paused_until.take().filter(|until| *until > Instant::now()) {
+            sleep_until(until).await;
+        }
         while !self.ended {
             let batch = self.next_batch().await?;
             if self.is_outdated() {
@@ -210,6 +231,10 @@ impl WatchStream {
                 }
             }
             if !batch.is_empty() {
+                // A full frame means that more events are waiting.
+                if self.permit.is_some() && batch.len() < CHUNK_SIZE {
+                    self.paused_until = pause_after_frame(self.source.fan_out()).map(|pause| Instant::now() + pause);
+                }
                 return Some(Bytes::from(batch));
             }
         }
@@ -391,5 +416,17 @@ impl Watch for FailedWatch {
 
     fn progress(&self) -> Revision {
         Revision::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_grows_with_the_fan_out() {
+        let pauses =
+            [1, 9, 10, 50, usize::MAX].map(|fan_out| pause_after_frame(fan_out).map(|pause| pause.as_millis()));
+        assert_eq!(pauses, [None, None, Some(1), Some(5), Some(10)]);
     }
 }
