@@ -1,29 +1,26 @@
 {{- /*
-Removes objects that the controllers created. Helm deletes an object that has a hook's name, creates the empty hook and
-deletes that too, so no Job or image is needed. The controllers have lost their permissions by then and cannot restore it.
+Replaces the controllers' webhook configurations with ones that keep rejecting writes of Allotment's kinds, but let
+administrators delete the objects. The next leader overwrites them (ADR 47).
 
-The webhooks would reject every write of Allotment's kinds. Nothing validates those writes without them, so the roles that
-let users write are removed first. The next installation recreates all of these objects.
+Helm deletes the object that has a hook's name before it creates the hook. The weights make it replace one configuration
+at a time, so the other one rejects writes meanwhile. The controllers have lost their permissions by then.
 */}}
-{{- $roles := list "requests-edit" "requests-admin" "catalog-edit" "project-admin" "projectgroups-create" "garden-operator" }}
-{{- range $roles }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: allotment:{{ . }}
-  annotations:
-    helm.sh/hook: post-delete
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-{{- end }}
-{{- range list "Mutating" "Validating" }}
+{{- $rules := include "allotment.rules" . }}
+{{- range $weight, $kind := list "Mutating" "Validating" }}
+{{- $webhooks := include "allotment.uninstalledWebhooks" (dict "kind" $kind "rules" $rules) | fromYamlArray }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
-kind: {{ . }}WebhookConfiguration
+kind: {{ $kind }}WebhookConfiguration
 metadata:
   name: allotment
+  labels:
+    admissions.enforcer/disabled: "true"
   annotations:
     helm.sh/hook: post-delete
-    helm.sh/hook-weight: "1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-weight: {{ quote $weight }}
+    helm.sh/hook-delete-policy: before-hook-creation
+    # The next leader reports tampering unless this matches the stored webhooks.
+    cluster.openmcp.cloud/webhooks-digest: {{ toRawJson $webhooks | sha256sum | quote }}
+webhooks:
+{{ toYaml $webhooks }}
 {{- end }}

@@ -60,28 +60,39 @@ fn clusters_survive_a_killed_leader_and_an_upgrade() {
 
 #[test]
 #[ignore = "needs a kubelet"]
-fn uninstall_keeps_objects_and_blocks_nothing() {
+fn uninstall_keeps_objects_and_admits_only_an_administrators_cleanup() {
     let Some(system) = Kubectl::node("allot-system") else { return };
     let team = Team::grant("uninstall");
-    team.platform.run("create rolebinding alice --clusterrole=admin --user=alice");
-    let permissions = "auth can-i --list --as=alice";
-    let can_write = |rules: &str| {
-        let is_ours = |rule: &&str| rule.contains(".openmcp.cloud") || rule.contains(".gardener.cloud");
-        rules.lines().filter(is_ours).any(|rule| !rule.ends_with("[get list watch]"))
-    };
-    team.platform.wait_until(permissions, "", can_write);
+    let platform = &team.platform;
+    platform.run("create rolebinding alice --clusterrole=admin --user=alice");
+    // Dry runs pass through admission, and leave the objects for the next installation.
+    let label = "label clusterrequest build changed=true --dry-run=server";
+    let delete = "delete clusterrequest build --dry-run=server";
+    let release = r#"patch clusterrequest build --type=merge -p {"metadata":{"finalizers":null}} --dry-run=server"#;
+    let as_alice = |command: &str| format!("{command} --as=alice");
+    platform.wait_until(&as_alice(label), "", |_| true);
 
     helm::uninstall(&system);
-    assert_eq!(system.run("get mutatingwebhookconfigurations,validatingwebhookconfigurations -o name"), "");
-    team.platform.run("get clusterrequest/build accessrequest/build clusterrequestgrant/build");
-    team.platform
-        .wait_for("label --overwrite clusterrequest build kept=true -o jsonpath={.metadata.labels.kept}", "true");
-    // Nothing validates writes now, so users must not be able to make any.
-    team.platform.wait_until(permissions, "", |rules| !can_write(rules));
+    platform.run("get clusterrequest/build accessrequest/build clusterrequestgrant/build");
+    for command in [delete, release] {
+        platform.wait_until(command, "", |_| true);
+    }
+    for command in [label.to_owned(), as_alice(label), as_alice(delete), as_alice(release)] {
+        assert_uninstalled(platform.try_run(&command, ""));
+    }
+    assert_uninstalled(platform.try_run("create -f -", &ACCESS.replace("team-a", "uninstall").replace("build", "new")));
+    platform.run("create configmap unaffected --as=alice");
 
     helm::install(&[]);
     team.assert_intact();
-    team.platform.wait_until(permissions, "", can_write);
+    platform.wait_until(&as_alice(label), "", |_| true);
+    let logs = system.run("logs --selector=app=allot-controllers --tail=-1");
+    assert!(logs.contains("acquired the leader Lease") && !logs.contains("bypassed admission"), "{logs}");
+}
+
+#[track_caller]
+fn assert_uninstalled(result: Result<String, String>) {
+    assert!(result.as_ref().is_err_and(|error| error.contains("allotment-is-uninstalled")), "{result:?}");
 }
 
 #[test]
@@ -108,6 +119,8 @@ fn adopt(system: &Kubectl, dir: &str, namespace: &'static str) {
     helm::uninstall(system);
     // Make the kept volume look as if the manifests had created it.
     system.run("annotate pvc allot-clusters helm.sh/resource-policy- meta.helm.sh/release-name-");
+    // The checks below use these roles to tell which leader has run.
+    system.run("delete clusterrole allotment:requests-edit allotment:project-admin");
     system.run(&format!("apply -f {dir}"));
     system.run(ROLLOUT);
     // The Pod of version 0.1 is ready before the leader has registered its webhooks.

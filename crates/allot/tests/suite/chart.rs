@@ -119,6 +119,38 @@ fn invalid_values_are_rejected() {
     }
 }
 
+#[test]
+#[ignore = "needs Helm"]
+fn uninstall_hooks_cover_the_crds_of_enabled_features() {
+    embedded_only!("it needs no API server");
+    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/crds")).expect("the CRDs");
+    let mut crds: Vec<String> = files.map(|file| file.expect("a CRD").file_name().to_string_lossy().into()).collect();
+    crds.sort();
+    for (values, omitted) in [
+        ("", ""),
+        ("features.gardener=false", "clusterconfigs providerconfigs"),
+        ("features.projects=false", "projectgroups projects seedbindings seeds"),
+        (
+            "features.catalog=false",
+            "cloudprofiles privatecloudprofiles projectgroups projects seedbindings seeds shoots",
+        ),
+    ] {
+        for result in helm(&["template", "--show-only=templates/uninstall.yaml"], values) {
+            let hooks = parse(&result.expect(values));
+            for kind in ["MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"] {
+                let rules = items(&find(&hooks, kind)["webhooks"][0]["rules"]);
+                let is_covered = |plural: &str, group: &str| {
+                    let rules = rules.iter().filter(|rule| rule["apiGroups"][0] == group);
+                    rules.flat_map(|rule| items(&rule["resources"])).any(|name| name == plural || name == "*/*")
+                };
+                let names = crds.iter().filter_map(|file| file.strip_suffix(".yaml")?.split_once('.'));
+                let uncovered = names.filter(|(plural, group)| !is_covered(plural, group)).map(|(plural, _)| plural);
+                assert_eq!(Vec::from_iter(uncovered).join(" "), omitted, "{kind} with {values}");
+            }
+        }
+    }
+}
+
 /// Runs Helm 3 and Helm 4 on the chart, and returns the output or the error of each.
 fn helm(arguments: &[&str], values: &str) -> [Result<String, String>; 2] {
     ["HELM_3", "HELM_4"].map(|variable| {
