@@ -37,7 +37,9 @@ STANDALONE = {"docs/tasks/use-the-gardener-provider.md",
 # What has to run already where a document begins.
 BEFORE = {}
 if sys.argv[2:] == ["beside"]:
-    DOCUMENTS = {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25}
+    # Bootstrap comes first, because it refuses a cluster on which controllers have run.
+    DOCUMENTS = {"docs/tasks/bootstrap-a-landscape.md": 3,
+                 "docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25}
     # By an identity of its own: what its own identity writes is held to no rules, and the document shows rules.
     BEFORE["docs/tasks/use-private-profiles.md"] = """
         set -e

@@ -24,11 +24,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
 use allotment_controllers::framework::FailureSignal;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use kube::api::DynamicObject;
-use kube::{Client, ResourceExt};
+use kube::api::{DynamicObject, ListParams};
+use kube::{Api, Client, ResourceExt};
 use tokio::time::{Instant, sleep};
 
 use self::copies::{Uids, compare};
@@ -194,7 +194,21 @@ impl Steps<'_> {
                     return Ok(cluster.with_context(|| format!("{} has no Cluster", self.landscape.request))?);
                 }
                 Err(_) if started.elapsed() < DENIAL_TIMEOUT => sleep(POLL_INTERVAL).await,
-                Err(Failure { code, error }) => return Err(Failure::new(code, format!("{error}\n{}", self.hint()))),
+                Err(Failure { code, error }) => {
+                    self.warn_about_providers().await;
+                    return Err(Failure::new(code, format!("{error}\n{}", self.hint())));
+                }
+            }
+        }
+    }
+
+    /// Prints the providers' problems, such as a missing Secret. They explain a denial, and the server is about to stop.
+    async fn warn_about_providers(&self) {
+        let providers = Api::<ClusterProvider>::all(self.source.clone()).list(&ListParams::default()).await;
+        for provider in providers.map(|list| list.items).unwrap_or_default() {
+            let conditions = provider.status.iter().flat_map(|status| &status.conditions);
+            for condition in conditions.filter(|condition| condition.status == "False") {
+                note(&format!("warning: ClusterProvider {}: {}", provider.name_any(), condition.message));
             }
         }
     }

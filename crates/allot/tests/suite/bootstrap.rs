@@ -9,7 +9,7 @@ use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node, Secret, ServiceAccount};
-use kube::api::{DeleteParams, ListParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
@@ -165,7 +165,10 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
     let admin = &fixture.admin;
 
     // Preparing: the directory is still an ordinary platform.
+    fixture.kill_after("/clusterrequests/platform");
+    fixture.kill_after("/clusterrequests/onboarding");
     fixture.kill_after("/leases");
+    fixture.kill_after("/customresourcedefinitions/clusters.cluster.openmcp.cloud");
     let (server, source) = up(&fixture.source).await;
     kubeconfig_of(&source, "shop").await;
     let before = bindings(&source).await;
@@ -187,6 +190,7 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
     // Moved: until the Lease is handed over, controllers can only stand by.
     fixture.kill_after("/configmaps/landscape");
     fixture.assert_refused("up", "has moved to Cluster allot-clusters/");
+    fixture.kill_after("/mutatingwebhookconfigurations/allotment");
     let report = fixture.complete(&[]);
     assert_eq!((&report["state"], &report["pending"]), (&json!("Moved"), &json!([])));
     fixture.assert_refused("controllers", "has moved to Cluster allot-clusters/");
@@ -211,8 +215,19 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
     let report = fixture.complete(&["--image", "registry.example/allot:2"]);
     assert_eq!(report["controllers"], json!({"deployment": "allot-system/allot-controllers"}));
     assert_eq!((code(purposes.get("added").await), code(purposes.get("mcp").await)), (200, 404));
-    let deployment = json!(list::<Deployment>(admin).await);
-    assert_eq!(deployment[0]["spec"]["template"]["spec"]["containers"][0]["image"], "registry.example/allot:2");
+    let containers =
+        async || json!(list::<Deployment>(admin).await)[0]["spec"]["template"]["spec"]["containers"].clone();
+    assert_eq!(containers().await[0]["image"], "registry.example/allot:2");
+
+    // The next image keeps an operator's flags.
+    let flags = json!(["controllers", "--url=https://clusters.example"]);
+    let edit = json!({"spec": {"template": {"spec": {"containers": [{"name": "allot", "args": flags}]}}}});
+    let deployments = Api::<Deployment>::namespaced(admin.clone(), "allot-system");
+    deployments.patch("allot-controllers", &PatchParams::default(), &Patch::Strategic(edit)).await.expect("an edit");
+    let mut expected = containers().await;
+    expected[0]["image"] = json!("registry.example/allot:3");
+    fixture.complete(&["--image", "registry.example/allot:3"]);
+    assert_eq!(containers().await, expected);
 }
 
 #[tokio::test]
@@ -234,6 +249,14 @@ async fn every_write_can_be_the_last_of_a_run() {
         let _controllers = fixture.start_controllers(&report).await;
         fixture.assert_works(&moved).await;
     }
+}
+
+#[test]
+fn denial_names_the_missing_secret() {
+    embedded_only!("it needs no other API server");
+    let output = bootstrap(&TestEnv::new(), Path::new(EXAMPLE), &[]);
+    let is_explained = stderr(&output).contains("Secret allot-planes/platform does not exist");
+    assert!(output.status.code() == Some(2) && is_explained, "{output:?}");
 }
 
 #[tokio::test]

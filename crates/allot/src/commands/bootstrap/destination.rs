@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Secret};
-use kube::api::{DeleteParams, DynamicObject, ListParams};
+use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +28,8 @@ use crate::platform::{CLUSTER_NAME, DataDir, system_env, write_private};
 
 /// The name of the controllers' Deployment and ClusterRole in deploy/controllers.
 pub(super) const CONTROLLERS: &str = "allot-controllers";
+/// The name of the container in that Deployment.
+const CONTAINER: &str = "allot";
 /// The ServiceAccounts of this command, and of controllers outside the cluster. Both are in `allot-planes`, because
 /// their tokens are admin credentials.
 const OWN_ACCOUNT: &str = "allot-bootstrap";
@@ -143,7 +145,7 @@ impl Destination {
         manifests::apply(&self.client, &manifests::rbac()?).await
     }
 
-    /// Applies the Deployment, or writes the kubeconfig for controllers outside the cluster.
+    /// Creates the Deployment or sets its image, or writes the kubeconfig for controllers outside the cluster.
     pub(super) async fn ensure_controllers<'a>(
         &self,
         hosting: Hosting<'a>,
@@ -152,15 +154,12 @@ impl Destination {
     ) -> Result<Placement<'a>> {
         let nodes = Api::<Node>::all(self.client.clone()).list_metadata(&ListParams::default().limit(1)).await;
         let has_nodes = !nodes.context("cannot list the nodes of the platform Cluster")?.items.is_empty();
-        let placement =
-            decide_placement(Hosting { has_nodes, has_deployment: self.has_deployment().await?, ..hosting });
+        let has_deployment = self.has_deployment().await?;
+        let placement = decide_placement(Hosting { has_nodes, has_deployment, ..hosting });
         match placement {
             Placement::Deployment { image: None } => {}
+            Placement::Deployment { image: Some(image) } if has_deployment => self.set_image(image).await?,
             Placement::Deployment { image: Some(image) } => {
-                ensure!(
-                    !self.is_helm_release().await?,
-                    "Helm manages Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}; omit --image, and run `helm upgrade`"
-                );
                 manifests::apply(&self.client, &manifests::deployment(image)?).await?;
             }
             Placement::Process { .. } => {
@@ -169,6 +168,20 @@ impl Destination {
             }
         }
         Ok(placement)
+    }
+
+    /// Changes only the image, because an operator may have edited other fields, such as the flags that select the store.
+    async fn set_image(&self, image: &str) -> Result<()> {
+        ensure!(
+            !self.is_helm_release().await?,
+            "Helm manages Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}; omit --image, and run `helm upgrade`"
+        );
+        let patch = json!({"spec": {"template": {"spec": {"containers": [{"name": CONTAINER, "image": image}]}}}});
+        let params = PatchParams { field_manager: Some(manifests::FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        let patched = self.deployments().patch(CONTROLLERS, &params, &Patch::Strategic(patch)).await;
+        patched
+            .map(drop)
+            .with_context(|| format!("cannot set the image of Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))
     }
 
     /// Deletes the Deployment of an earlier attempt, which would compete for the Lease.

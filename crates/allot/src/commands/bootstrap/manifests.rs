@@ -12,7 +12,7 @@ use serde_json::json;
 use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
 use crate::commands::files::{ALL_KINDS, Input, decode_error};
 
-const FIELD_MANAGER: &str = "allot-bootstrap";
+pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
 const PLATFORM_PURPOSE: &str = "platform";
 const RBAC: &str = include_str!("../../../embedded/controllers/rbac.yaml");
 const DEPLOYMENT: &str = include_str!("../../../embedded/controllers/deployment.yaml");
