@@ -3,6 +3,7 @@
 
 mod go;
 pub(crate) mod node;
+pub(crate) mod nodejs;
 pub(crate) mod system;
 
 use std::path::{Path, PathBuf};

@@ -8,7 +8,6 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::assets;
-use crate::node::is_installed;
 use crate::run::{info, output, root, run};
 
 /// The OIDC issuer of the end-to-end tests.
@@ -25,7 +24,7 @@ impl Package {
     /// Installs Node.js and the locked dependencies if they are missing.
     pub(crate) fn install(dir: &str) -> Result<Self> {
         let inherited = std::env::var_os("PATH").unwrap_or_default();
-        let nodejs = (!is_installed("npm")).then(assets::node::nodejs).transpose()?;
+        let nodejs = assets::nodejs::ensure()?;
         let path = std::env::join_paths(nodejs.into_iter().chain(std::env::split_paths(&inherited)))?;
         let package = Package { dir: root().join(dir), path };
 

@@ -55,13 +55,6 @@ pub(crate) fn shellcheck() -> Result<PathBuf> {
     Ok(dir.join("bin/shellcheck"))
 }
 
-/// Installs Node.js if it is missing, and returns the directory of `node` and `npm`.
-pub(crate) fn nodejs() -> Result<PathBuf> {
-    let dir = assets_dir()?.join("nodejs");
-    ensure_installed(&dir, &["nodejs=22"], unpack_conda)?;
-    Ok(dir.join("bin"))
-}
-
 /// Unpacks the OCI registry if it is missing, and returns its path. Installing the package would start a service.
 pub(crate) fn registry() -> Result<PathBuf> {
     if let Some(program) = std::env::var_os("ALLOTMENT_REGISTRY") {
@@ -86,7 +79,7 @@ pub(super) fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, 
     fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
 }
 
-fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
+pub(super) fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
     let create = ["create", "--yes", "--channel", "conda-forge", "--prefix"];
     output(Command::new("micromamba").args(create).arg(dir).args(packages)).map(drop)
 }
