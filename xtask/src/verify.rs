@@ -7,7 +7,8 @@ use anyhow::Result;
 use crate::npm::{OIDC, Package};
 use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
 use crate::{
-    artifacts, assets, clients, console, e2e, edges, envtest, faults, generate, golden, live, node, openapi, tidy,
+    artifacts, assets, clients, console, e2e, edges, envtest, faults, generate, golden, live, node, openapi, release,
+    tidy,
 };
 
 /// Runs the checks that need only a Rust toolchain.
@@ -20,8 +21,8 @@ pub(crate) fn quick() -> Result<()> {
 
 /// Runs all checks, including the long-running ones if `soak` is set.
 ///
-/// Tests often wait for timers and other processes. The lints run meanwhile, at low priority. After the build, a
-/// failed step does not stop the others.
+/// Tests often wait for timers and other processes. The lints and the packages compile meanwhile, at low priority. After
+/// the build, a failed step does not stop the others.
 pub(crate) fn full(soak: bool) -> Result<()> {
     check_sources()?;
     step("shell scripts", node::lint_scripts)?;
@@ -33,8 +34,9 @@ pub(crate) fn full(soak: bool) -> Result<()> {
         if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
     };
     concurrently(programs, build)?;
-    // The doc tests need Cargo's lock, which the lints hold for minutes.
-    all([doc_tests(), concurrently(lints, || all([tests_without_kubernetes(), tests_with_kubernetes(soak)]))])?;
+    // These steps hold Cargo's lock for minutes. Of the tests, only the doc tests need it, so they run first.
+    let compile = || all([lints(), release::package::check(soak)]);
+    all([doc_tests(), concurrently(compile, || all([tests_without_kubernetes(), tests_with_kubernetes(soak)]))])?;
     if soak { soak_tests() } else { Ok(()) }
 }
 

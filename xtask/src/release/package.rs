@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 use super::VERSION;
-use crate::run::{cargo, info, output, root, run, step, target_dir};
+use crate::run::{cargo, info, low_priority_cargo, output, root, run, step, target_dir};
 
 /// Twice the size of the largest package. It catches test data that is packaged by mistake.
 const MAX_PACKAGE_BYTES: u64 = 3 << 19;
@@ -57,7 +57,9 @@ impl Member {
     }
 }
 
-/// Checks the packages. With `soak`, also verifies each one separately, and installs the last commit from a git URL.
+/// Checks the packages, compiling at low priority.
+///
+/// With `soak`, also verifies each one separately, and installs the last commit from a git URL.
 pub(crate) fn check(soak: bool) -> Result<()> {
     let Metadata { packages: members } =
         serde_json::from_str(&output(cargo().args(["metadata", "--format-version=1", "--no-deps"]))?)?;
@@ -69,18 +71,19 @@ pub(crate) fn check(soak: bool) -> Result<()> {
         let allot = dir.join(format!("allot-{VERSION}"));
         // This drops the unpublished crates from the lock file, and keeps all versions.
         output(cargo().current_dir(&allot).args(["tree", "--depth=0"]))?;
-        install_and_run(dir, cargo().arg("install").arg("--path").arg(&allot))
+        install_and_run(dir, low_priority_cargo().arg("install").arg("--path").arg(&allot))
     })?;
     if soak {
         let url = format!("file://{}", root().display());
-        step("install from git", || install_and_run(dir, cargo().args(["install", "--git", &url, "allot"])))?;
+        let arguments = ["install", "--git", &url, "allot"];
+        step("install from git", || install_and_run(dir, low_priority_cargo().args(arguments)))?;
     }
     Ok(())
 }
 
 /// Writes the packages to `dir/target/package`. Cargo would verify stale copies in a directory that it has used before.
 fn package(members: &[Member], dir: &Path, verify_each: bool) -> Result<()> {
-    let mut command = cargo();
+    let mut command = low_priority_cargo();
     command.args(["package", "--quiet", "--locked", "--allow-dirty", "--target-dir"]).arg(dir.join("target"));
     for member in members.iter().filter(|member| member.is_published()) {
         command.args(["--package", &member.name]);
