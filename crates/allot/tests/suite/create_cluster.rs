@@ -7,17 +7,18 @@ use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
 use allotment_machinery::yaml;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use k8s_openapi::api::rbac::v1::RoleBinding;
-use kube::api::{DeleteParams, ListParams};
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::config::Kubeconfig;
 use kube::{Api, Client};
 use serde_json::json;
 
 use crate::existing::EXAMPLE;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, retry_forbidden,
-    wait_for,
+    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
+    embedded_only, retry_forbidden, wait_for,
 };
 
 /// Runs a command line, checks its exit code and that it prints `expect`, and returns its stdout.
@@ -178,4 +179,62 @@ async fn requester_shares_a_renewing_kubeconfig() {
     assert_eq!(can_list(&alice).await, [401; 3]);
     plugin(1, "was revoked");
     check("edit", "delete cluster dev shop", 0, "idle for 5m");
+}
+
+#[tokio::test]
+async fn rejected_ttl_keeps_the_access() {
+    embedded_only!("the command sends the same requests to any API server");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let check = |line: &str, code, expect: &str| check_as(&env, &env.kubeconfig(), line, code, expect);
+    let dev = client_from(&check("create cluster dev --role view --write-kubeconfig -", 0, "role view")).await;
+    let api = Api::<AccessRequest>::default_namespaced(admin.clone());
+    let before = api.get("dev").await.expect("the access exists");
+
+    // Only the inherited role violates this policy, so the command must check the complete replacement.
+    let rule =
+        json!({"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["accessrequests"], "operations": ["CREATE"]});
+    let validation =
+        json!({"expression": "object.spec.permissions[0].rules[0].verbs == ['*']", "message": "no viewers"});
+    let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]});
+    create(&Api::<ValidatingAdmissionPolicy>::all(admin.clone()), json!({"metadata": {"name": "roles"}, "spec": spec}))
+        .await;
+    let spec = json!({"policyName": "roles", "validationActions": ["Deny"]});
+    create(&Api::<ValidatingAdmissionPolicyBinding>::all(admin), json!({"metadata": {"name": "roles"}, "spec": spec}))
+        .await;
+    let (dry_run, probe) =
+        (PostParams { dry_run: true, field_manager: None }, AccessRequest::new("probe", before.spec));
+    let enforced = async { while api.create(&dry_run, &probe).await.is_ok() {} };
+    tokio::time::timeout(TIMEOUT, enforced).await.expect("the policy takes effect");
+
+    check("create cluster dev --ttl 2h", 1, "the access was not changed");
+    assert_eq!(api.get("dev").await.expect("the access remains").metadata.uid, before.metadata.uid);
+    assert_eq!(can_list(&dev).await, [200, 403, 403]);
+    check("create cluster dev --ttl 2h --role cluster-admin", 0, "role cluster-admin, TTL 2h");
+}
+
+#[tokio::test]
+async fn deletion_needs_no_permission_to_list_access() {
+    embedded_only!("the command sends the same requests to any API server");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let resources = ["clusterrequests", "clusterrequestgrants", "accessrequests"];
+    let rule = json!({"apiGroups": ["cluster.openmcp.cloud"], "resources": resources, "verbs": ["get", "delete"]});
+    create(&Api::<Role>::default_namespaced(admin.clone()), json!({"metadata": {"name": "ada"}, "rules": [rule]}))
+        .await;
+    let binding = json!({"metadata": {"name": "ada"}, "subjects": [{"kind": "User", "name": "ada"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "ada"}});
+    create(&Api::<RoleBinding>::default_namespaced(admin.clone()), binding).await;
+    let (mut config, ada) = (Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig"), env.path().join("ada"));
+    config.auth_infos[0].auth_info.as_mut().expect("a user").impersonate = Some("ada".to_owned());
+    std::fs::write(&ada, serde_json::to_string(&config).expect("JSON")).expect("a file");
+    check_as(&env, &env.kubeconfig(), "create cluster dev", 0, "Created cluster dev");
+    let requests = Api::<ClusterRequest>::default_namespaced(client(&ada).await);
+    retry_forbidden(|| requests.get("dev")).await;
+
+    check_as(&env, &ada, "delete cluster dev", 0, "warning: you cannot list or delete all of its AccessRequests");
+    assert_eq!(code(requests.get("dev").await), 404);
+    assert_eq!(code(Api::<AccessRequest>::default_namespaced(admin).get("dev").await), 404);
 }

@@ -1,16 +1,20 @@
 //! `allot delete cluster`: deletes a ClusterRequest with its access, its dedicated Cluster and its kubeconfig.
 
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, DeletionPolicy};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy};
 use kube::ResourceExt;
 
 use super::kubeconfig_file;
 use super::role_access::is_owned_by;
-use super::scope::Scope;
+use super::scope::{Object, Scope};
 use crate::cli::{DeleteCluster, Target};
 use crate::client;
-use crate::commands::{listing, merge, request_status};
+use crate::commands::listing::{self, ListError};
+use crate::commands::{merge, request_status};
 use crate::exit::Outcome;
 use crate::output::note;
+
+const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its AccessRequests; the garbage collector \
+    deletes those that it owns, so wait for that before you reuse the name";
 
 /// Deletes the clusters, and returns when their access has ended.
 pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
@@ -30,15 +34,40 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
 
 /// Deletes one cluster, and describes the result.
 pub(crate) async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<String> {
-    let name = request.name_any();
     let grant = scope.grant(request).await.ok();
     let cluster = request_status::cluster(&scope.platform, request).await;
     scope.delete(request).await?;
-    // Do not rely on the garbage collector. Until it runs, this access would apply to a new cluster with the same name.
-    let access = listing::all::<AccessRequest>(&scope.platform, Some(&scope.namespace)).await?;
-    for access in access.iter().filter(|access| is_owned_by(access, request)) {
-        scope.delete(access).await?;
+    let has_revoked_all = delete_access(scope, request).await?;
+    let result = release(scope, request, grant, cluster).await?;
+    Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
+}
+
+/// Deletes the request's access. Returns `false` if the user may not find or delete all of it.
+///
+/// Until the garbage collector runs, this access would apply to a new cluster with the same name.
+async fn delete_access(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
+    let (all, mut is_complete) = match listing::all::<AccessRequest>(&scope.platform, Some(&scope.namespace)).await {
+        Ok(all) => (all, true),
+        // The requester's own access has the name of the request.
+        Err(ListError::Forbidden(_)) => {
+            (Vec::from_iter(scope.get::<AccessRequest>(&request.name_any()).await.ok().flatten()), false)
+        }
+        Err(ListError::Failed(error)) => return Err(error),
+    };
+    for access in all.iter().filter(|access| is_owned_by(access, request)) {
+        is_complete &= delete_if_allowed(scope, access).await?;
     }
+    Ok(is_complete)
+}
+
+/// Deletes the Cluster of a deleted request if its policy allows that, and describes the result.
+async fn release(
+    scope: &Scope,
+    request: &ClusterRequest,
+    grant: Option<ClusterRequestGrant>,
+    cluster: Option<Cluster>,
+) -> anyhow::Result<String> {
+    let name = request.name_any();
     let Some(grant) = grant else { return Ok(format!("Deleted the request for cluster {name}.")) };
     let resolved = &grant.spec.resolved;
     if !resolved.dedicated {
@@ -65,11 +94,15 @@ async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ClusterRequest) 
     if !matches!(&cluster.spec.tenants[..], [tenant] if Some(&tenant.request_uid) == request.metadata.uid.as_ref()) {
         return Ok(false);
     }
-    let scope = scope.with_namespace(&cluster.namespace().unwrap_or_default());
-    match scope.start_deletion(cluster).await {
-        Ok(()) => scope.wait_for_deletion(cluster).await.map(|()| true),
+    delete_if_allowed(&scope.with_namespace(&cluster.namespace().unwrap_or_default()), cluster).await
+}
+
+/// Deletes an object and waits until it is gone. Returns `false` if the user may not delete it.
+async fn delete_if_allowed<K: Object>(scope: &Scope, object: &K) -> anyhow::Result<bool> {
+    match scope.start_deletion(object).await {
+        Ok(()) => scope.wait_for_deletion(object).await.map(|()| true),
         Err(kube::Error::Api(status)) if status.code == 403 => Ok(false),
-        Err(error) => Err(scope.error::<Cluster>(&cluster.name_any(), &error)),
+        Err(error) => Err(scope.error::<K>(&object.name_any(), &error)),
     }
 }
 

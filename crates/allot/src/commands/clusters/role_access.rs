@@ -7,16 +7,17 @@ use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{
     AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
 };
+use allotment_controllers::framework::is_conflict;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams};
+use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::roles;
-use super::scope::Scope;
+use super::scope::{Scope, post_params};
 use crate::cli::Role;
 use crate::commands::{access, request_status};
 use crate::exit::{Code, Failure};
@@ -92,7 +93,11 @@ impl RoleAccess<'_> {
     }
 
     async fn apply(&self, scope: &Scope, mut desired: AccessRequest, prefix: &str) -> anyhow::Result<()> {
-        let existing = scope.ensure(&desired).await?;
+        // Read first, because admission checks a create and charges it to a quota even if the name is taken.
+        let existing = match scope.get::<AccessRequest>(self.name).await {
+            Ok(Some(existing)) => existing,
+            Ok(None) | Err(_) => scope.ensure(&desired).await?,
+        };
         if !refers_to(&existing, self.request) || existing.spec.type_ == Some(AccessType::Oidc) {
             bail!(
                 "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
@@ -125,8 +130,12 @@ impl RoleAccess<'_> {
                     self.name
                 );
             }
-            scope.delete(&existing).await?;
-            scope.ensure(&desired).await?;
+            if is_obsolete || is_expired {
+                scope.delete(&existing).await?;
+                scope.ensure(&desired).await?;
+            } else {
+                replace(scope, &existing, &desired).await?;
+            }
         } else if spec.permissions != existing.spec.permissions {
             let patch = Patch::Merge(json!({"spec": {"permissions": spec.permissions}}));
             let patched = scope.api::<AccessRequest>().patch(self.name, &PatchParams::default(), &patch).await;
@@ -157,6 +166,19 @@ impl Granted {
         let name = scope.context_name(&self.access.name_any());
         Ok(Kubeconfig { namespace: self.namespace(), ..access::cluster_kubeconfig(name, &self.secret, user)? })
     }
+}
+
+/// Replaces access that may be in use, but only if the API server would accept the replacement.
+async fn replace(scope: &Scope, existing: &AccessRequest, desired: &AccessRequest) -> anyhow::Result<()> {
+    let dry_run = PostParams { dry_run: true, ..post_params() };
+    // The server reports that the name is taken only after authorization and admission.
+    if let Err(error) = scope.api::<AccessRequest>().create(&dry_run, desired).await
+        && !is_conflict(&error)
+    {
+        return Err(scope.error::<AccessRequest>(&desired.name_any(), &error).context("the access was not changed"));
+    }
+    scope.delete(existing).await?;
+    scope.ensure(desired).await.map(drop).context("the earlier access has ended; request it again with a role")
 }
 
 pub(super) fn is_owned_by(access: &AccessRequest, request: &ClusterRequest) -> bool {
