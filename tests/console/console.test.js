@@ -73,7 +73,7 @@ function see(scope, text) {
  */
 async function confirm(page, label, command) {
   await page.getByRole("button", { name: label }).click();
-  await see(page.getByRole("dialog"), command);
+  await see(page.getByRole("dialog"), `${command} --kubeconfig ${platform.dir}`);
   await page.getByRole("dialog").getByRole("button", { name: label }).click();
 }
 
@@ -107,7 +107,7 @@ async function requestLifecycle(page, namespace) {
   await page.getByRole("link", { name: "Request a cluster" }).first().click();
   await page.getByLabel("Name", { exact: true }).fill("app");
   await page.getByLabel("Namespace").fill(namespace);
-  await page.getByLabel("Purpose", { exact: true }).selectOption("mcp");
+  assert.equal(await page.getByLabel("Purpose", { exact: true }).inputValue(), "mcp");
   await see(page, "would create a Cluster from local/local");
   await page.getByLabel("Purpose", { exact: true }).selectOption(purpose);
   await see(page, "would be Denied: NamespaceNotAllowed");
@@ -192,7 +192,7 @@ test("an administrator takes a request from denial to deletion", async () => {
 
 test("a tenant does the same, and sees only its namespace", async () => {
   const page = await open((await platform.startConsole(await platform.createTenant("team"))).url);
-  await see(page, "This page shows team.");
+  await see(page, /This page covers [^;]*ClusterRequests[^;]* in team\./);
   assert.doesNotMatch(await page.locator("main").innerText(), /payments|storefront/);
   await requestLifecycle(page, "team");
   await page.goto("/requests/payments/ledger");
@@ -241,6 +241,9 @@ test("the keyboard navigates, searches and switches the theme", async () => {
   for (const key of ["Escape", "j", "Enter"]) await page.keyboard.press(key);
   await page.getByRole("heading", { name: "legacy" }).waitFor();
   await see(page, "Rejected candidates");
+  const candidates = await page.locator("td[data-label=Candidate]").allTextContents();
+  assert.deepEqual(candidates, [...new Set(candidates)]);
+  assert.equal(await page.locator("a.breadcrumb").getAttribute("href"), "/requests");
   await page.goBack();
   await see(page, "1 result for");
 

@@ -17,6 +17,10 @@ export async function populate(platform) {
     ["apply", "-f", "-"],
     fleet.replaceAll("PAYLOAD", path.join(ROOT, "examples/fleet/payload")),
   );
+  const ready = JSON.stringify({ status: { conditions: [{ type: "Ready", status: "True" }] } });
+  await platform.kubectl("patch", "seeds", "paris", "zurich", "--subresource=status", "--type=merge", "-p", ready);
+  for (const file of ["clinic", "bank", "eu-only", "private-seed"])
+    await eventually(() => platform.kubectl("apply", "-f", `examples/projects/${file}.yaml`));
   await eventually(() => platform.kubectl("apply", "-n", "garden-records", "-f", "examples/projects/shoot.yaml"));
 
   await platform.apply("Purpose", "preview", { dedicated: false, maxTenants: 2, maxClusters: 1 });

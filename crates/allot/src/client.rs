@@ -230,7 +230,7 @@ fn warning(header: &str) -> Option<String> {
     }
 }
 
-fn has_kubeconfig_variable() -> bool {
+pub(crate) fn has_kubeconfig_variable() -> bool {
     std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty())
 }
 

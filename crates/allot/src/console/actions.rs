@@ -55,6 +55,7 @@ pub(super) async fn perform(console: &Console, action: &str, form: &Form) -> Res
         "preview-request" => Ok(Reply::html(preview_request(console, &cx, form).await)),
         "request" => request(&scope, form).await,
         "preview-access" => Ok(Reply::html(access_view::request_command(
+            &cx,
             form.get("namespace"),
             form.get("name"),
             form.get("role"),
@@ -87,7 +88,7 @@ async fn preview_request(console: &Console, cx: &Context, form: &Form) -> Markup
         let previewed = console.dry_run.lock().await.preview(namespace, name, manifest).await?;
         previewed.map(|(preview, _)| preview).ok_or_else(exists)
     };
-    new_request::preview(&preview.await, &form.request_command())
+    new_request::preview(cx, &preview.await, &form.request_command())
 }
 
 async fn request(scope: &Scope, form: &Form) -> Result<Reply, Problem> {

@@ -1,6 +1,6 @@
 //! The inputs of one rendering of a view: its URL, the time, and the objects that the user can read.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use allotment_machinery::names::dns1123_label;
@@ -10,9 +10,12 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Resource;
 use kube::core::PartialObjectMeta;
 
+use super::Console;
 use super::cache::{Cache, Cached, Kind, Objects};
+use super::certificates::Certificates;
 use super::location::{Location, url};
 use super::problem::Problem;
+use super::shell::Shell;
 use super::store::{Items, Store};
 use crate::client::Platform;
 use crate::platform::system_env;
@@ -26,6 +29,8 @@ pub(super) struct Context {
     pub(super) platform: Platform,
     pub(super) location: Location,
     pub(super) now: Timestamp,
+    pub(super) shell: Arc<Shell>,
+    pub(super) certificates: Arc<Certificates>,
     cache: Arc<Cache>,
     reads: Mutex<Reads>,
 }
@@ -35,8 +40,8 @@ pub(super) struct Context {
 pub(super) struct Reads {
     /// Each store with the version that the view saw.
     stores: Vec<(Arc<Store>, u64)>,
-    /// The namespaces to read if listing all namespaces is forbidden.
-    pub(super) only_namespaces: BTreeSet<String>,
+    /// The namespaces that were read, for each kind that the user cannot list in all namespaces.
+    pub(super) only_namespaces: BTreeMap<String, BTreeSet<String>>,
     /// Why some objects may be out of date.
     pub(super) stale: Option<String>,
     /// The objects that are left out because they cannot be decoded.
@@ -44,8 +49,16 @@ pub(super) struct Reads {
 }
 
 impl Context {
-    pub(super) fn new(platform: Platform, cache: Arc<Cache>, location: Location) -> Self {
-        Context { platform, location, now: system_env().now(), cache, reads: Mutex::default() }
+    pub(super) fn new(console: &Console, location: Location) -> Self {
+        Context {
+            platform: console.platform.clone(),
+            location,
+            now: system_env().now(),
+            shell: console.shell.clone(),
+            certificates: console.certificates.clone(),
+            cache: console.cache.clone(),
+            reads: Mutex::default(),
+        }
     }
 
     /// Returns a query parameter, or an empty string.
@@ -56,6 +69,11 @@ impl Context {
     /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.
     pub(super) async fn list<T: Cached>(&self) -> Result<Objects<T>, Problem> {
         self.list_kind(Kind::of::<T>()).await.map(|(parts, is_complete)| Objects::new(parts, None, is_complete))
+    }
+
+    /// Returns the objects in all namespaces, or fails.
+    pub(super) async fn list_all<T: Cached>(&self) -> Result<Objects<T>, Problem> {
+        Ok(Objects::new(vec![self.read(&Kind::of::<T>(), None).await?], None, true))
     }
 
     /// Returns the objects in one namespace.
@@ -112,13 +130,18 @@ impl Context {
         names
     }
 
+    /// Records that the view covers `namespace` for a kind that the user cannot list in all namespaces.
+    pub(super) fn record_namespace(&self, kind: &str, namespace: String) {
+        self.reads().only_namespaces.entry(kind.to_owned()).or_default().insert(namespace);
+    }
+
     /// Ends the rendering.
     pub(super) fn into_reads(self) -> Reads {
         self.reads.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn list_kind(&self, kind: Kind) -> Result<(Vec<Arc<Items>>, bool), Problem> {
-        let forbidden = match self.read(&kind, None).await {
+        let mut forbidden = match self.read(&kind, None).await {
             Err(problem @ Problem::Forbidden(_)) if kind.is_namespaced => problem,
             result => return result.map(|items| (vec![items], true)),
         };
@@ -129,8 +152,10 @@ impl Context {
             match result {
                 Ok(items) => {
                     parts.push(items);
-                    self.reads().only_namespaces.insert(namespace);
+                    self.record_namespace(&kind.resource.kind, namespace);
                 }
+                // This message names the smallest permission that would help.
+                Err(problem @ Problem::Forbidden(_)) if namespace == self.platform.namespace => forbidden = problem,
                 Err(Problem::Forbidden(_)) => {}
                 Err(problem) => return Err(problem),
             }

@@ -1,10 +1,13 @@
 //! The page frame, and the header and notices around every view.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use maud::{DOCTYPE, Markup, html};
 use serde::Serialize;
 
 use super::Console;
 use super::context::Reads;
+use super::location::Location;
 use super::routes::SECTIONS;
 use super::ui::{self, Page, Tone, View};
 
@@ -54,7 +57,7 @@ pub(super) fn frame() -> Markup {
                     div.card {
                         (ui::empty("This browser has no valid token", html! {
                             p { "The console prints a new URL each time it starts. Open that URL to continue." }
-                            (ui::command(&["allot", "console"]))
+                            (ui::copyable("allot console"))
                         }))
                     }
                 }
@@ -118,11 +121,12 @@ fn icon(path: &str) -> Markup {
 }
 
 /// Adds the header and the notices to a view.
-pub(super) fn update(console: &Console, view: View, reads: &Reads) -> Update {
+pub(super) fn update(console: &Console, location: &Location, view: View, reads: &Reads) -> Update {
     let page = view.unwrap_or_else(|problem| Page::new(problem.title(), html! { div.card.alone { (problem) } }));
     let main = html! {
         div.page-header {
             div {
+                (breadcrumb(location))
                 div.row { h1 { (page.title) } (page.badges) }
                 div.muted { (page.subtitle) }
             }
@@ -132,14 +136,14 @@ pub(super) fn update(console: &Console, view: View, reads: &Reads) -> Update {
         div.stack id="view" { (page.body) }
         @if !reads.only_namespaces.is_empty() {
             p.muted.small id="scope" {
-                "You cannot list all namespaces. This page shows "
-                strong { (Vec::from_iter(reads.only_namespaces.iter().cloned()).join(", ")) }
+                "Your permissions cover only some namespaces. This page covers " (coverage(&reads.only_namespaces))
                 ". To add a namespace, start the console with " code { "-n NAMESPACE" } "."
             }
         }
     };
+    let user = console.user.as_ref().unwrap_or(&console.platform.context);
     let identity = html! {
-        strong { (console.user.as_ref().unwrap_or(&console.platform.context)) }
+        strong { @for part in user.split_inclusive([':', '@']) { (part) wbr; } }
         div.muted { (console.platform.server.trim_start_matches("https://")) }
     };
     Update {
@@ -148,6 +152,29 @@ pub(super) fn update(console: &Console, view: View, reads: &Reads) -> Update {
         identity: identity.into_string(),
         stale: reads.stale.is_some(),
     }
+}
+
+/// Links from the page of an object to its section.
+fn breadcrumb(location: &Location) -> Markup {
+    let [first, _, ..] = location.segments()[..] else { return html! {} };
+    let section = SECTIONS.iter().find(|section| section.path.strip_prefix('/') == Some(first));
+    html! { @if let Some(section) = section { a.breadcrumb href=(section.path) { (section.label) } } }
+}
+
+/// Names the namespaces that were read for each kind, such as `Clusters and Shoots in a; AccessRequests in a, b`.
+fn coverage(namespaces: &BTreeMap<String, BTreeSet<String>>) -> String {
+    let mut kinds: BTreeMap<Vec<&str>, Vec<String>> = BTreeMap::new();
+    for (kind, names) in namespaces {
+        kinds.entry(names.iter().map(String::as_str).collect()).or_default().push(format!("{kind}s"));
+    }
+    let parts = kinds.iter().map(|(names, kinds)| {
+        let kinds = match &kinds[..] {
+            [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+            _ => kinds.concat(),
+        };
+        format!("{kinds} in {}", names.join(", "))
+    });
+    parts.collect::<Vec<_>>().join("; ")
 }
 
 fn notices(reads: &Reads) -> Markup {

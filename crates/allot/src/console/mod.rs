@@ -9,6 +9,7 @@
 
 mod actions;
 mod cache;
+mod certificates;
 mod context;
 mod guard;
 mod layout;
@@ -18,6 +19,7 @@ mod problem;
 mod reflector;
 mod routes;
 mod server;
+mod shell;
 mod store;
 mod ui;
 mod views;
@@ -32,15 +34,17 @@ use tokio::sync::Mutex;
 use tokio::task::LocalSet;
 
 use crate::cli::{self, Target};
-use crate::client::Platform;
+use crate::client::{Platform, has_kubeconfig_variable};
 use crate::commands::dry_run::DryRun;
 use crate::commands::up::stop_signal;
 use crate::exit::Outcome;
 use crate::{output, platform};
 use cache::Cache;
+use certificates::Certificates;
 use context::Context;
 use guard::Guard;
 use location::Location;
+use shell::Shell;
 
 /// The state that all requests share.
 struct Console {
@@ -49,12 +53,14 @@ struct Console {
     user: Option<String>,
     guard: Guard,
     cache: Arc<Cache>,
+    certificates: Arc<Certificates>,
+    shell: Arc<Shell>,
     dry_run: Mutex<DryRun>,
 }
 
 impl Console {
     fn context(&self, location: Location) -> Context {
-        Context::new(self.platform.clone(), self.cache.clone(), location)
+        Context::new(self, location)
     }
 }
 
@@ -66,10 +72,13 @@ pub(crate) async fn run(target: &Target, arguments: cli::Console) -> Outcome {
     let address = listener.local_addr()?;
     let mut namespaces = arguments.namespaces;
     namespaces.push(platform.namespace.clone());
+    let is_explicit = target.kubeconfig.is_some() || target.context.is_some() || has_kubeconfig_variable();
     let console = Console {
         user: user_name(&platform).await,
         guard: Guard::new(address)?,
         cache: Arc::new(Cache::new(platform.client.clone(), &namespaces)),
+        certificates: Arc::default(),
+        shell: Arc::new(Shell::new(&platform, is_explicit)),
         dry_run: Mutex::new(DryRun::new(&platform)?),
         platform,
     };

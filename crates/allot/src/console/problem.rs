@@ -80,6 +80,8 @@ impl Render for Problem {
                 p { (self.to_string()) }
                 @if matches!(self, Problem::Forbidden(_)) {
                     p { "The console shows what your kubeconfig allows. Ask an administrator for a role." }
+                } @else if matches!(self, Problem::NotServed(_)) {
+                    p { "Check that the kubeconfig selects an Allotment platform, and that this feature is on." }
                 }
             }
         }

@@ -125,10 +125,10 @@ fn watch(console: Rc<Console>, location: Location) -> Events {
                 sleep(MIN_RENDER_INTERVAL).await;
                 let _ = timeout(MAX_RENDER_INTERVAL, reads.changed()).await;
             }
-            let cx = console.context(location);
+            let cx = console.context(location.clone());
             let view = Box::pin(routes::render(&cx)).await;
             let reads = cx.into_reads();
-            let event = format!("data: {}\n\n", json!(layout::update(&console, view, &reads)));
+            let event = format!("data: {}\n\n", json!(layout::update(&console, &location, view, &reads)));
             let is_new = previous.is_none_or(|(_, last)| last != event);
             let bytes = Bytes::from(if is_new { event.clone() } else { ":\n\n".to_owned() });
             Some((Ok(Frame::data(bytes)), Some((reads, event))))

@@ -15,6 +15,7 @@ use crate::commands::top::age;
 
 /// Rows per page of a list.
 const PAGE_SIZE: usize = 50;
+const SECONDS_PER_YEAR: i64 = 365 * 86_400;
 
 /// The result of a view. The layout shows a problem as the whole page.
 pub(super) type View = Result<Page, Problem>;
@@ -82,16 +83,21 @@ pub(super) fn card_with(title: &str, aside: impl Render, body: impl Render) -> M
     html! { section.card data-key=(title) { header { h2 { (title) } div.aside { (aside) } } (body) } }
 }
 
-/// Renders a table from rows of cells. On a narrow screen, each row becomes a block of labeled values.
+/// Renders a table from rows of cells. On a narrow screen, each row becomes a block of the values that it has.
 ///
 /// Live updates identify a row by its first link or `data-key`.
 pub(super) fn table(headings: &[&str], rows: impl IntoIterator<Item = Vec<Markup>>) -> Markup {
+    let missing = none().into_string();
     html! {
         table {
             thead { tr { @for heading in headings { th scope="col" { (heading) } } } }
             tbody {
                 @for row in rows {
-                    tr { @for (label, cell) in headings.iter().zip(row) { td data-label=(label) { div { (cell) } } } }
+                    tr {
+                        @for (label, cell) in headings.iter().zip(row) {
+                            td.missing[cell.0 == missing] data-label=(label) { div { (cell) } }
+                        }
+                    }
                 }
             }
         }
@@ -200,28 +206,30 @@ pub(super) fn empty(title: &str, hint: impl Render) -> Markup {
     html! { div.empty { p.empty-title { (title) } div { (hint) } } }
 }
 
-/// Renders the equivalent command, with a button that copies it. Words are quoted for a POSIX shell.
-pub(super) fn command(words: &[&str]) -> Markup {
-    let line: Vec<String> = words.iter().map(|word| quote(word)).collect();
-    html! { div.command { code { (line.join(" ")) } button type="button" data-copy { "Copy" } } }
+/// Renders the equivalent command for the console's platform, with a button that copies it.
+pub(super) fn command(cx: &Context, words: &[&str]) -> Markup {
+    let (command, flags) = cx.shell.line(words);
+    copyable(html! { (command) @if !flags.is_empty() { " " span.muted { (flags) } } })
 }
 
-fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+/// Renders a command line as it is, with a button that copies it.
+pub(super) fn copyable(line: impl Render) -> Markup {
+    html! { div.command { code { (line) } button type="button" data-copy { "Copy" } } }
 }
 
 /// Renders a time relative to now, such as `5m ago` or `in 3d`.
 pub(super) fn time(cx: &Context, at: Option<Timestamp>) -> Markup {
     let Some(at) = at else { return none() };
-    let text = match at > cx.now {
-        true => format!("in {}", age(Some(cx.now), at)),
-        false => format!("{} ago", age(Some(at), cx.now)),
+    html! { time datetime=(at.to_string()) title=(at.to_string()) { (relative(at, cx.now)) } }
+}
+
+fn relative(at: Timestamp, now: Timestamp) -> String {
+    let (start, end) = (at.min(now), at.max(now));
+    let span = match (end.as_second() - start.as_second()) / SECONDS_PER_YEAR {
+        years @ 2.. => format!("{years}y"),
+        _ => age(Some(start), end),
     };
-    html! { time datetime=(at.to_string()) title=(at.to_string()) { (text) } }
+    if at > now { format!("in {span}") } else { format!("{span} ago") }
 }
 
 /// Renders a value, or the placeholder if it is empty.
@@ -239,12 +247,10 @@ pub(super) fn none() -> Markup {
     html! { span.muted { "–" } }
 }
 
-/// Renders an object's labels.
-pub(super) fn labels(labels: &BTreeMap<String, String>) -> Markup {
-    if labels.is_empty() {
-        return none();
-    }
-    html! { div.row { @for (key, value) in labels { code.label { (key) "=" (value) } } } }
+/// Returns the entry of [`facts`] for an object's labels, if it has any.
+pub(super) fn labels(labels: &BTreeMap<String, String>) -> Option<(&'static str, Markup)> {
+    let list = html! { div.row { @for (key, value) in labels { code.label { (key) "=" (value) } } } };
+    (!labels.is_empty()).then_some(("Labels", list))
 }
 
 /// Renders a button that opens a dialog, whose form posts to an action. `id` must be unique on the page.
@@ -297,9 +303,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_safe_to_paste() {
-        assert_eq!(quote("team-a/x"), "team-a/x");
-        assert_eq!(quote("?a; $(b) 'c'"), r"'?a; $(b) '\''c'\'''");
-        assert_eq!(quote(""), "''");
+    fn distant_times_are_in_years() {
+        let day = |days: i64| Timestamp::from_second(days * 86_400).unwrap();
+        for (days, expect) in [(1003, "in 3d"), (1729, "in 729d"), (4650, "in 10y"), (997, "3d ago"), (0, "2y ago")] {
+            assert_eq!(relative(day(days), day(1000)), expect);
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::ListParams;
 use kube::config::Kubeconfig;
@@ -191,7 +191,12 @@ async fn follows_the_permissions_of_a_tenant(env: &TestEnv, admin: &kube::Client
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "ada"},
         "subjects": [{"kind": "User", "name": "ada"}],
     });
-    create(&bindings, binding).await;
+    create(&bindings, binding.clone()).await;
+    // In the other namespace, the tenant can read Clusters but not requests.
+    let rule = json!({"apiGroups": ["cluster.openmcp.cloud"], "resources": ["clusters"], "verbs": ["list", "watch"]});
+    create(&Api::<Role>::namespaced(admin.clone(), "other"), json!({"metadata": {"name": "ada"}, "rules": [rule]}))
+        .await;
+    create(&Api::<RoleBinding>::namespaced(admin.clone(), "other"), binding).await;
     let mut config = Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig");
     for auth in config.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()) {
         auth.impersonate = Some("ada".to_owned());
@@ -200,10 +205,13 @@ async fn follows_the_permissions_of_a_tenant(env: &TestEnv, admin: &kube::Client
     std::fs::write(&kubeconfig, serde_json::to_string(&config).expect("JSON")).expect("a file");
     let (visible, all) = (Api::<ClusterRequest>::namespaced(client(&kubeconfig).await, "team"), ListParams::default());
     retry_forbidden(|| visible.list(&all)).await;
+    let clusters = Api::<Cluster>::namespaced(client(&kubeconfig).await, "other");
+    retry_forbidden(|| clusters.list(&all)).await;
 
-    let console = Console::start(env, &kubeconfig, &["-n", "team"]).await;
+    let console = Console::start(env, &kubeconfig, &["-n", "team", "-n", "other"]).await;
     let mut page = console.watch("/requests").await;
-    page.wait_for("No requests yet").await;
+    let empty = page.wait_for("No requests yet").await;
+    assert!(empty.contains("This page covers Clusters in other, team; ClusterRequests in team."), "{empty}");
     let request = json!({"metadata": {"name": "own"}, "spec": {"purposes": ["unknown"]}});
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), request).await;
     assert!(!page.wait_for("/requests/team/own").await.contains("hidden"));

@@ -27,7 +27,7 @@ use crate::commands::{access, local, merge, request_spec, request_status};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
 
-const DEFAULT_PURPOSE: &str = "mcp";
+pub(crate) const DEFAULT_PURPOSE: &str = "mcp";
 /// The label on the requests that this command creates.
 const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "allot");
 /// The time that the scheduler has to revise a denial, as it does when a provider has only just started.

@@ -1,6 +1,6 @@
 //! The commands that treat a ClusterRequest, its AccessRequest and their kubeconfig as one cluster.
 
-pub(super) mod create;
+pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod get;
 mod kubeconfig_file;

@@ -34,7 +34,7 @@ pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) 
             (ends, _) => ui::time(cx, ends),
         };
         let actions =
-            html! { div.row { @if access.is_granted() { (download(cx, key, access)) } (revoke(key, access)) } };
+            html! { div.row { @if access.is_granted() { (download(cx, key, access)) } (revoke(cx, key, access)) } };
         cells![name, access.requested_by, role, state, until, actions]
     });
     html! { (ui::table(&["Access", "Requested by", "Role", "Status", "Ends", "Actions"], rows)) (pager) }
@@ -49,23 +49,23 @@ fn download(cx: &Context, key: &ObjectKey, access: &AccessRow) -> Markup {
             @if access.not_after.is_some() { "Its token expires " (ui::time(cx, access.not_after)) ". " }
             "For a kubeconfig that renews its token, run the command without " code { "--static" } "."
         }
-        (ui::command(&["allot", "access", &key.name, "-n", &key.namespace, "--static"]))
+        (ui::command(cx, &["allot", "access", &key.name, "-n", &key.namespace, "--static"]))
     };
     ui::dialog(&format!("download-{}", access.uid), &button, &format!("Download the kubeconfig for {key}"), body)
 }
 
-fn revoke(key: &ObjectKey, access: &AccessRow) -> Markup {
+fn revoke(cx: &Context, key: &ObjectKey, access: &AccessRow) -> Markup {
     let fields = identify(key, &access.uid);
     let button = Button { label: "Revoke", action: "revoke", fields: &fields, is_destructive: true };
     let body = html! {
         p { "Every kubeconfig for this access stops working. The cluster and its data remain." }
-        (ui::command(&["kubectl", "delete", "accessrequest", &key.name, "-n", &key.namespace]))
+        (ui::command(cx, &["kubectl", "delete", "accessrequest", &key.name, "-n", &key.namespace]))
     };
     ui::dialog(&format!("revoke-{}", access.uid), &button, &format!("Revoke access {key}?"), body)
 }
 
 /// Renders the button that requests or changes the access that has the name of the request.
-pub(super) fn request(request: &ClusterRequest, current: Option<&AccessRow>) -> Markup {
+pub(super) fn request(cx: &Context, request: &ClusterRequest, current: Option<&AccessRow>) -> Markup {
     let (key, uid) = (ObjectKey::of(&request.metadata), request.uid().unwrap_or_default());
     let fields = identify(&key, &uid);
     let label = if current.is_some() { "Change access" } else { "Request access" };
@@ -88,17 +88,17 @@ pub(super) fn request(request: &ClusterRequest, current: Option<&AccessRow>) -> 
             }))
             (ui::field("ttl", "Duration", &ttl_hint, html! { input id="ttl" name="ttl" placeholder="8h"; }))
         }
-        div.preview data-keep { (request_command(&key.namespace, &key.name, selected, "")) }
+        div.preview data-keep { (request_command(cx, &key.namespace, &key.name, selected, "")) }
     };
     ui::dialog("request-access", &button, &format!("{label} to {key}"), body)
 }
 
-pub(in crate::console) fn request_command(namespace: &str, name: &str, role: &str, ttl: &str) -> Markup {
+pub(in crate::console) fn request_command(cx: &Context, namespace: &str, name: &str, role: &str, ttl: &str) -> Markup {
     let mut words = vec!["allot", "create", "cluster", name, "-n", namespace, "--role", role];
     if !ttl.is_empty() {
         words.extend(["--ttl", ttl]);
     }
-    ui::command(&words)
+    ui::command(cx, &words)
 }
 
 /// Returns the arguments that select one instance of an object.

@@ -25,15 +25,15 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
         (None, Some(DeletionPolicy::WhenIdle)) => html! { "When idle" },
         (None, Some(DeletionPolicy::Retain) | None) => html! { "Only by hand" },
     };
-    let details = ui::facts([
+    let facts = [
         ("Purposes", ui::text(&summary.purposes.join(", "))),
         ("Tenants", clusters::tenants(&summary, &purposes.unwrap_or_default())),
         ("Profile", html! { (summary.provider) "/" (summary.profile) }),
         ("Version", ui::text(&summary.version)),
         ("Created", ui::time(cx, summary.created)),
         ("Deletion", deletion),
-        ("Labels", ui::labels(cluster.labels())),
-    ]);
+    ];
+    let details = ui::facts(facts.into_iter().chain(ui::labels(cluster.labels())));
     let quotas = usage.iter().flatten().flat_map(|report| &report.quotas);
     let quotas: Vec<&QuotaUsage> = quotas.filter(|quota| quota.cluster == summary.name).collect();
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);

@@ -58,11 +58,13 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
         (ui::card("Details", ui::facts(facts)))
         div.components { @for component in &components { (component_card(component)) } }
         (ui::card("Conditions", ui::conditions(cx, &status.conditions)))
-        (ui::command(&["allot", "explain", "ncp", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", "ncp", name, "-n", namespace]))
         (ui::card("Certificates", certificates))
-        (ui::command(&["allot", "certs", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "certs", name, "-n", namespace]))
     };
-    Ok(Page::new(name, body).subtitle(format!("NestedControlPlane in {namespace}")).badges(phase_badge(phase(&status))))
+    Ok(Page::new(name, body)
+        .subtitle(format!("NestedControlPlane in namespace {namespace}"))
+        .badges(phase_badge(phase(&status))))
 }
 
 fn component_card(component: &Component) -> Markup {

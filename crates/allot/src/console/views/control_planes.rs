@@ -19,8 +19,9 @@ pub(super) struct ControlPlaneSummary {
     runtime: Option<String>,
     version: Option<String>,
     /// The reason why the control plane is not ready.
-    problem: Option<String>,
+    pub(super) problem: Option<String>,
     is_rotating: bool,
+    pub(super) resource_version: String,
     created: Option<Timestamp>,
 }
 
@@ -35,6 +36,7 @@ impl Cached for ControlPlaneSummary {
             version: status.and_then(|status| status.version.clone()),
             problem: not_ready(&ncp),
             is_rotating: ncp.annotations().contains_key(names::ROTATE),
+            resource_version: ncp.resource_version().unwrap_or_default(),
             created: ncp.creation_timestamp().map(|time| time.0),
         }
     }
@@ -66,10 +68,10 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
     );
     let body = html! {
         (lists::card(html! { (ui::tabs(cx, "state", &tabs)) (ui::filter(cx, "Filter control planes")) }, table))
-        @if planes.is_complete { (ui::command(&["kubectl", "get", "ncp", "-A"])) }
-        @else { (ui::command(&["kubectl", "get", "ncp"])) }
+        @if planes.is_complete { (ui::command(cx, &["kubectl", "get", "ncp", "-A"])) }
+        @else { (ui::command(cx, &["kubectl", "get", "ncp"])) }
     };
-    Ok(Page::new("Control planes", body).subtitle("Open a control plane to see its components and certificates."))
+    Ok(Page::new("Control planes", body).subtitle("Components, versions and certificates"))
 }
 
 fn row(cx: &Context, key: &ObjectKey, plane: &ControlPlaneSummary) -> Vec<Markup> {

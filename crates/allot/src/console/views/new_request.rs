@@ -6,6 +6,7 @@ use kube::ResourceExt as _;
 use maud::{Markup, html};
 
 use super::{request, summaries};
+use crate::commands::clusters::create::DEFAULT_PURPOSE;
 use crate::commands::dry_run::Preview;
 use crate::console::context::Context;
 use crate::console::problem::Problem;
@@ -35,8 +36,9 @@ pub(in crate::console) async fn show(cx: &Context) -> View {
             (ui::field("purpose", "Purpose", "The class of cluster, as the operator defined it.", html! {
                 select id="purpose" name="purpose" required {
                     @for purpose in purposes.iter() {
-                        option value=(purpose.name_any()) data-key=(purpose.name_any()) {
-                            (purpose.name_any())
+                        @let name = purpose.name_any();
+                        option value=(name) data-key=(name) selected[name == DEFAULT_PURPOSE] {
+                            (name)
                             @if purpose.spec.dedicated == Some(true) { " (dedicated)" } @else { " (shared)" }
                         }
                     }
@@ -84,7 +86,7 @@ fn suggestions<'a>(field: &str, values: impl Iterator<Item = &'a str>) -> Markup
 }
 
 /// Renders the result of a dry run, and the command that creates the request.
-pub(in crate::console) fn preview(result: &Result<Preview, Problem>, command: &[String]) -> Markup {
+pub(in crate::console) fn preview(cx: &Context, result: &Result<Preview, Problem>, command: &[String]) -> Markup {
     let command: Vec<&str> = command.iter().map(String::as_str).collect();
     let rejections = result.as_ref().ok().map(Preview::rejections);
     html! {
@@ -101,7 +103,7 @@ pub(in crate::console) fn preview(result: &Result<Preview, Problem>, command: &[
                 }
                 Err(problem) => { (ui::notice(Tone::Bad, "This request would be rejected", problem.to_string())) }
             }
-            (ui::command(&command))
+            (ui::command(cx, &command))
         }
         @if let Some(rejections) = &rejections {
             @if !rejections.remedies.is_empty() { (request::remedies(rejections)) }

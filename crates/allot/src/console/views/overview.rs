@@ -7,6 +7,7 @@ use allotment_core::catalog::{self, Catalog};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 
+use super::control_planes::ControlPlaneSummary;
 use super::requests::new_button;
 use super::summaries::{self, AccessRow, ClusterRow, ProfileRow, RequestRow};
 use crate::commands::models::version_name;
@@ -18,6 +19,7 @@ use crate::console::links;
 use crate::console::location::url;
 use crate::console::problem::Problem;
 use crate::console::ui::{self, Page, Tone, View, cells};
+use crate::output::counted;
 
 /// Maximum number of rows in a card whose section has the complete list.
 const MAX_ROWS: usize = 8;
@@ -172,14 +174,48 @@ async fn expiring(
         all.push(Expiry { at, subject, event: "The idle cluster is deleted".to_owned() });
     }
     all.extend(expiring_profile_versions(cx, until).await.unwrap_or_default());
+    let (certificates, unchecked) = expiring_certificates(cx, until).await.unwrap_or_default();
+    all.extend(certificates);
+    let remarks = html! {
+        @if unchecked > 0 {
+            ul.remarks {
+                li.muted { "The certificates of " (counted(unchecked, "control plane")) " were not checked." }
+            }
+        }
+    };
     if all.is_empty() {
-        let hint = "This covers the access, idle clusters and cloud profile versions that you can read.";
-        return ui::empty("Nothing expires soon", hint);
+        let hint = "This covers the access, idle clusters, certificates and cloud profile versions that you can read.";
+        return match (access, clusters) {
+            (Err(problem), Err(_)) => html! { (problem) },
+            _ => html! { (ui::empty("Nothing expires soon", hint)) (remarks) },
+        };
     }
     all.sort_by_key(|expiry| expiry.at);
     let (page, pager) = ui::paged_by(cx, "expiring", &all, MAX_ROWS);
     let rows = page.iter().map(|expiry| cells![expiry.subject, expiry.event, ui::time(cx, Some(expiry.at))]);
-    html! { (ui::table(&["Object", "Event", "When"], rows)) (pager) }
+    html! { (ui::table(&["Object", "Event", "When"], rows)) (pager) (remarks) }
+}
+
+/// Returns the first expiry of each control plane, and the number of control planes whose Secrets were not read.
+async fn expiring_certificates(cx: &Context, until: Timestamp) -> Result<(Vec<Expiry>, usize), Problem> {
+    let planes = cx.list::<ControlPlaneSummary>().await?;
+    let mut planes: Vec<_> = planes.entries().collect();
+    // The number of reads is limited, and a control plane that is not ready is the most likely to miss a renewal.
+    planes.sort_by_key(|(_, plane)| plane.problem.is_none());
+    let planes: Vec<_> = planes.into_iter().map(|(key, plane)| (key, plane.resource_version.as_str())).collect();
+    let checked = cx.certificates.get(&cx.platform.client, &planes).await;
+    let mut all = Vec::new();
+    for (key, expiries) in &checked {
+        let soon = &expiries[..expiries.partition_point(|(at, _)| *at <= until)];
+        let Some(((at, secret), others)) = soon.split_first() else { continue };
+        let verb = if *at < cx.now { "expired" } else { "expires" };
+        let event = match others.len() {
+            0 => format!("Certificate {secret} {verb}"),
+            more => format!("Certificate {secret} {verb} (and {more} more)"),
+        };
+        all.push(Expiry { at: *at, subject: links::control_plane(&key.namespace, &key.name), event });
+    }
+    Ok((all, planes.len() - checked.len()))
 }
 
 /// Returns the expiring versions of the CloudProfiles. Private profiles are many, and left to their own view.

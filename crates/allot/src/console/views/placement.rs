@@ -50,9 +50,9 @@ pub(in crate::console) async fn show(cx: &Context) -> View {
             ))
         }
         (lists::card(html! { (ui::tabs(cx, "view", &tabs)) (ui::filter(cx, label)) }, list))
-        (scope.command(&["allot", "placement", "map"]))
+        (scope.command(cx, &["allot", "placement", "map"]))
     };
-    let subtitle = "The Seeds that each project can reach, and where its Shoots run.";
+    let subtitle = "The Seeds that each project can reach, and where its Shoots run";
     Ok(Page::new("Placement", body).subtitle(subtitle).actions(scope.switcher(cx)))
 }
 

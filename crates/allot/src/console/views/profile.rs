@@ -51,7 +51,7 @@ pub(in crate::console) async fn cloud(cx: &Context, name: &str) -> View {
         @if !report.children.is_empty() { (ui::card(&scope.qualify("Private profiles"), children(cx, &view, name))) }
         (shoots)
         (ui::card("Conditions", ui::conditions(cx, &indexed.status.conditions)))
-        (scope.command(&["allot", "explain", "cloudprofile", name]))
+        (scope.command(cx, &["allot", "explain", "cloudprofile", name]))
     };
     Ok(Page::new(name, body)
         .subtitle("CloudProfile")
@@ -81,19 +81,19 @@ pub(in crate::console) async fn private(cx: &Context, namespace: &str, name: &st
         (ui::card("Details", html! { (ui::facts(facts)) (deletion(&report.deletion())) }))
         @if let Some(comparison) = &comparison {
             (comparison_cards(cx, comparison))
-            (ui::command(&["allot", "catalog", "diff", name, "-n", namespace]))
+            (ui::command(cx, &["allot", "catalog", "diff", name, "-n", namespace]))
             (versions(cx, &view, report.dated_versions(), &report.versions))
         }
         (expired_entries(cx, &private))
         (shoots)
         (ui::card("Conditions", ui::conditions(cx, &status.conditions)))
-        (ui::command(&["allot", "explain", "privatecloudprofile", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", "privatecloudprofile", name, "-n", namespace]))
     };
     let badges = html! {
         @if let Some(comparison) = &comparison { (problem_badges(comparison)) }
         (terminating(&private.metadata))
     };
-    Ok(Page::new(name, body).subtitle(format!("PrivateCloudProfile in {namespace}")).badges(badges))
+    Ok(Page::new(name, body).subtitle(format!("PrivateCloudProfile in namespace {namespace}")).badges(badges))
 }
 
 /// Returns a copy of a stored object, unless its spec is undecodable.

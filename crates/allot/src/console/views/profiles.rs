@@ -43,9 +43,9 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
         (reader.caveats())
         (lists::card(html! { h2 { "Profiles" } (ui::filter(cx, "Filter profiles and versions")) }, table(cx, &view)))
         (ui::card_with("Expiration dates", ui::tabs(cx, "within", &periods), timeline))
-        (scope.command(&["allot", "catalog", "expiring", "--within", &format!("{days}d")]))
+        (scope.command(cx, &["allot", "catalog", "expiring", "--within", &format!("{days}d")]))
     };
-    let subtitle = "The versions, machines and regions that Shoots can use.";
+    let subtitle = "The versions, machines and regions that Shoots can use";
     Ok(Page::new("Cloud profiles", body).subtitle(subtitle).actions(scope.switcher(cx)))
 }
 

@@ -34,14 +34,10 @@ impl<'a> CacheReader<'a> {
     async fn objects<T: Cached>(&self, namespace: Option<&str>) -> Result<Objects<T>, ListError> {
         let objects = match namespace {
             Some(namespace) => self.cx.list_in::<T>(namespace).await,
-            None => self.cx.list::<T>().await,
+            None => self.cx.list_all::<T>().await,
         };
         match objects {
-            Ok(objects) if objects.is_complete => Ok(objects),
-            Ok(_) => {
-                let plural = <T::Object as kube::Resource>::plural(&());
-                Err(ListError::Forbidden(format!("cannot list {plural} in all namespaces")))
-            }
+            Ok(objects) => Ok(objects),
             Err(Problem::Forbidden(message)) => Err(ListError::Forbidden(message)),
             Err(Problem::NotServed(message)) => Err(ListError::Failed(NotServed(message).into())),
             Err(problem) => Err(ListError::Failed(problem.into())),

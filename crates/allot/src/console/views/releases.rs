@@ -94,9 +94,9 @@ pub(in crate::console) async fn list(cx: &Context) -> View {
     let body = html! {
         (caveat(is_complete))
         (lists::card(html! { h2 { "Fleets" } (ui::filter(cx, "Filter fleets")) }, table))
-        (ui::command(&COMMAND))
+        (ui::command(cx, &COMMAND))
     };
-    Ok(Page::new("Releases", body).subtitle("A fleet is the Clusters that get a release from one ProviderConfig."))
+    Ok(Page::new("Releases", body).subtitle("Rollouts to fleets, which are the Clusters of one ProviderConfig"))
 }
 
 pub(in crate::console) async fn show(cx: &Context, provider: &str, config: &str) -> View {
@@ -129,7 +129,7 @@ pub(in crate::console) async fn show(cx: &Context, provider: &str, config: &str)
         @if let Some(hint) = rollout_hint(fleet) { (ui::notice(Tone::Bad, "The rollout has stopped", lists::sentence(&hint))) }
         (ui::card_with("Progress", rollout_progress(fleet), html! { div.pad { (progress(fleet)) } }))
         (lists::card(html! { (ui::tabs(cx, "state", &tabs)) (ui::filter(cx, "Filter Clusters")) }, table))
-        (ui::command(&COMMAND))
+        (ui::command(cx, &COMMAND))
     };
     Ok(Page::new(config, body).subtitle(format!("Fleet of provider {provider}")).badges(state_badge(fleet)))
 }

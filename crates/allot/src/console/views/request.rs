@@ -43,7 +43,7 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
     let prefix = grant.as_ref().map(|grant| grant.prefix.as_str()).or(spec.prefix.as_deref());
     let version = spec.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.as_deref());
     let traits: Vec<String> = spec.traits.iter().map(describe_trait).collect();
-    let details = ui::facts([
+    let facts = [
         ("Purposes", html! { (spec.purposes.join(", ")) }),
         ("Cluster", cluster),
         ("Sharing", html! { (sharing) }),
@@ -52,8 +52,12 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
         ("Traits", ui::text(&traits.join(", "))),
         ("Priority", html! { (spec.priority.unwrap_or(0)) }),
         ("Created", ui::time(cx, request.creation_timestamp().map(|time| time.0))),
-        ("Labels", ui::labels(request.labels())),
-    ]);
+    ];
+    let details = ui::facts(facts.into_iter().chain(ui::labels(request.labels())));
+    let access_hint = match verdict == Verdict::Granted {
+        true => "Request access to get a kubeconfig.",
+        false => "Once the request is granted, you can request access and get a kubeconfig.",
+    };
     let body = html! {
         @if status.observed_generation != request.metadata.generation {
             (ui::notice(Tone::Info, "Waiting for a decision", "The latest spec has not been scheduled yet."))
@@ -67,17 +71,17 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
         (ui::card("Details", details))
         (ui::card_with(
             "Access",
-            html! { @if verdict == Verdict::Granted { (access::request(&request, own_access.as_deref())) } },
+            html! { @if verdict == Verdict::Granted { (access::request(cx, &request, own_access.as_deref())) } },
             ui::or_problem(&access, |all| {
                 let rows: Vec<_> = all.entries().filter(|(_, access)| is_for_request(access)).collect();
-                access::table(cx, &rows, "Once the request is granted, request access to get a kubeconfig.")
+                access::table(cx, &rows, access_hint)
             }),
         ))
         @if !status.conditions.is_empty() { (ui::card("Conditions", ui::conditions(cx, &status.conditions))) }
-        (ui::command(&["allot", "explain", "request", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", "request", name, "-n", namespace]))
     };
     let subtitle = format!("ClusterRequest in namespace {namespace}");
-    Ok(Page::new(name, body).subtitle(subtitle).badges(summaries::state(state)).actions(delete(&request, &key)))
+    Ok(Page::new(name, body).subtitle(subtitle).badges(summaries::state(state)).actions(delete(cx, &request, &key)))
 }
 
 /// Lists the visible access. Fails unless that includes `namespace`, so that unreadable access is not shown as none.
@@ -97,9 +101,16 @@ pub(super) fn remedies(rejections: &Rejections) -> Markup {
 }
 
 pub(super) fn candidates(rejections: &Rejections) -> Markup {
-    let rows = rejections.candidates.iter().map(|candidate| cells![candidate.name, candidate.reason, candidate.detail]);
+    let rows = rejections.candidates.chunk_by(|a, b| a.name == b.name).map(|findings| {
+        let reasons = html! {
+            @for finding in findings {
+                div { (finding.reason) @if !finding.detail.is_empty() { span.muted { ": " (finding.detail) } } }
+            }
+        };
+        cells![findings[0].name, reasons]
+    });
     html! {
-        (ui::table(&["Candidate", "Reason", "Detail"], rows))
+        (ui::table(&["Candidate", "Reasons"], rows))
         @if rejections.omitted > 0 { div.pager { span.muted { "and " (rejections.omitted) " more" } } }
     }
 }
@@ -110,7 +121,7 @@ fn describe_trait(entry: &TraitEntry) -> String {
     format!("{}{}{name}", if entry.is_optional() { "?" } else { "" }, if entry.is_negated() { "not:" } else { "" })
 }
 
-fn delete(request: &ClusterRequest, key: &ObjectKey) -> Markup {
+fn delete(cx: &Context, request: &ClusterRequest, key: &ObjectKey) -> Markup {
     let uid = request.uid().unwrap_or_default();
     let fields = access::identify(key, &uid);
     let button = Button { label: "Delete request", action: "delete", fields: &fields, is_destructive: true };
@@ -119,7 +130,7 @@ fn delete(request: &ClusterRequest, key: &ObjectKey) -> Markup {
             "This revokes the access to the cluster and releases it. A dedicated cluster is deleted with all its data, "
             "unless its deletion policy retains it. You cannot undo this."
         }
-        (ui::command(&["allot", "delete", "cluster", &key.name, "-n", &key.namespace]))
+        (ui::command(cx, &["allot", "delete", "cluster", &key.name, "-n", &key.namespace]))
     };
     ui::dialog("delete-request", &button, &format!("Delete request {key}?"), body)
 }

@@ -24,9 +24,9 @@ impl Scope {
         if let Some(name) = selected.as_ref().filter(|name| !is_namespace(name)) {
             return Err(Problem::Invalid(format!("{name} is not the name of a namespace.")));
         }
-        match cx.list::<ShootSummary>().await.map(|shoots| shoots.is_complete) {
-            Ok(true) => return Ok(Scope { namespace: selected, choices: vec![String::new()] }),
-            Ok(false) | Err(Problem::Forbidden(_)) => {}
+        match cx.list_all::<ShootSummary>().await {
+            Ok(_) => return Ok(Scope { namespace: selected, choices: vec![String::new()] }),
+            Err(Problem::Forbidden(_)) => {}
             Err(problem) => return Err(problem),
         }
         let mut names = cx.namespaces().await;
@@ -35,6 +35,9 @@ impl Scope {
         let choices: Vec<String> =
             names.into_iter().zip(lists).filter_map(|(name, list)| list.ok().map(|_| name)).collect();
         let namespace = selected.unwrap_or_else(|| choices.first().unwrap_or(&cx.platform.namespace).clone());
+        if choices.contains(&namespace) {
+            cx.record_namespace("Shoot", namespace.clone());
+        }
         Ok(Scope { namespace: Some(namespace), choices })
     }
 
@@ -48,10 +51,10 @@ impl Scope {
     }
 
     /// Renders a command, with `-n` if there is a namespace.
-    pub(super) fn command(&self, words: &[&str]) -> Markup {
+    pub(super) fn command(&self, cx: &Context, words: &[&str]) -> Markup {
         match self.namespace() {
-            Some(namespace) => ui::command(&[words, &["-n", namespace][..]].concat()),
-            None => ui::command(words),
+            Some(namespace) => ui::command(cx, &[words, &["-n", namespace][..]].concat()),
+            None => ui::command(cx, words),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::placement::Seed;
 use allotment_core::write::ObjectKey;
 use kube::core::PartialObjectMeta;
 use maud::{Markup, html};
@@ -28,12 +29,13 @@ pub(in crate::console) async fn show(cx: &Context) -> View {
         let hint = "Type part of a name, a namespace, a Purpose, a reason or a user.";
         return Ok(Page::new("Search", html! { div.card { (ui::empty("What are you looking for?", hint)) } }));
     }
-    let (requests, clusters, access, control_planes, shoots, profiles, private_profiles) = tokio::join!(
+    let (requests, clusters, access, control_planes, shoots, seeds, profiles, private_profiles) = tokio::join!(
         cx.list::<RequestRow>(),
         cx.list::<ClusterRow>(),
         cx.list::<AccessRow>(),
         cx.list::<PartialObjectMeta<NestedControlPlane>>(),
         cx.list::<PartialObjectMeta<Shoot>>(),
+        cx.list::<PartialObjectMeta<Seed>>(),
         cx.list::<PartialObjectMeta<CloudProfile>>(),
         cx.list::<PartialObjectMeta<PrivateCloudProfile>>(),
     );
@@ -51,6 +53,7 @@ pub(in crate::console) async fn show(cx: &Context) -> View {
     }
     hits.extend(by_name(cx, &control_planes, "Control plane", links::control_plane));
     hits.extend(by_name(cx, &shoots, "Shoot", links::shoot));
+    hits.extend(by_name(cx, &seeds, "Seed", |_, name| links::object(&["placement", "seeds"], "", name)));
     hits.extend(by_name(cx, &profiles, "Cloud profile", links::profile));
     hits.extend(by_name(cx, &private_profiles, "Private cloud profile", links::profile));
     hits.sort_by_key(|hit| hit.key.name != cx.param("q"));

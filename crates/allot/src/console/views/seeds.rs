@@ -64,7 +64,7 @@ pub(in crate::console) async fn show(cx: &Context, name: &str) -> View {
         (ui::card("Projects", reach))
         (lists::card(html! { h2 { (scope.qualify("Shoots")) } (ui::filter(cx, "Filter Shoots")) }, shoots))
         (ui::card("Conditions", conditions))
-        (scope.command(&["allot", "placement", "map"]))
+        (scope.command(cx, &["allot", "placement", "map"]))
     };
     Ok(Page::new(name, body).subtitle("Seed").badges(availability(summary)).actions(scope.switcher(cx)))
 }

@@ -40,11 +40,11 @@ pub(in crate::console) async fn show(cx: &Context, namespace: &str, name: &str) 
             )))
         }
         (ui::card("Conditions", ui::conditions(cx, &entry.status.conditions)))
-        (ui::command(&["allot", "explain", "shoot", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", "shoot", name, "-n", namespace]))
     };
     let map = html! { a.button href=(url(&["placement"], &[("namespace", namespace)])) { "Show on the map" } };
     let badge = ui::badge(state.tone, state.label);
-    Ok(Page::new(name, body).subtitle(format!("Shoot in {namespace}")).badges(badge).actions(map))
+    Ok(Page::new(name, body).subtitle(format!("Shoot in namespace {namespace}")).badges(badge).actions(map))
 }
 
 /// Returns whether the user can read the SeedBindings and the profile, which both restrict the Seeds.

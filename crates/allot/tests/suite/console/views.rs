@@ -139,6 +139,8 @@ async fn shows_the_map(admin: &Session<'_>, ada: &Session<'_>) {
     admin.page("/placement/seeds/private", "SeedReserved").await.part("tr", ">shop<").has("In reach");
     let own = ada.page("/placement", "Reserved by acme-only").await;
     own.has("allot placement map -n garden-shop").lacks(">lab<").lacks("incomplete");
+    own.has(&format!("--kubeconfig {} --context ", ada.kubeconfig.display())).has("covers Shoots in garden-shop.");
+    admin.page("/search?q=private", "/placement/seeds/private").await;
 }
 
 async fn explains_a_shoot(garden: &Garden, admin: &Session<'_>, ada: &Session<'_>) {
@@ -245,7 +247,7 @@ async fn pages_and_filters(garden: &Garden, admin: &Session<'_>) {
 async fn control_planes_and_releases_agree_with_the_commands() {
     embedded_only!("the views do not depend on the platform's API server");
     let env = TestEnv::new();
-    let _server = Server::start_with(&env, &["--controlplane-runtime", "logical"]).await;
+    let _server = Server::start_with(&env, &["--controlplane-runtime", "logical", "--leaf-lifetime", "20d"]).await;
     let (garden, admin) = (Garden::new(&env).await, Session::admin(&env).await);
     garden.admin.can(Create, &builtin("Namespace", "team")).await;
     let mut role = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role",
@@ -297,6 +299,11 @@ async fn describes_a_control_plane(garden: &Garden, admin: &Session<'_>, ada: &S
         let row = page.part("tr", &format!(">{}<", secret["name"].as_str().expect("a name")));
         row.has_fields(&secret["certificates"], &["subject", "notAfter"]);
     }
+
+    // The leaf certificates last 20 days, and the CAs for years.
+    let overview = admin.page("/", "Certificate demo-").await;
+    overview.part("tr", "/control-planes/team/demo").has(" expires (and ").lacks("demo-ca");
+    ada.page("/", "The certificates of 1 control plane were not checked").await.lacks("Certificate demo-");
 
     let mut events = ada.console.watch(path).await;
     Page::next(&mut events, "The certificates cannot be read").await.has("NestedAPIServer").lacks("kubernetes-admin");
