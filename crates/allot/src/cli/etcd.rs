@@ -68,7 +68,7 @@ pub(crate) async fn open_etcd(options: EtcdOptions) -> Result<Etcd, Failure> {
         let code = match error {
             EtcdError::Foreign { .. } => Code::DataDirForeign,
             EtcdError::NewerFormat { .. } => Code::DataDirNewer,
-            EtcdError::Decrypt { .. } | EtcdError::Damaged { .. } => Code::DataDirUnusable,
+            EtcdError::Empty { .. } | EtcdError::Decrypt { .. } | EtcdError::Damaged { .. } => Code::DataDirUnusable,
             _ => Code::Failed,
         };
         Failure { code, error: error.into() }

@@ -16,7 +16,7 @@ use crate::cli::{EncryptionFlags, EtcdFlags, Format, StoreCheck, StoreRepair};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
 use crate::paths;
-use crate::platform::transfer::{DirectoryLocation, EtcdLocation, Location};
+use crate::platform::transfer::{DirectoryLocation, EtcdLocation, Location, Side};
 use crate::platform::{DataDir, offline_store_failure};
 
 const RETURNING_ACCESS_WARNING: &str = "\
@@ -134,9 +134,10 @@ async fn location(
     root: Option<PathBuf>,
     etcd: &EtcdFlags,
     encryption: &EncryptionFlags,
+    side: Side,
 ) -> Result<Box<dyn Location>, Failure> {
     if etcd.is_set() {
-        return Ok(Box::new(EtcdLocation::connect(etcd, encryption.keyring()?).await?));
+        return Ok(Box::new(EtcdLocation::connect(etcd, encryption.keyring()?, side).await?));
     }
     Ok(Box::new(DirectoryLocation::new(data_dir(root, encryption)?)))
 }

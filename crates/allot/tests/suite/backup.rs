@@ -223,6 +223,13 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
     };
     let up = |flags: &str, expect| check(&env, &format!("up --listen 127.0.0.1:0 {flags}"), 14, expect);
 
+    // Each failure proves that the commands before it left the prefix empty.
+    migrate("etcd", 14, "contains no platform");
+    check(&env, &format!("backup mistyped {on_etcd}"), 14, "prefix /allotment is empty");
+    migrate("embedded", 14, "prefix /allotment is empty");
+    check(&env, &format!("backup mistyped {on_etcd}"), 14, "prefix /allotment is empty");
+    assert!(!env.path().join("mistyped").exists() && !env.data().exists());
+
     let server = start(&key).await;
     let workload = Workload::create(&env).await;
     let mut versions = vec![workload.verify().await];

@@ -154,6 +154,9 @@ impl Engine {
         if member.call(RangeRequest { range_end, ..RangeRequest::count(key) }).await?.count > 0 {
             return Ok(());
         }
+        if !self.options.create {
+            return Err(EtcdError::Empty { prefix: self.options.prefix.clone() });
+        }
         let mut id = [0; 8];
         aws_lc_rs::rand::fill(&mut id).expect("the random source failed");
         let meta = Meta::encode(u64::from_le_bytes(id), self.options.start_after.0);

@@ -19,6 +19,8 @@ pub struct EtcdOptions {
     pub key_file: Option<PathBuf>,
     /// The start of all keys of this store.
     pub prefix: String,
+    /// Whether opening the store creates it if the prefix is empty.
+    pub create: bool,
     /// The keys that encrypt Secrets.
     pub keyring: Option<Keyring>,
     /// Whether opening the store rewrites the values that are not encrypted with the keyring's current key.
@@ -51,6 +53,7 @@ impl EtcdOptions {
             cert_file: None,
             key_file: None,
             prefix: Self::DEFAULT_PREFIX.to_owned(),
+            create: true,
             keyring: None,
             reencrypt: true,
             start_after: Revision(0),
@@ -80,6 +83,9 @@ pub enum EtcdError {
     /// The member's progress notifications can overtake events, which would make reads stale.
     #[error("etcd at {endpoint} has version {version}; upgrade it to 3.4.31, 3.5.13, 3.6 or later")]
     Version { endpoint: String, version: String },
+    /// The prefix has no keys, and [`EtcdOptions::create`] is off.
+    #[error("the etcd prefix {prefix} is empty; check --etcd-servers and --etcd-prefix")]
+    Empty { prefix: String },
     /// The prefix has keys, but no store.
     #[error("the etcd prefix {prefix} contains data of another program; choose another --etcd-prefix")]
     Foreign { prefix: String },

@@ -19,6 +19,7 @@ use crate::client::{self, Platform};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output::note;
 use crate::platform::sync_dir;
+use crate::platform::transfer::Side;
 
 /// Time to download a backup, which is enough for the largest store on a slow network.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -35,7 +36,7 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     let mut file = temporary_file(&path).with_context(cannot_write)?;
     if is_direct {
         let keyring = encryption.keyring()?;
-        let mut source = location(data_dir, &etcd, &encryption).await?;
+        let mut source = location(data_dir, &etcd, &encryption, Side::Source).await?;
         let data = source.read().await;
         source.close().await;
         let mut pieces = data?.into_export()?.into_archive(keyring);

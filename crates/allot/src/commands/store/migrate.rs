@@ -7,17 +7,21 @@ use super::{data_dir, not_empty};
 use crate::cli::{Engine, StoreMigrate};
 use crate::exit::Outcome;
 use crate::output::note;
-use crate::platform::transfer::{Content, DirectoryLocation, EtcdLocation, Location, Marker, no_platform};
+use crate::platform::transfer::{Content, DirectoryLocation, EtcdLocation, Location, Marker, Side, no_platform};
 
 /// Runs or resumes a migration.
 pub(crate) async fn run(arguments: StoreMigrate) -> Outcome {
     let dir = data_dir(arguments.data_dir, &arguments.encryption)?;
-    if matches!(arguments.to, Engine::Etcd) {
-        // Connecting binds an empty prefix to the key, so a wrong key must fail first.
-        dir.check_keyring()?;
-    }
-    let mut directory = DirectoryLocation::new(dir);
-    let mut etcd = EtcdLocation::connect(&arguments.etcd, arguments.encryption.keyring()?).await?;
+    let mut directory = DirectoryLocation::new(dir.clone());
+    let etcd_side = match arguments.to {
+        Engine::Embedded => Side::Source,
+        // Connecting initializes an empty prefix and binds it to the key, so a wrong directory or key must fail first.
+        Engine::Etcd => match directory.content().await? {
+            Content::Empty => return Err(no_platform(&directory)),
+            Content::Platform | Content::Marked(_) => dir.check_keyring().map(|()| Side::Target)?,
+        },
+    };
+    let mut etcd = EtcdLocation::connect(&arguments.etcd, arguments.encryption.keyring()?, etcd_side).await?;
     let (source, target): (&mut dyn Location, &mut dyn Location) = match arguments.to {
         Engine::Etcd => (&mut directory, &mut etcd),
         Engine::Embedded => (&mut etcd, &mut directory),

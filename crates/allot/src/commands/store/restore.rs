@@ -11,7 +11,7 @@ use crate::cli::Restore;
 use crate::exit::Outcome;
 use crate::output::{self, counted, note};
 use crate::platform::system_env;
-use crate::platform::transfer::{Content, Location, PlatformData};
+use crate::platform::transfer::{Content, Location, PlatformData, Side};
 
 /// Restores a backup. The whole file is read and verified before anything is written.
 pub(crate) async fn run(arguments: Restore) -> Outcome {
@@ -29,7 +29,7 @@ pub(crate) async fn run(arguments: Restore) -> Outcome {
     if dry_run {
         note(&format!("The backup is intact, and holds {content}. Nothing was changed."));
     } else {
-        let mut target = location(data_dir, &etcd, &encryption).await?;
+        let mut target = location(data_dir, &etcd, &encryption, Side::Target).await?;
         let restored = restore(&mut *target, &data).await;
         target.close().await;
         restored?;

@@ -16,7 +16,7 @@ use allotment_store::{
 use anyhow::Context as _;
 use async_trait::async_trait;
 
-use super::{Content, Location, Marker, PlatformData, cannot_write, is_internal, no_platform, taken};
+use super::{Content, Location, Marker, PlatformData, Side, cannot_write, is_internal, no_platform, taken};
 use crate::cli::{EtcdFlags, open_etcd};
 use crate::exit::{Code, Failure};
 use crate::platform::shared_identity::SharedIdentity;
@@ -59,8 +59,10 @@ pub(in crate::platform) async fn wait_until_marked(store: &Etcd) {
 }
 
 impl EtcdLocation {
-    pub(crate) async fn connect(flags: &EtcdFlags, keyring: Option<Keyring>) -> Result<Self, Failure> {
+    /// Connects to one side of a transfer. Only a target is initialized if it is empty.
+    pub(crate) async fn connect(flags: &EtcdFlags, keyring: Option<Keyring>, side: Side) -> Result<Self, Failure> {
         let mut options = flags.options(keyring).context("pass --etcd-servers")?;
+        options.create = side == Side::Target;
         // Maintenance is the servers' job. They may not have this key file yet.
         (options.reencrypt, options.compaction_interval) = (false, None);
         Ok(EtcdLocation { store: open_etcd(options.clone()).await?, options, lock: None })

@@ -51,6 +51,13 @@ pub(crate) enum Content {
     Marked(Marker),
 }
 
+/// The role of a location in a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Source,
+    Target,
+}
+
 /// A data directory or an etcd prefix.
 #[async_trait(?Send)]
 pub(crate) trait Location: fmt::Display {
