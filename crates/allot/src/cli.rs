@@ -22,6 +22,7 @@ mod reference;
 mod release;
 mod release_cluster;
 mod requests;
+mod restart;
 mod serve;
 mod store;
 
@@ -54,6 +55,7 @@ pub(crate) use release_cluster::{InstallArgs, ReleaseApply, ReleaseRun, ReleaseS
 pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
 };
+pub(crate) use restart::restart_flags;
 pub(crate) use serve::{Controllers, Lifetimes, Service, Up};
 pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
 

@@ -100,11 +100,11 @@ impl Discovered {
     pub(crate) async fn connect(self) -> anyhow::Result<Platform> {
         match self {
             Discovered::Configured(platform) => Ok(*platform),
-            Discovered::Local(daemon) if !daemon.kubeconfig().exists() => {
+            Discovered::Local(daemon) if !daemon.kubeconfig().exists() && daemon.address().is_none() => {
                 bail!("no platform found; run `allot create cluster NAME` to start one, or pass --kubeconfig")
             }
             Discovered::Local(daemon) if !daemon.is_in_use() => {
-                bail!("the local platform is stopped; start it with `allot up --detach`")
+                bail!("the local platform is stopped; start it with `{}`", crate::commands::start_command(&daemon))
             }
             Discovered::Local(daemon) => {
                 Platform::open(&Target { kubeconfig: Some(daemon.kubeconfig()), context: None }, print_warning)

@@ -4,11 +4,12 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::anyhow;
 use serde::Serialize;
+use tracing::warn;
 
 use super::up::shell_quote;
 use crate::cli::{Down, ExplainFormat, Logs, Status, Target};
@@ -47,9 +48,11 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
     Ok(())
 }
 
-/// Starts the default platform unless it is running.
+/// Starts the default platform with the flags of its last start, unless it is running.
 pub(super) async fn ensure_running(daemon: &Daemon) -> Outcome {
-    let mut arguments = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
+    let flags = daemon.flags()?;
+    let mut arguments: Vec<OsString> = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
+    arguments.extend(flags.iter().map(OsString::from));
     let previous = daemon.address();
     let is_new = previous.is_none();
     let ip = previous.map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip());
@@ -59,26 +62,69 @@ pub(super) async fn ensure_running(daemon: &Daemon) -> Outcome {
     }
     match start(daemon, arguments).await {
         Ok(Start::Started) => {
-            let action =
-                if is_new { "Started a local platform" } else { "Restarted the local platform with default flags" };
-            note(&format!("{action} in the background. To stop it, run `allot down`."));
+            let action = if is_new { "Started a local platform" } else { "Restarted the local platform" };
+            let settings = if flags.is_empty() { "" } else { ", with its previous flags" };
+            note(&format!("{action} in the background{settings}. To stop it, run `allot down`."));
             Ok(())
         }
         Ok(Start::AlreadyRunning) => Ok(()),
         // An older server does not report that it is ready.
         Err(failure) if failure.code == Code::DataDirInUse && daemon.kubeconfig().exists() => Ok(()),
         Err(failure) if failure.code == Code::AddressInUse => {
-            let hint = "to change the address, run `allot up --detach --listen IP:PORT`";
-            Err(Failure::new(failure.code, format!("{:#}\nhint: {hint}", failure.error)))
+            let hint = format!("to change the address, run `{} --listen IP:PORT`", start_command(daemon));
+            Err(with_hint(&failure, &hint))
+        }
+        Err(failure) if !flags.is_empty() => {
+            let hint =
+                format!("the previous flags were used; to change them, edit and run `{}`", start_command(daemon));
+            Err(with_hint(&failure, &hint))
         }
         Err(failure) => Err(failure),
     }
 }
 
-/// Starts the platform in the background, and warns if its address has changed.
+fn with_hint(failure: &Failure, hint: &str) -> Failure {
+    Failure::new(failure.code, format!("{:#}\nhint: {hint}", failure.error))
+}
+
+/// Returns the command that starts the platform as it last ran.
+pub(crate) fn start_command(daemon: &Daemon) -> String {
+    format!("allot up --detach{}{}", data_dir_flag(daemon), quote_flags(&daemon.flags().unwrap_or_default()))
+}
+
+/// Records the flags of a server that has started, and warns if it lacks any of the `previous` ones.
+pub(super) fn record_flags(daemon: &Daemon, previous: &[String]) {
+    if let Err(failure) = daemon.record_flags() {
+        warn!(error = %format!("{:#}", failure.error), "failed to record the flags, restart only with `allot up`");
+    } else if let Some(message) = dropped_flags(daemon, previous) {
+        warn!("{message}");
+    }
+}
+
+/// Describes the `previous` flags that the running server lacks. A flag with another value does not count.
+fn dropped_flags(daemon: &Daemon, previous: &[String]) -> Option<String> {
+    let current = daemon.flags().ok()?;
+    let is_kept = |flag: &String| current.iter().any(|other| other.split('=').next() == flag.split('=').next());
+    let dropped: Vec<String> = previous.iter().filter(|flag| !is_kept(flag)).cloned().collect();
+    (!dropped.is_empty()).then(|| format!("the platform now runs without its previous flags{}", quote_flags(&dropped)))
+}
+
+/// Quotes flags for the shell, with a space before each.
+fn quote_flags(flags: &[String]) -> String {
+    let quote = |flag: &String| match flag.split_once('=') {
+        Some((name, value)) => format!(" {name}={}", shell_quote(Path::new(value))),
+        None => format!(" {flag}"),
+    };
+    flags.iter().map(quote).collect()
+}
+
+/// Starts the platform in the background, and warns if its address has changed or it has lost flags.
 async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failure> {
-    let previous = daemon.address();
+    let (previous, previous_flags) = (daemon.address(), daemon.flags().unwrap_or_default());
     let start = daemon.start(arguments).await?;
+    if let Some(message) = dropped_flags(daemon, &previous_flags) {
+        note(&format!("warning: {message}"));
+    }
     if let Some((previous, current)) = previous.zip(daemon.address()).filter(|(previous, current)| previous != current)
     {
         note(&format!("warning: {}", address_change(previous, current)));
@@ -90,9 +136,9 @@ async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failu
 pub(super) async fn down(target: &Target, arguments: Down) -> Outcome {
     let daemon = select(target, arguments.data_dir)?;
     let stopped = daemon.stop(arguments.timeout).await?;
-    let (dir, flag) = (daemon.data_dir().display(), data_dir_flag(&daemon));
+    let (dir, command) = (daemon.data_dir().display(), start_command(&daemon));
     note(&match stopped {
-        true => format!("Stopped the platform and kept its data. To start it again, run `allot up --detach{flag}`."),
+        true => format!("Stopped the platform and kept its data. To start it again, run `{command}`."),
         false => format!("No platform is running in {dir}."),
     });
     Ok(())
@@ -153,7 +199,7 @@ pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
     let mut report = Report { status: "Stopped", ..Report::default() };
     if let Discovered::Local(daemon) = &discovered {
         (report.data_dir, report.pid) = (Some(daemon.data_dir().to_owned()), daemon.pid());
-        let hint = || format!("start the platform with `allot up --detach{}`", data_dir_flag(daemon));
+        let hint = || format!("start the platform with `{}`", start_command(daemon));
         report.message = (!daemon.is_in_use()).then(hint);
     }
     if report.message.is_none() {

@@ -46,6 +46,7 @@ use crate::cli::{
     Share, ShootCommand, Store,
 };
 use crate::exit::Outcome;
+pub(crate) use local::start_command;
 use wait::with_timeout;
 
 /// Runs the selected command.

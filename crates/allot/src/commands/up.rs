@@ -88,11 +88,13 @@ async fn serve(
     started: tokio::time::Instant,
 ) -> Outcome {
     let mut stop = std::pin::pin!(stop);
+    let previous_flags = daemon.flags().unwrap_or_default();
     let platform = tokio::select! {
         biased;
         platform = Platform::start(options, failure_signal.clone()) => platform?,
         () = &mut stop => return Err(Failure::new(Code::Interrupted, "interrupted during startup")),
     };
+    super::local::record_flags(daemon, &previous_flags);
     if let Some(path) = pid_file {
         let written = write_private(path, format!("{}\n", std::process::id()).as_bytes());
         if let Err(error) = written {

@@ -20,6 +20,7 @@ use tracing::warn;
 
 use super::files::{DataDir, create_private_dir, unusable};
 use super::lock_holder;
+use crate::cli::restart_flags;
 use crate::exit::{Code, Failure};
 use crate::paths;
 
@@ -80,6 +81,18 @@ impl Daemon {
     /// Returns the server's latest listen address.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
         DataDir::inspect(&self.root).ok()?.address().ok()?
+    }
+
+    /// Returns the flags that start the server as it last ran, apart from `--data-dir` and `--listen`.
+    pub(crate) fn flags(&self) -> Result<Vec<String>, Failure> {
+        // Another command may be creating the directory. `start` inspects it again, under the lock.
+        let Ok(dir) = DataDir::inspect(&self.root) else { return Ok(Vec::new()) };
+        Ok(dir.url()?.map(|url| format!("--url={url}")).into_iter().chain(dir.flags()?).collect())
+    }
+
+    /// Records the flags of the current process, which must be the server.
+    pub(crate) fn record_flags(&self) -> Result<(), Failure> {
+        DataDir::inspect(&self.root)?.set_flags(&restart_flags(std::env::args_os())?)
     }
 
     /// Returns the PID of the server if it has finished starting.

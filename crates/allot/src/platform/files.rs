@@ -3,7 +3,7 @@
 //! - `store/`: the object store.
 //! - `pki/`: the platform's CA and service account key.
 //! - `providers/`: the working directories of provider processes.
-//! - `address`: the last listen address.
+//! - `address`, `url`, `flags`: the last listen address, `--url`, and other flags of `allot up`.
 //! - `etcd`: the marker of a replica on etcd, which has an empty `store/` and no `pki/`.
 //! - `kubeconfig`: the admin kubeconfig, in embedded mode only.
 //! - `server.lock`, `server.log`: the lock of a ready `allot up`, and its log if it runs in the background.

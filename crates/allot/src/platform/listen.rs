@@ -11,7 +11,7 @@ use super::store_failure;
 use crate::exit::{Code, Failure};
 
 /// The default address of a new platform.
-const DEFAULT_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 7443);
+pub(super) const DEFAULT_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 7443);
 
 /// The reaction to another process on the previous port, if port 0 is requested.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -20,6 +20,7 @@ pub(crate) mod process;
 mod programs;
 mod replica;
 mod service;
+mod settings;
 pub(crate) mod shared_identity;
 mod storage;
 pub(crate) mod transfer;
@@ -169,7 +170,8 @@ impl Platform {
         usage.check_record(&landscape, &dir).await?;
         let server = landscape.server().clone();
         server.start_event_expiry();
-        let saved = shared_identity::SharedIdentity { identity, url: public_url, platform: None };
+        let listen = (!uses_etcd).then_some(address);
+        let saved = shared_identity::SharedIdentity { identity, url: public_url, listen, platform: None };
         server.serve_backups(transfer::identity_object(&saved)?, options.keyring.clone());
         server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
 

@@ -2,6 +2,7 @@
 //!
 //! They are one Secret, so that the store encrypts them, in a storage tenant that no API server serves.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use allotment_machinery::json;
@@ -21,6 +22,8 @@ pub(crate) struct SharedIdentity {
     pub(crate) identity: Identity,
     /// The `https://HOST[:PORT]` in issued kubeconfigs and tokens.
     pub(crate) url: String,
+    /// The listen address of the server that a backup or a migration was made from, if there was a single one.
+    pub(crate) listen: Option<SocketAddr>,
     /// The `kube-system` UID of the external API server, or `None` in embedded mode.
     pub(crate) platform: Option<String>,
 }
@@ -58,6 +61,7 @@ impl SharedIdentity {
 
     pub(super) fn encode(&self) -> anyhow::Result<Encoded> {
         let authority = &self.identity.authority;
+        let listen = self.listen.map(|address| address.to_string()).unwrap_or_default();
         let object = json!({
             "metadata": {"name": "identity", "uid": (authority.certificate().fingerprint())},
             "stringData": {
@@ -65,6 +69,7 @@ impl SharedIdentity {
                 "ca.key": (authority.pair().key_pem().as_str()),
                 "sa.key": (self.identity.service_account_key.to_pem().as_str()),
                 "url": (self.url.as_str()),
+                "listen": (listen.as_str()),
                 "platform": (self.platform.as_deref().unwrap_or_default())
             }
         });
@@ -80,7 +85,8 @@ impl SharedIdentity {
             let authority = CertificateAuthority::from_pem(field("ca.crt")?, field("ca.key")?)?;
             let identity = Identity { authority, service_account_key: PrivateKey::from_pem(field("sa.key")?)? };
             let platform = Some(field("platform")?.to_owned()).filter(|uid| !uid.is_empty());
-            anyhow::Ok(SharedIdentity { identity, url: field("url")?.to_owned(), platform })
+            let listen = field("listen").ok().and_then(|address| address.parse().ok());
+            anyhow::Ok(SharedIdentity { identity, url: field("url")?.to_owned(), listen, platform })
         };
         decode().context("the platform's keys in the store are damaged; restore the store from a backup")
     }

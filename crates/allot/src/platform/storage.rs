@@ -112,6 +112,10 @@ impl Claimed {
     ) -> Result<Self, Failure> {
         let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, system_env().now().as_second()), Ok)?;
         let address = local_address(&listener)?;
+        // The server must start on a full disk.
+        if let Err(failure) = dir.set_url(url.as_deref()) {
+            warn!(error = %format!("{:#}", failure.error), "failed to record --url");
+        }
         let url = url.unwrap_or_else(|| format!("https://{address}"));
         Ok(Claimed { listener, storage: Storage::Embedded(store), identity, url })
     }
@@ -170,7 +174,7 @@ async fn join(
             let authority = CertificateAuthority::new("allotment", RandomKeys.generate()?, now, CA_LIFETIME_SECS)?;
             let identity = Identity { authority, service_account_key: RandomKeys.generate()? };
             let url = url.clone().unwrap_or_else(|| format!("https://{address}"));
-            SharedIdentity { identity, url, platform: platform.map(str::to_owned) }.create(store).await?
+            SharedIdentity { identity, url, listen: None, platform: platform.map(str::to_owned) }.create(store).await?
         }
     };
     if stored.platform.as_deref() != platform {
@@ -187,7 +191,7 @@ async fn join(
             "the platform moves from {} to {url}; restart the other replicas, and refresh all kubeconfigs",
             stored.url
         );
-        stored.url = url;
+        (stored.url, stored.listen) = (url, None);
         stored.save(store).await?;
     }
     Ok(stored)

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_testkit::ports;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::core::v1::Secret;
@@ -177,6 +178,25 @@ async fn restore_lists_and_invalidates_returning_access() {
     let renewed = client_with_token(&workload.kubeconfig, &renewed).await;
     assert_eq!(code(Api::<Secret>::namespaced(renewed, "default").get("db").await), 200);
     check(&env, "share cluster dev --with alice --write-kubeconfig -", 0, "Shared cluster");
+}
+
+#[tokio::test]
+async fn restore_keeps_the_listen_address_and_a_host_name() {
+    embedded_only!("only `allot up` serves backups");
+    let env = TestEnv::new();
+    let [port] = ports::unused().expect("a port");
+    let (address, url) = (format!("127.0.0.1:{port}"), format!("https://localhost:{port}"));
+    let mut command = allot(&env);
+    command.args(["up", "--url", &url, "--kubeconfig"]).arg(env.kubeconfig());
+    let _server = Server::launch_at(&env, command, "log", port, &env.data()).await;
+    let hint = format!("its usual flags and --listen {address} --url {url}.");
+    check(&env, "backup served", 0, "Wrote");
+    check(&env, "restore served --data-dir first", 0, &hint);
+    assert_eq!(std::fs::read_to_string(env.path().join("first/address")).expect("an address").trim(), address);
+    for dir in ["data", "first"] {
+        check(&env, &format!("backup {dir}.backup --data-dir {dir}"), 0, "Wrote");
+        check(&env, &format!("restore {dir}.backup --data-dir {dir}.restored"), 0, &hint);
+    }
 }
 
 #[tokio::test]

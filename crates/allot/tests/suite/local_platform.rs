@@ -83,6 +83,28 @@ async fn concurrent_commands_share_one_platform_that_survives_a_crash() {
 }
 
 #[test]
+fn restart_repeats_the_flags_of_the_last_start() {
+    embedded_only!("starts its own platform");
+    let home = Home(TestEnv::new());
+    home.check("store new-key keys", 0, "Added key");
+    home.check("up -d --listen 127.0.0.1:0 --audit-log-path audit.log --encryption-key-file keys", 0, "Started");
+    home.check("down", 0, "/audit.log`");
+
+    // Relative paths keep their meaning in another working directory.
+    let elsewhere = home.0.path().join("elsewhere");
+    std::fs::create_dir(&elsewhere).expect("a directory");
+    check_command(allot(&home.0).current_dir(&elsewhere), "create cluster audited", 0, "with its previous flags");
+    home.check("down", 0, "Stopped");
+    assert!(home.read("audit.log").contains(r#""name":"audited""#));
+
+    std::fs::rename(home.0.path().join("keys"), home.0.path().join("moved")).expect("the key file");
+    home.check("create cluster audited", 1, "hint: the previous flags were used");
+    let dropped = "warning: the platform now runs without its previous flags --audit-log-path=";
+    home.check("up -d --listen 127.0.0.1:0 --encryption-key-file moved", 0, dropped);
+    home.check("down", 0, "/moved`");
+}
+
+#[test]
 fn unrelated_clusters_and_files_are_left_alone() {
     embedded_only!("starts its own platform");
     // A cluster of another platform stands in for an unrelated one.

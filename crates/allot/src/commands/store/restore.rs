@@ -33,18 +33,31 @@ pub(crate) async fn run(arguments: Restore) -> Outcome {
         let restored = restore(&mut *target, &data).await;
         target.close().await;
         restored?;
-        note(&format!("Restored {content} to {target}. Start the server with the same --listen and --url as before."));
+        note(&format!("Restored {content} to {target}.\n{}", data.start_hint()));
     }
     note("This access comes back, even if it was revoked after the backup:");
     output::data(&returning)?;
-    note(if invalidate_access {
-        "With --invalidate-access, earlier ServiceAccount tokens and shared kubeconfigs no longer work. AccessRequests \
-         get new tokens, so delete those that were revoked."
-    } else {
-        "warning: the earlier tokens and shared kubeconfigs of this access work again; repeat every revocation, or \
-         restore with --invalidate-access"
-    });
+    note(describe_tokens(invalidate_access, data.identity.platform.is_some()));
     Ok(())
+}
+
+/// Explains which credentials work after the restore.
+fn describe_tokens(are_invalidated: bool, is_external: bool) -> &'static str {
+    match (are_invalidated, is_external) {
+        (true, false) => {
+            "With --invalidate-access, earlier ServiceAccount tokens and shared kubeconfigs no longer work. \
+             AccessRequests get new tokens, so delete those that were revoked."
+        }
+        // Shared kubeconfigs authenticate with ServiceAccounts of the external API server.
+        (true, true) => {
+            "With --invalidate-access, earlier tokens for these clusters no longer work. AccessRequests get new tokens, \
+             and shared kubeconfigs still fetch them, so delete the AccessRequests that were revoked."
+        }
+        (false, _) => {
+            "warning: the earlier tokens and shared kubeconfigs of this access work again; repeat every revocation, or \
+             restore with --invalidate-access"
+        }
+    }
 }
 
 async fn restore(target: &mut dyn Location, data: &PlatformData) -> Outcome {

@@ -17,6 +17,7 @@ use super::{Content, Location, Marker, PlatformData, cannot_write, no_platform, 
 use crate::exit::Failure;
 use crate::paths;
 use crate::platform::files::{create_private_dir, sync_dir, unusable};
+use crate::platform::listen::DEFAULT_ADDRESS;
 use crate::platform::shared_identity::SharedIdentity;
 use crate::platform::{DataDir, offline_store_failure, private_temp_dir, store_failure, write_private};
 
@@ -68,7 +69,8 @@ impl DirectoryLocation {
         let (Some(identity), Some(address)) = (self.dir.identity()?, self.dir.address()?) else {
             return Err(no_platform(self));
         };
-        Ok(SharedIdentity { identity, url: format!("https://{address}"), platform: self.dir.platform()? })
+        let url = self.dir.url()?.unwrap_or_else(|| format!("https://{address}"));
+        Ok(SharedIdentity { identity, url, listen: Some(address), platform: self.dir.platform()? })
     }
 
     fn lock_for_import(&mut self) -> Result<(), Failure> {
@@ -151,11 +153,11 @@ impl Location for DirectoryLocation {
         store.close().await;
         imported.with_context(|| cannot_write(self))?;
 
-        let SharedIdentity { identity, url, platform } = &data.identity;
+        let SharedIdentity { identity, url, listen, platform } = &data.identity;
         self.dir.save_identity(identity)?;
-        if let Some(address) = url.strip_prefix("https://").and_then(|rest| rest.parse::<SocketAddr>().ok()) {
-            self.dir.set_address(address)?;
-        }
+        let address = listen.unwrap_or_else(|| listen_address(url));
+        self.dir.set_address(address)?;
+        self.dir.set_url((*url != format!("https://{address}")).then_some(url))?;
         if let Some(uid) = platform {
             self.dir.set_platform(uid)?;
         }
@@ -176,6 +178,8 @@ impl Location for DirectoryLocation {
 
     async fn retire(&mut self, marker: &Marker) -> Result<(), Failure> {
         self.dir.set_marker(marker)?;
+        // A replica that reuses this directory gets the URL from etcd.
+        self.dir.set_url(None)?;
         let (root, migrated) = (self.dir.root(), self.dir.root().join(MIGRATED));
         let move_aside = || {
             if self.dir.has_initialized_store() {
@@ -197,6 +201,13 @@ impl Location for DirectoryLocation {
     }
 }
 
+/// Derives a listen address from a URL. A host name yields loopback, so that a guess never exposes the server.
+fn listen_address(url: &str) -> SocketAddr {
+    let authority = url.trim_start_matches("https://");
+    let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+    authority.parse().unwrap_or(SocketAddr::new(DEFAULT_ADDRESS.ip(), port.unwrap_or(DEFAULT_ADDRESS.port())))
+}
+
 /// Copies the format marker, the log and the snapshots.
 fn copy_store(from: &Path, to: &Path) -> io::Result<()> {
     fs::copy(from.join("FORMAT"), to.join("FORMAT"))?;
@@ -211,4 +222,21 @@ fn copy_store(from: &Path, to: &Path) -> io::Result<()> {
 
 fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derives_a_listen_address_from_any_url() {
+        for (url, expect) in [
+            ("https://192.0.2.1:8443", "192.0.2.1:8443"),
+            ("https://[::1]:8443", "[::1]:8443"),
+            ("https://allot.example:8443", "127.0.0.1:8443"),
+            ("https://allot.example", "127.0.0.1:7443"),
+        ] {
+            assert_eq!(listen_address(url).to_string(), expect);
+        }
+    }
 }

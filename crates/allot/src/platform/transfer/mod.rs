@@ -101,6 +101,17 @@ impl PlatformData {
         Ok(self.objects)
     }
 
+    /// Returns how to start the server, so that issued kubeconfigs keep working.
+    pub(crate) fn start_hint(&self) -> String {
+        let SharedIdentity { url, listen, .. } = &self.identity;
+        let flags = match listen {
+            Some(listen) if *url == format!("https://{listen}") => format!("--listen {listen}"),
+            Some(listen) => format!("--listen {listen} --url {url}"),
+            None => format!("--url {url}"),
+        };
+        format!("Start the server with its usual flags and {flags}.")
+    }
+
     /// Returns the marker for the target of a new transfer.
     pub(crate) fn new_marker(&self) -> Marker {
         let platform = self.identity.identity.authority.certificate().fingerprint();
