@@ -1,5 +1,7 @@
 //! Encryption at rest, `allot backup`, `allot restore` and `allot store migrate`.
 
+pub(crate) mod external;
+
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -74,12 +76,23 @@ impl Workload {
         assert_eq!((secret.uid(), &secret.data), (self.secret.uid(), &self.secret.data));
         secret.resource_version().and_then(|version| version.parse().ok()).expect("a resourceVersion")
     }
+
+    /// Checks that the original token fails, and that the AccessRequest gets one that works.
+    async fn verify_new_token(&self, env: &TestEnv) {
+        assert_eq!(code(self.read().await), 401);
+        let token = |secret: &Secret| String::from_utf8(secret.data.as_ref()?.get("token")?.0.clone()).ok();
+        let secrets = Api::<Secret>::namespaced(client(&env.kubeconfig()).await, "default");
+        let is_new = |secret: &Secret| token(secret).is_some_and(|token| !self.kubeconfig.contains(&token));
+        let renewed = token(&wait_for(&secrets, "dev-kubeconfig", is_new).await).expect("a token");
+        let renewed = client_with_token(&self.kubeconfig, &renewed).await;
+        assert_eq!(code(Api::<Secret>::namespaced(renewed, "default").get("db").await), 200);
+    }
 }
 
 #[tokio::test]
 async fn encrypts_an_existing_directory_and_rotates_the_key() {
     if std::env::var_os("ALLOTMENT_SOAK").is_none() {
-        embedded_only!("external mode runs only in the soak tests");
+        embedded_only!("a failover test checks encryption in external mode");
     }
     let env = TestEnv::new();
     let server = Server::start(&env).await;
@@ -169,14 +182,8 @@ async fn restore_lists_and_invalidates_returning_access() {
 
     check(&env, "restore saved --data-dir data --invalidate-access", 0, "no longer work");
     let _server = Server::start(&env).await;
-    assert_eq!(code(workload.read().await), 401);
+    workload.verify_new_token(&env).await;
     shared_plugin(1, "was revoked");
-    let token = |secret: &Secret| String::from_utf8(secret.data.as_ref()?.get("token")?.0.clone()).ok();
-    let secrets = Api::<Secret>::namespaced(client(&env.kubeconfig()).await, "default");
-    let is_new = |secret: &Secret| token(secret).is_some_and(|token| !workload.kubeconfig.contains(&token));
-    let renewed = token(&wait_for(&secrets, "dev-kubeconfig", is_new).await).expect("a token");
-    let renewed = client_with_token(&workload.kubeconfig, &renewed).await;
-    assert_eq!(code(Api::<Secret>::namespaced(renewed, "default").get("db").await), 200);
     check(&env, "share cluster dev --with alice --write-kubeconfig -", 0, "Shared cluster");
 }
 

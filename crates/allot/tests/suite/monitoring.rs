@@ -20,6 +20,10 @@ const ONLY_EMBEDDED: &[&str] = &["apiserver_oidc_issuer_up"];
 const ONLY_EXTERNAL: &[&str] =
     &["allot_controllers_serves_clusters", "allot_reviews_total", "allot_review_panics_total"];
 
+/// The labels whose values the source code fixes. The webhook listener serves them without authentication.
+const LABELS: &[&str] =
+    &["code", "controller", "kind", "le", "outcome", "owner", "phase", "read", "ready", "reason", "result", "verb"];
+
 fn promtool(arguments: &[&str], input: impl Into<Stdio>) {
     let mut command = Command::new(std::env::var_os("PROMTOOL").expect("PROMTOOL is set"));
     let output = command.args(arguments).current_dir(DIR).stdin(input).output().expect("promtool runs");
@@ -51,6 +55,11 @@ async fn wait_for_lines(client: &Client, lines: &[&str]) -> String {
 /// Lints the metrics, and checks that they contain all that the dashboard, the rules and the guide name.
 fn check(metrics: &str, absent: &[&str]) {
     promtool(&["check", "metrics"], file_with(metrics));
+    let label_sets = metrics.lines().filter_map(|line| line.split_once('{')?.1.split_once('}'));
+    for label in label_sets.flat_map(|(labels, _)| labels.split(',')) {
+        let name = label.split('=').next().expect("a name");
+        assert!(LABELS.contains(&name), "{label} is new, and must not name a namespace, an object or a user");
+    }
     let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     let words = [DASHBOARD, RULES, GUIDE].into_iter().flat_map(|text| text.split(is_separator));
     let names: Vec<&str> = words.filter(|word| word.starts_with("allot_") || word.starts_with("apiserver_")).collect();

@@ -96,6 +96,7 @@ async fn graceful_shutdown_releases_the_lease() {
     let admin = client(&env.kubeconfig()).await;
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "default"), request("r")).await;
     wait_for(&Api::<ClusterRequest>::namespaced(admin, "default"), "r", is_ready).await;
+    crate::backup::external::check_store_operations(&env, second).await;
 }
 
 #[tokio::test]
