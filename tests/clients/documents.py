@@ -51,6 +51,12 @@ if sys.argv[2:] == ["beside"]:
         until grep -q '^acting; ' again.log; do sleep 0.1; done
     """
 DOCUMENTS.update({"docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15})
+STANDALONE |= {"docs/operations/authentication.md", "docs/operations/backup-and-restore.md", "docs/operations/encryption.md"}
+if not sys.argv[2:]:
+    DOCUMENTS.update({"docs/operations/backup-and-restore.md": 13, "docs/operations/encryption.md": 10})
+# The end-to-end suite runs this page, because it needs an OIDC issuer.
+if sys.argv[2:] == ["login"]:
+    DOCUMENTS = {"docs/operations/authentication.md": 11}
 
 
 def run_standalone(document):
@@ -76,7 +82,7 @@ def run(document):
 
 def run_block(document, block):
     ran = 0
-    for step in re.split(r"^\$ ", block, flags=re.M)[1:]:
+    for step in re.split(r"^\$ ", block.replace("\\\n", ""), flags=re.M)[1:]:
         command, *shown = step.rstrip("\n").split("\n")
         if command.startswith("export "):
             if document in STANDALONE:

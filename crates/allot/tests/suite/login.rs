@@ -1,10 +1,13 @@
 //! OIDC login to the platform at a real issuer. Run `npm ci` in `tests/oidc` first.
 
+use std::fs::Permissions;
 use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use allotment_api::requests::AccessRequest;
+use allotment_testkit::ports;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::api::ListParams;
@@ -72,6 +75,29 @@ fn stdout(command: &mut Command) -> String {
     let Output { status, stdout, stderr } = command.output().expect("the command runs");
     assert!(status.success(), "{command:?}: {}", String::from_utf8_lossy(&stderr));
     String::from_utf8(stdout).expect("text")
+}
+
+#[test]
+#[ignore = "needs Node.js, Python and kubectl"]
+fn commands_of_the_guide_work() {
+    embedded_only!("an external API server authenticates its own users");
+    let env = TestEnv::new();
+    let (issuer, [port]) = (Issuer::start(&env), ports::unused().expect("a port"));
+    // kubectl runs this plugin for `kubectl oidc-login`.
+    let kubelogin = env.path().join("kubectl-oidc_login");
+    let text = format!("#!/bin/sh\nexec node '{}' \"$ISSUER\" jane\n", script("login.js").display());
+    std::fs::write(&kubelogin, text).expect("a file");
+    std::fs::set_permissions(&kubelogin, Permissions::from_mode(0o700)).expect("a mode");
+
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut command = Command::new("python3");
+    command.arg(root.join("tests/clients/documents.py")).arg(root).arg("login").current_dir(env.path());
+    command.env("PATH", format!("{}:{}", env.path().display(), std::env::var("PATH").expect("PATH is set")));
+    command.env("ALLOT", env!("CARGO_BIN_EXE_allot")).env("KUBECONFIG", env.kubeconfig());
+    command.env("SSL_CERT_FILE", &issuer.certificate).env("NODE_EXTRA_CA_CERTS", &issuer.certificate);
+    command.env("ISSUER", &issuer.url).env("ADDRESS", format!("127.0.0.1:{port}"));
+    command.env("TOKEN", issuer.token("unverified"));
+    assert!(stdout(&mut command).contains("authentication.md: all checks passed"));
 }
 
 #[tokio::test]
