@@ -277,7 +277,7 @@ impl Steps<'_> {
                      Otherwise stop them, delete the Lease and run the command again",
                 );
             }
-            Ok(Holder::Bootstrap | Holder::Nobody) => {}
+            Ok(Holder::Bootstrap | Holder::Unclaimed) => {}
             Err(error) => note(&format!("warning: copies remain until the next run: {error:#}")),
         }
         match (Record { state: State::Preparing, ..record.clone() }).write(&self.source).await {

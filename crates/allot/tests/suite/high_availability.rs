@@ -23,7 +23,7 @@ use crate::harness::{
 /// The host of the public URL, which no replica listens on.
 const PUBLIC_HOST: &str = "127.0.0.2";
 
-/// The etcd and the public URL of a platform. Tests stand in for its load balancer, by changing the URL in kubeconfigs.
+/// The etcd and the public URL of a platform. There is no load balancer, so tests rewrite the URL in kubeconfigs.
 struct Installation {
     env: TestEnv,
     etcd: EtcdCluster,
@@ -44,7 +44,7 @@ impl Installation {
         Installation { env: TestEnv::new(), etcd: EtcdCluster::start().await, url, _reserved: reserved }
     }
 
-    /// Starts a leader and a standby with `arguments`. Only the leader is told the public URL.
+    /// Starts a leader and a standby with `arguments`. Only the leader gets `--url`.
     async fn start(&self, arguments: &[&str]) -> [Replica; 2] {
         // A long Lease keeps the roles stable on a busy machine.
         let first = [arguments, &["--url", &self.url, "--lease-duration", "1m"]].concat();

@@ -107,7 +107,7 @@ fn restart_repeats_the_flags_of_the_last_start() {
 #[test]
 fn unrelated_clusters_and_files_are_left_alone() {
     embedded_only!("starts its own platform");
-    // A cluster of another platform stands in for an unrelated one.
+    // A cluster of another platform serves as an unrelated cluster.
     let other = Home(TestEnv::new());
     let production = other.check("create cluster prod --static --write-kubeconfig -", 0, "").replace("allot:", "");
     let home = Home(TestEnv::new());

@@ -41,7 +41,7 @@ const LEASE_DURATION: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Holder {
     /// There is no Lease, so no controller has ever run.
-    Nobody,
+    Unclaimed,
     /// The command, with this data directory.
     Bootstrap,
     /// Another process holds the Lease, it was released, or it was deleted after a move.
@@ -91,7 +91,7 @@ impl Destination {
             // The Lease can be deleted. The objects of a finished move must not pass for copies of a failed attempt.
             None => match Record::read(&self.client).await? {
                 Some(record) if record.state == State::Moved => Holder::Other,
-                _ => Holder::Nobody,
+                _ => Holder::Unclaimed,
             },
             Some(Some(holder)) if holder == self.identity => Holder::Bootstrap,
             Some(_) => Holder::Other,
