@@ -486,9 +486,11 @@ impl Replica {
     }
 }
 
-/// Returns a new identity for leader election.
+/// Returns a new identity for leader election, which starts with the host's name.
 pub(super) fn lease_identity(env: &Env) -> String {
-    format!("{}_{}", std::env::var("HOSTNAME").unwrap_or_default(), env.entropy.uid())
+    // Container runtimes set the variable, but shells and systemd do not export it.
+    let host = std::env::var("HOSTNAME").or_else(|_| std::fs::read_to_string("/proc/sys/kernel/hostname"));
+    format!("{}_{}", host.unwrap_or_default().trim(), env.entropy.uid())
 }
 
 /// Rejects a wildcard address, which cannot be advertised to clients.
