@@ -9,7 +9,7 @@ use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
 use allotment_store::{Embedded, Etcd, Store};
 use anyhow::Context as _;
 use tokio::net::TcpListener;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::files::{CA_LIFETIME_SECS, DataDir, Identity, unusable};
 use super::listen::{self, PortConflict};
@@ -170,6 +170,8 @@ async fn join(
             return Err(Failure::new(Code::Usage, message));
         }
         None => {
+            // With a mistyped prefix, this is the only sign that the replica has not joined the others.
+            info!("creating a new platform, because etcd has none under this --etcd-prefix");
             let now = system_env().now().as_second();
             let authority = CertificateAuthority::new("allotment", RandomKeys.generate()?, now, CA_LIFETIME_SECS)?;
             let identity = Identity { authority, service_account_key: RandomKeys.generate()? };
