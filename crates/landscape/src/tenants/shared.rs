@@ -213,8 +213,12 @@ impl Tenants for SharedTenants {
         self.local.home()
     }
 
+    /// After a change of the URL, a cluster counts as served only once `ensure` has published its new issuer. A token
+    /// issued before that would stop working at once, and would not be replaced until its renewal.
     fn is_served(&self, id: &str) -> bool {
-        self.local.is_served(id)
+        let tenant = self.local.server.tenant(&StorageTenant::logical(id));
+        let tokens = tenant.and_then(|tenant| tenant.access.service_account_issuer());
+        tokens.is_some_and(|tokens| tokens.issuer == NESTED_ISSUER || tokens.issuer == self.local.server_url(id))
     }
 
     async fn remove(&self, id: &str) -> Result<(), TenantError> {

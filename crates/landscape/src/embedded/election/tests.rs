@@ -76,14 +76,21 @@ impl Replica {
         let rules = json!([{"apiGroups": [""], "resources": ["configmaps", "namespaces"], "verbs": ["*"]}]);
         let spec = json!({"requestRef": {"name": name}, "permissions": [{"rules": rules}]});
         admin.create(ACCESS, object("AccessRequest", name, &spec)).await;
+        self.wait_for_grant(name, "https://127.0.0.1:1").await
+    }
+
+    /// Waits until the AccessRequest's Secret has a token for the platform at `url`.
+    async fn wait_for_grant(&self, name: &str, url: &str) -> Grant {
+        let admin = self.admin();
         let access = admin.wait_for(&format!("{ACCESS}/{name}"), |_, it| it["status"]["status"] == "Granted").await;
         let secret = access["status"]["access"]["secretRef"]["name"].as_str().expect("a Secret");
-        let (_, secret) = admin.send("GET", &format!("/api/v1/namespaces/default/secrets/{secret}"), Value::Null).await;
-        let entry = |key: &str| {
+        let entry = |secret: &Value, key: &str| {
             let bytes = STANDARD.decode(secret["data"][key].as_str().expect("an entry")).expect("base64");
             String::from_utf8(bytes).expect("text")
         };
-        Grant { path: entry("host").replace("https://127.0.0.1:1", ""), token: entry("token") }
+        let path = format!("/api/v1/namespaces/default/secrets/{secret}");
+        let secret = admin.wait_for(&path, |code, it| code == 200 && entry(it, "host").starts_with(url)).await;
+        Grant { path: entry(&secret, "host").replace(url, ""), token: entry(&secret, "token") }
     }
 }
 
@@ -210,6 +217,22 @@ async fn standby_keeps_serving_and_takes_over_from_a_dead_leader() {
     };
     assert_eq!(standby.using(&after.expect("grants resume within 20 s")).get(CONFIG_MAPS).await, 200);
     standby.using(&before).wait_for(namespace, |code, _| code == 404).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_issued_after_a_change_of_the_url_are_valid() {
+    let store = Memory::default().into_shared();
+    let (config, url) = (replicas_on(store.clone()), "https://127.0.0.1:2");
+    let old = Replica::start(config(), "old").await;
+    let before = old.grant("a", json!({"purposes": ["mcp"]})).await;
+    let new = Replica::start(Config { url: url.to_owned(), ..config() }, "new").await;
+    assert_eq!(new.using(&before).get(CONFIG_MAPS).await, 200);
+    let id = before.path.trim_start_matches("/clusters/");
+    assert!(!new.backend.is_served(id), "the access controller could issue a token with the old issuer");
+
+    store.set_faults(Faults { delay: Duration::from_millis(10), ..Faults::default() });
+    old.tasks.stop().await;
+    assert_eq!(new.using(&new.wait_for_grant("a", url).await).get(CONFIG_MAPS).await, 200);
 }
 
 #[tokio::test(start_paused = true)]
