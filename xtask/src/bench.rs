@@ -26,6 +26,8 @@ const END_TO_END: &[&str] = &[
     "catalog",
     "api",
     "etcd",
+    "failover",
+    "sizing",
     "create",
     "process",
     "pods",

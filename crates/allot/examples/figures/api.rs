@@ -44,14 +44,20 @@ pub(crate) async fn on_etcd(binary: &Path) -> Result<()> {
     let results = Results::new()?;
     for _ in 0..ROUNDS {
         let dir = tempdir()?;
-        let mut kubernetes = start_kubernetes(dir.path()).await?;
-        kubernetes.kill_apiserver();
+        let kubernetes = start_etcd(dir.path()).await?;
         let server = Server::start_with(binary, dir.path(), &["--etcd-servers", &kubernetes.etcd_url()]).await?;
         results.measure("allotment", &admin_flags(&server, dir.path())?, &[server.child.id(), kubernetes.etcd_id()])?;
         drop((server, kubernetes));
         measure_kubernetes(&results).await?;
     }
     results.print(&["kube-apiserver", "allotment"])
+}
+
+/// Starts an etcd member with the flags that kube-apiserver's has in these benchmarks.
+pub(crate) async fn start_etcd(dir: &Path) -> Result<Kubernetes> {
+    let mut kubernetes = start_kubernetes(dir).await?;
+    kubernetes.kill_apiserver();
+    Ok(kubernetes)
 }
 
 async fn start_kubernetes(dir: &Path) -> Result<Kubernetes> {

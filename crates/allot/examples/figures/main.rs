@@ -9,6 +9,7 @@ mod catalog;
 mod console;
 mod create;
 mod envtest;
+mod failover;
 mod files;
 mod fleet;
 mod groups;
@@ -19,6 +20,7 @@ mod placement;
 mod pods;
 mod process;
 mod requests;
+mod sizing;
 mod spare;
 mod steady;
 mod watches;
@@ -68,6 +70,8 @@ async fn main() -> Result<()> {
         "ready" => ready(binary).await,
         "api" => api::embedded(binary).await,
         "etcd" => api::on_etcd(binary).await,
+        "failover" => failover::run(binary).await,
+        "sizing" => sizing::run(binary).await,
         "apply" => apply::run(binary).await,
         "console" => console::run(binary).await,
         "create" => create::create(binary).await,
@@ -249,7 +253,12 @@ fn http_get(path: &str) -> Result<http::Request<Vec<u8>>> {
 }
 
 async fn start_platform(binary: &Path, dir: &Path) -> Result<(Server, Client)> {
-    let server = Server::start(binary, dir).await?;
+    start_platform_with(binary, dir, &[]).await
+}
+
+/// Starts a server, and creates the benchmark's namespace and its Purpose for dedicated clusters.
+async fn start_platform_with(binary: &Path, dir: &Path, flags: &[&str]) -> Result<(Server, Client)> {
+    let server = Server::start_with(binary, dir, flags).await?;
     let client = server.client().await?;
     while !client.request_text(http_get("/readyz")?).await.is_ok_and(|text| text == "ok") {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -277,6 +286,14 @@ async fn watch_secrets(client: &Client) -> Result<Secrets> {
 /// Requests a cluster and access concurrently. Returns the time to the cluster's first 200 response over a new
 /// connection, and the client.
 async fn request_once(client: &Client, events: &mut Secrets, name: &str) -> Result<(Duration, Client)> {
+    let started = Instant::now();
+    let granted = self::client(request_kubeconfig(client, events, name).await?).await?;
+    granted.request_text(http_get("/api/v1/namespaces")?).await?;
+    Ok((started.elapsed(), granted))
+}
+
+/// Creates a ClusterRequest and an AccessRequest concurrently.
+async fn create_request_and_access(client: &Client, name: &str) -> Result<()> {
     let request = object("v1alpha1", "ClusterRequest", name, json!({"purposes": ["figures"]}))?;
     let access = object(
         "v1",
@@ -286,18 +303,20 @@ async fn request_once(client: &Client, events: &mut Secrets, name: &str) -> Resu
     )?;
     let (requests, accesses) = (api(client, "v1alpha1", "ClusterRequest"), api(client, "v1", "AccessRequest"));
     let params = PostParams::default();
-    let started = Instant::now();
     tokio::try_join!(requests.create(&params, &request), accesses.create(&params, &access))?;
-    let kubeconfig = loop {
+    Ok(())
+}
+
+/// Requests a cluster and access, and waits for the kubeconfig.
+async fn request_kubeconfig(client: &Client, events: &mut Secrets, name: &str) -> Result<Kubeconfig> {
+    create_request_and_access(client, name).await?;
+    loop {
         let watcher::Event::Apply(secret) = events.try_next().await?.context("the watch ended")? else { continue };
         let owner = secret.metadata.owner_references.iter().flatten().any(|owner| owner.name == name);
         if let (true, Some(bytes)) = (owner, secret.data.as_ref().and_then(|data| data.get("kubeconfig"))) {
-            break Kubeconfig::from_yaml(std::str::from_utf8(&bytes.0)?)?;
+            return Ok(Kubeconfig::from_yaml(std::str::from_utf8(&bytes.0)?)?);
         }
-    };
-    let granted = self::client(kubeconfig).await?;
-    granted.request_text(http_get("/api/v1/namespaces")?).await?;
-    Ok((started.elapsed(), granted))
+    }
 }
 
 async fn remove(client: &Client, name: &str) -> Result<()> {

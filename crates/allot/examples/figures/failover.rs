@@ -1,0 +1,127 @@
+//! Kills the leader of three replicas on etcd while clients use the other two. It needs `ALLOTMENT_KUBERNETES`.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Api, Patch, PatchParams};
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config};
+use serde_json::json;
+use tempfile::tempdir;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::api::start_etcd;
+use super::{ROUNDS, Server, http_get, request_kubeconfig, start_platform_with, watch_secrets};
+
+/// The time that the clients run before the kill.
+const WARM_UP: Duration = Duration::from_secs(2);
+/// The pause between a client's requests, which leaves CPU time for the failover.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) async fn run(binary: &Path) -> Result<()> {
+    let dir = tempdir()?;
+    let etcd = start_etcd(dir.path()).await?;
+    let url = etcd.etcd_url();
+    for round in 1..=ROUNDS {
+        let flags = ["--etcd-servers", &url, "--etcd-prefix", &format!("/round-{round}")];
+        let (granted, traffic) = timeout(ROUND_TIMEOUT, kill_leader(binary, &flags)).await.context("no failover")??;
+        println!(
+            "round {round}: new cluster usable after {granted:.1?}; {} of {} requests failed, longest gap {:.0?}",
+            traffic.iter().map(|client| client.errors.len()).sum::<usize>(),
+            traffic.iter().map(|client| client.requests).sum::<usize>(),
+            traffic.iter().map(|client| client.longest_gap).max().unwrap_or_default(),
+        );
+        for error in traffic.iter().filter_map(|client| client.errors.first()) {
+            println!("  a client's first error: {error}");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the time from the kill to the first response of a newly requested cluster, and each client's traffic.
+async fn kill_leader(binary: &Path, flags: &[&str]) -> Result<(Duration, Vec<Traffic>)> {
+    let dirs = [tempdir()?, tempdir()?, tempdir()?];
+    // The first replica acquires the Lease before the others start.
+    let (leader, _) = start_platform_with(binary, dirs[0].path(), flags).await?;
+    let survivors = [
+        Server::start_with(binary, dirs[1].path(), flags).await?,
+        Server::start_with(binary, dirs[2].path(), flags).await?,
+    ];
+    let admin = survivors[0].client().await?;
+    let mut events = watch_secrets(&admin).await?;
+    let existing = request_kubeconfig(&admin, &mut events, "existing").await?;
+    let mut clients = Vec::new();
+    for survivor in &survivors {
+        clients.push(connect(Kubeconfig::read_from(&survivor.kubeconfig)?, survivor).await?);
+        clients.push(connect(existing.clone(), survivor).await?);
+    }
+
+    let stop = CancellationToken::new();
+    let traffic = try_join_all(clients.into_iter().enumerate().map(|(id, client)| write_and_read(client, id, &stop)));
+    let failover = async {
+        sleep(WARM_UP).await;
+        let killed = Instant::now();
+        // Dropping a server sends SIGKILL.
+        drop(leader);
+        let cluster = connect(request_kubeconfig(&admin, &mut events, "new").await?, &survivors[1]).await?;
+        cluster.request_text(http_get("/api/v1/namespaces")?).await?;
+        stop.cancel();
+        Ok(killed.elapsed())
+    };
+    tokio::try_join!(failover, traffic)
+}
+
+/// Connects to `replica` instead of the kubeconfig's host, as a load balancer would. The client never retries.
+async fn connect(kubeconfig: Kubeconfig, replica: &Server) -> Result<Client> {
+    let options = KubeConfigOptions::default();
+    let own = Config::from_custom_kubeconfig(Kubeconfig::read_from(&replica.kubeconfig)?, &options).await?;
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
+    let mut url = config.cluster_url.into_parts();
+    url.authority = own.cluster_url.authority().cloned();
+    config.cluster_url = http::Uri::from_parts(url)?;
+    config.default_retry = false;
+    Ok(Client::try_from(config)?)
+}
+
+/// The requests of one client.
+#[derive(Default)]
+struct Traffic {
+    requests: usize,
+    errors: Vec<kube::Error>,
+    /// The longest time without a successful response.
+    longest_gap: Duration,
+}
+
+/// Writes and reads a ConfigMap in turn until `stop`. Fails if a read misses an acknowledged write.
+async fn write_and_read(client: Client, id: usize, stop: &CancellationToken) -> Result<Traffic> {
+    let (config_maps, name) = (Api::<ConfigMap>::namespaced(client, "default"), format!("client-{id}"));
+    let (mut traffic, mut last_success, mut acknowledged) = (Traffic::default(), Instant::now(), 0);
+    while !stop.is_cancelled() {
+        let response = if traffic.requests.is_multiple_of(2) {
+            let patch = Patch::Apply(json!({
+                "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name},
+                "data": {"version": traffic.requests.to_string()}
+            }));
+            config_maps.patch(&name, &PatchParams::apply("figures"), &patch).await
+        } else {
+            config_maps.get(&name).await
+        };
+        traffic.requests += 1;
+        traffic.longest_gap = traffic.longest_gap.max(last_success.elapsed());
+        match response {
+            Ok(config_map) => {
+                let version: usize = config_map.data.unwrap_or_default().get("version").context("no data")?.parse()?;
+                ensure!(version >= acknowledged, "{name} has version {version} after {acknowledged} was acknowledged");
+                (acknowledged, last_success) = (version, Instant::now());
+            }
+            Err(error) => traffic.errors.push(error),
+        }
+        sleep(REQUEST_INTERVAL).await;
+    }
+    Ok(traffic)
+}
