@@ -8,6 +8,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 
@@ -23,7 +24,7 @@ for folder in ("examples", "deploy"):
 env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(here / "platform.kubeconfig")}
 
 DOCUMENTS = {"docs/tasks/use-the-gardener-provider.md": 7,
-             "docs/operations/apply-releases.md": 7,
+             "docs/operations/apply-releases.md": 7, "docs/operations/high-availability.md": 11,
              "README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/tasks/use-manifests.md": 12,
              "docs/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3,
              "docs/tasks/omit-control-plane-operators.md": 12, "docs/tasks/run-operators-on-workers.md": 8,
@@ -72,6 +73,26 @@ def run_standalone(document):
         env.update(shared)
 
 
+def run_on_etcd(document):
+    """Runs a page whose replicas use the etcd at $ETCD, and the free address $PUBLIC."""
+    # Outgoing connections take their ports on 127.0.0.1, so these stay free.
+    sockets = [socket.create_server(("127.0.0.3", 0)) for _ in range(3)]
+    client, peer, public = (f"127.0.0.3:{reserved.getsockname()[1]}" for reserved in sockets)
+    for reserved in sockets:
+        reserved.close()
+    etcd = subprocess.Popen([f"{env['KUBEBUILDER_ASSETS']}/etcd", "--data-dir=etcd", "--log-level=error", "--unsafe-no-fsync",
+                             f"--listen-client-urls=http://{client}", f"--advertise-client-urls=http://{client}",
+                             f"--listen-peer-urls=http://{peer}"])
+    env.update(ETCD=f"http://{client}", PUBLIC=public)
+    try:
+        return run_standalone(document)
+    finally:
+        for marker in here.glob(f"home-{pathlib.Path(document).stem}/*/etcd"):
+            subprocess.run(["allot", "down", "--data-dir", marker.parent], env=env, capture_output=True, timeout=120)
+        etcd.kill()
+        etcd.wait()
+
+
 def run(document):
     """Runs one document; how many commands that were."""
     ran = 0
@@ -109,7 +130,10 @@ try:
     for document, least in DOCUMENTS.items():
         if document in BEFORE:
             subprocess.run(["bash", "-c", BEFORE[document]], env=env, check=True, timeout=60)
-        ran = run_standalone(document) if document in STANDALONE else run(document)
+        if document == "docs/operations/high-availability.md":
+            ran = run_on_etcd(document)
+        else:
+            ran = run_standalone(document) if document in STANDALONE else run(document)
         assert ran >= least, f"{document}: only {ran} commands were found"
         print(f"{document}: all checks passed ({ran} commands)")
 finally:
