@@ -36,6 +36,8 @@ const MAX_WRITE_BYTES: u64 = 1536 * 1024;
 /// More revisions than a control plane produces on average.
 const REVISIONS_PER_MILLISECOND: u64 = 10;
 const FILE_CHUNK_BYTES: usize = 64 * 1024;
+/// The key that `allot apiserver` writes before any object.
+const SUBSTITUTE_KEY: &str = "/allotment/meta";
 
 /// A failed call to etcd.
 #[derive(Debug, thiserror::Error)]
@@ -230,6 +232,13 @@ impl EtcdClient {
     /// Returns the member's status. This works on learners and without a quorum.
     pub async fn status(&self) -> Result<MemberStatus, EtcdError> {
         self.call("maintenance/status", json!({}), REQUEST_TIMEOUT).await
+    }
+
+    /// Returns whether etcd holds the data of the substitute `allot apiserver`, which kube-apiserver cannot read.
+    pub async fn has_substitute_data(&self) -> Result<bool, EtcdError> {
+        let request = json!({"key": STANDARD.encode(SUBSTITUTE_KEY)});
+        let range: Value = self.call("kv/range", request, REQUEST_TIMEOUT).await?;
+        Ok(range["kvs"].as_array().is_some_and(|found| !found.is_empty()))
     }
 
     /// Applies a membership step. This client must be connected to the leader.

@@ -108,6 +108,18 @@ impl Backup {
         EtcdClient::from_secrets(url, &self.secrets())?.snapshot().await
     }
 
+    /// Returns whether the data belongs to the substitute `allot apiserver`. Etcd must be reachable without a tunnel.
+    pub(super) async fn has_substitute_data(&self, location: &Location) -> Result<bool, RuntimeError> {
+        let mut cause = "it is not running".to_owned();
+        for url in self.etcd_addresses().iter().filter_map(EtcdAddress::url) {
+            match async { EtcdClient::from_secrets(&url, &self.secrets())?.has_substitute_data().await }.await {
+                Ok(found) => return Ok(found),
+                Err(error) => cause = error.to_string(),
+            }
+        }
+        Err(location.error(&format!("has no etcd that responds: {cause}; see `allot explain ncp`")))
+    }
+
     /// Creates the objects that do not exist at `location`, and returns the NestedControlPlane.
     ///
     /// A new control plane is standalone and paused with [`RESTORING`], and new components sleep. It stays initialized,

@@ -65,6 +65,7 @@ impl Migration {
         }
         let mut backup = Backup::read(&self.source).await?;
         self.check_movable(&backup)?;
+        self.check_readable(&backup).await?;
         let waiting = self.source.sleep(ApiServer).await?;
         let (None, Some(generation)) = (&waiting, sleeping_generation(&backup)) else {
             return Ok(MigrationStep::Waiting(waiting.unwrap_or_else(|| "the API server has stopped".to_owned())));
@@ -146,6 +147,18 @@ impl Migration {
             return Ok(());
         };
         Err(self.source.error(&format!("cannot be migrated: {obstacle}")))
+    }
+
+    /// Keeps a substitute's data out of Pods, where kube-apiserver would ignore it and start as an empty cluster.
+    async fn check_readable(&self, backup: &Backup) -> Result<(), RuntimeError> {
+        let moves_into_pods = (backup.plane().runtime, self.runtime) == (RuntimeKind::Process, RuntimeKind::Kubernetes);
+        if moves_into_pods && backup.has_substitute_data(&self.source).await? {
+            return Err(self.source.error(
+                "cannot be migrated: the kubernetes runtime cannot read the data of the built-in substitute \
+                 `allot apiserver`; migrate it back, or to a Seed with the process runtime",
+            ));
+        }
+        Ok(())
     }
 
     /// Checks that deleting the source loses nothing. The target could be left from an earlier migration.
