@@ -7,6 +7,7 @@ mod bootstrap;
 mod catalog;
 mod clusters;
 mod console;
+mod controller_manager;
 mod controlplane_flags;
 mod controlplanes;
 mod encryption;
@@ -39,10 +40,11 @@ pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, Cat
 pub(crate) use clusters::ttl as parse_ttl;
 pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
 pub(crate) use console::Console;
+pub(crate) use controller_manager::{ControllerManager, IGNORED_BY_CONTROLLER_MANAGER};
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
-pub(crate) use envtest::{Apiserver, Envtest, EtcdStandIn};
+pub(crate) use envtest::{Apiserver, Envtest, EtcdStandIn, IGNORED_BY_APISERVER, KUBERNETES_VERSION};
 pub(crate) use etcd::{EtcdFlags, open_etcd};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
@@ -166,8 +168,10 @@ pub(crate) enum Command {
     Channels(ChannelsCommand),
     /// Write a KUBEBUILDER_ASSETS directory that runs controller-runtime's envtest on Allotment
     Envtest(Envtest),
-    /// Run an API server for envtest, with the flags of kube-apiserver
+    /// Run an API server with the flags of kube-apiserver, for envtest or as its substitute
     Apiserver(Box<Apiserver>),
+    /// Run the built-in controllers of an `allot apiserver`, with the flags of kube-controller-manager
+    ControllerManager(ControllerManager),
     /// Run the placeholder for etcd that envtest starts; it stores nothing
     #[command(hide = true)]
     EtcdStandIn(EtcdStandIn),

@@ -148,6 +148,11 @@ pub(crate) fn from_text(kubeconfig: &str) -> anyhow::Result<kube::Client> {
     selection.map_err(|error| unusable(&[], &error))?.client(Retry::ReadsAndWrites, |_| {})
 }
 
+/// Returns a client for the selected API server, which may not be running yet.
+pub(crate) fn connect_lazily(target: &Target) -> anyhow::Result<kube::Client> {
+    select(target)?.client(Retry::Reads, |_| {})
+}
+
 /// Returns a client for the selected API server if it is on this machine. The server may not be running.
 pub(crate) fn connect_loopback(target: &Target) -> Option<kube::Client> {
     let selection = select(&discovery::follow(target)).ok()?;

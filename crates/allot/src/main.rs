@@ -100,9 +100,11 @@ fn report(failure: &Failure) -> ExitCode {
 fn log_to_stderr(cli: &Cli) {
     use tracing_subscriber::EnvFilter;
     let default = match cli.command {
-        Command::Up(_) | Command::Controllers(_) | Command::Apiserver(_) | Command::Release(cli::Release::Run(_)) => {
-            "warn,allot=info,kube_client::client=off,kube_runtime::watcher=off"
-        }
+        Command::Up(_)
+        | Command::Controllers(_)
+        | Command::Apiserver(_)
+        | Command::ControllerManager(_)
+        | Command::Release(cli::Release::Run(_)) => "warn,allot=info,kube_client::client=off,kube_runtime::watcher=off",
         Command::Bootstrap(_) => "warn,kube_client::client=off,kube_runtime::watcher=off",
         Command::Demo(_) => "error",
         _ => "off",

@@ -4,26 +4,43 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use allotment_apiserver::server::ServiceRange;
+use allotment_machinery::version::Version;
 use clap::{Arg, ArgAction, Args};
 
 use super::audit::AuditFlags;
 use super::oidc::OidcFlags;
 use super::{EncryptionFlags, EtcdFlags};
 
-/// Flags of kube-apiserver that only tune its performance, logs or network setup.
-const IGNORED_BY_APISERVER: &[&str] = &[
+/// The version of Kubernetes whose APIs `allot apiserver` serves.
+pub(crate) const KUBERNETES_VERSION: &str = "1.36.3";
+
+/// Flags of kube-apiserver that tune its performance, logs or network setup, or that configure kubelets, bootstrap
+/// tokens and aggregated API servers. Ignoring them grants no access.
+pub(crate) const IGNORED_BY_APISERVER: &[&str] = &[
     "advertise-address",
     "delete-collection-workers",
     "enable-aggregator-routing",
+    "enable-bootstrap-token-auth",
     "enable-priority-and-fairness",
     "endpoint-reconciler-type",
     "event-ttl",
+    "kubelet-client-certificate",
+    "kubelet-client-key",
+    "kubelet-preferred-address-types",
     "logging-format",
     "max-mutating-requests-inflight",
     "max-requests-inflight",
     "min-request-timeout",
     "profiling",
+    "proxy-client-cert-file",
+    "proxy-client-key-file",
     "request-timeout",
+    "requestheader-allowed-names",
+    "requestheader-client-ca-file",
+    "requestheader-extra-headers-prefix",
+    "requestheader-group-headers",
+    "requestheader-username-headers",
+    "shutdown-watch-termination-grace-period",
     "storage-media-type",
     "v",
     "vmodule",
@@ -125,6 +142,15 @@ pub(crate) struct Apiserver {
     /// Ignored with a warning: the default API versions are served
     #[arg(long, value_name = "APIS")]
     pub(crate) runtime_config: Vec<String>,
+    /// Version that /version reports. It does not change the APIs
+    #[arg(long, value_name = "VERSION", default_value = KUBERNETES_VERSION, value_parser = version)]
+    pub(crate) kubernetes_version: String,
+    /// Run the built-in controllers while an `allot controller-manager` is connected
+    #[arg(long, requires = "root_ca_file")]
+    pub(crate) built_in_controllers: bool,
+    /// CAs that the built-in controllers publish in `kube-root-ca.crt` and in token Secrets
+    #[arg(long, value_name = "FILE", requires = "built_in_controllers")]
+    pub(crate) root_ca_file: Option<PathBuf>,
 }
 
 /// `allot etcd-stand-in`
@@ -139,7 +165,11 @@ pub(crate) struct EtcdStandIn {
     pub(crate) data_dir: Option<PathBuf>,
 }
 
-fn ignored(names: &'static [&'static str]) -> impl Iterator<Item = Arg> {
+fn version(text: &str) -> Result<String, &'static str> {
+    text.parse::<Version>().map(|version| version.to_string()).map_err(|_| "expected a version such as 1.36.3")
+}
+
+pub(super) fn ignored(names: &'static [&'static str]) -> impl Iterator<Item = Arg> {
     names.iter().map(|name| Arg::new(*name).long(*name).num_args(0..=1).hide(true))
 }
 
@@ -147,8 +177,9 @@ fn apiserver_notes() -> String {
     format!(
         "Examples:\n  allot apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs \
          --service-account-issuer=https://localhost --service-account-signing-key-file=certs/sa.key\n\n\
-         Stores objects in etcd, or in memory if --etcd-servers is the `etcd` that `allot envtest` writes. Like \
-         kube-apiserver alone, it collects no garbage and does not finish deleting namespaces.\
+         Stores objects in etcd, or in memory if --etcd-servers is the `etcd` that `allot envtest` writes. Without \
+         `allot controller-manager`, it collects no garbage and does not finish deleting namespaces. It reloads the \
+         serving certificate and the CAs when their files change.\
          \n\nThese flags of kube-apiserver are accepted and have no effect: --{}.",
         IGNORED_BY_APISERVER.join(", --")
     )

@@ -64,8 +64,9 @@ fn install_releases(arguments: AssetsInstall) -> Result<Version> {
     let kubernetes = resolve(Project::Kubernetes, &arguments.version.unwrap_or_default(), &source)?;
     let dir = arguments.assets.or_else(assets::default_dir).context("there is no home directory; pass --assets")?;
     let installer = Installer::open(&dir)?;
-    installer.install(Project::Etcd, &etcd, &source)?;
+    // Etcd is last. With etcd alone, a waiting control plane would start with the substitutes and keep them.
     installer.install(Project::Kubernetes, &kubernetes, &source)?;
+    installer.install(Project::Etcd, &etcd, &source)?;
     Ok(kubernetes)
 }
 

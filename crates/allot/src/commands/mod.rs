@@ -7,6 +7,7 @@ mod catalog;
 mod certs;
 mod channels;
 pub(crate) mod clusters;
+mod controller_manager;
 mod controllers;
 mod cp;
 mod crds;
@@ -112,6 +113,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),
         Command::Envtest(arguments) => envtest::assets::run(&arguments),
         Command::Apiserver(arguments) => envtest::apiserver::run(*arguments).await,
+        Command::ControllerManager(arguments) => controller_manager::run(target, arguments).await,
         Command::EtcdStandIn(arguments) => envtest::etcd::run(arguments).await,
         Command::Crds(arguments) => crds::run(arguments),
         Command::Traits(arguments) => traits::run(arguments),

@@ -60,7 +60,7 @@ pub(crate) use files::{DataDir, private_temp_dir, sync_dir, write_private};
 pub(crate) use listen::bind;
 pub(crate) use outputs::{check_output_path, is_written_by_up};
 pub(crate) use replica::{Replica, ReplicaOptions, Role};
-pub(crate) use service::serve as serve_api;
+pub(crate) use service::{serve as serve_api, serve_handler};
 use storage::{Claimed, Storage};
 
 /// The platform's cluster name in kubeconfigs.

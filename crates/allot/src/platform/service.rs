@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_apiserver::listener::{self, Limits};
+use allotment_apiserver::listener::{self, Limits, RequestHandler};
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::ApiService;
 use allotment_controllers::framework::Tasks;
@@ -17,8 +17,17 @@ const MIN_CONNECTIONS: u64 = 64;
 
 /// Serves the API on `listener` until `tasks` end.
 pub(crate) fn serve(tasks: &Tasks, listener: TcpListener, config: Arc<rustls::ServerConfig>, server: &ApiServer) {
-    let (service, stop) = (ApiService::new(server.clone()), tasks.stopping());
-    let limits = limits();
+    serve_handler(tasks, listener, config, ApiService::new(server.clone()));
+}
+
+/// Like [`serve`], with any handler.
+pub(crate) fn serve_handler(
+    tasks: &Tasks,
+    listener: TcpListener,
+    config: Arc<rustls::ServerConfig>,
+    service: impl RequestHandler,
+) {
+    let (limits, stop) = (limits(), tasks.stopping());
     tasks.spawn_draining(async move {
         if let Err(error) = listener::serve(listener, Some(config), service, limits, stop).await {
             error!(%error, "the API listener failed");

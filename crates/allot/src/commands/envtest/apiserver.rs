@@ -1,6 +1,7 @@
-//! `allot apiserver`: serves one Kubernetes API with kube-apiserver's flags, and without a controller manager.
+//! `allot apiserver`: serves one Kubernetes API with kube-apiserver's flags.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use allotment_apiserver::builtin;
@@ -10,30 +11,34 @@ use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::framework::Tasks;
 use allotment_store::{Etcd, Memory, Store, Tenant};
 
+use super::reload::CertificateFiles;
 use super::{authentication, etcd, plugins};
 use crate::cli::Apiserver;
+use crate::commands::controller_manager::ControllerHost;
 use crate::commands::up::stop_signal;
 use crate::exit::{Code, Failure, Outcome};
-use crate::platform::{serve_api, system_env};
-
-/// The version that `/version` reports.
-const KUBERNETES_VERSION: &str = "1.36.3";
+use crate::platform::{serve_api, serve_handler, system_env};
 
 /// Runs the server until it receives a stop signal.
 pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     let options = options(&flags).map_err(|message| Failure::new(Code::Usage, message))?;
-    let certificate = authentication::serving_certificate(&flags)?;
-    let tls = server_config(Arc::new(ServingCertificates::new(&certificate)?))?;
-    let access = authentication::access(&flags)?;
+    let files = CertificateFiles::read(&flags);
+    let certificates = Arc::new(ServingCertificates::new(&authentication::serving_certificate(&flags)?)?);
+    let tls = server_config(certificates.clone())?;
+    let (access, root_ca) = (authentication::access(&flags)?, authentication::root_ca(&flags)?);
     let (oidc, audit_log) = (flags.oidc.authenticator()?, flags.audit.open(None)?);
-    let stop = stop_signal()?;
+    let mut stop = pin!(stop_signal()?);
     // A client that connects from now on waits for its response instead of polling again.
     let socket = super::bind("--secure-port", SocketAddr::new(flags.bind_address, flags.secure_port)).await?;
     let url = format!("https://{}", socket.local_addr()?);
     let env = system_env();
     let template = Arc::new(options.bootstrap_template(env.now()));
     let builtin = Registry::new(builtin::kinds());
-    let etcd = open_store(&flags).await?;
+    let etcd = tokio::select! {
+        biased;
+        () = &mut stop => return Ok(()),
+        etcd = open_store(&flags) => etcd?,
+    };
     let store: Arc<dyn Store> = match etcd.clone() {
         Some(etcd) => Arc::new(etcd),
         None => Arc::new(Memory::default()),
@@ -45,24 +50,36 @@ pub(in crate::commands) async fn run(flags: Apiserver) -> Outcome {
     server.set_audit_log(audit_log);
     // A test suite serves its webhooks on loopback.
     server.set_webhook_allowed_addresses(vec!["127.0.0.0/8".parse()?, "::1/128".parse()?]);
-    let tenant = TenantConfig {
+    let tenant = |access, root_ca_pem| TenantConfig {
         tenant: Tenant::platform(),
-        version: KUBERNETES_VERSION.to_owned(),
+        version: flags.kubernetes_version.clone(),
         server_url: url.clone(),
-        // Only the controller manager publishes it.
-        root_ca_pem: Arc::from(""),
+        root_ca_pem,
         access,
-        template,
+        template: template.clone(),
     };
-    server.ensure_tenant(tenant).await?;
+    let host = flags.built_in_controllers.then(|| ControllerHost::paused(&server));
+    server.ensure_tenant(tenant(access, root_ca)).await?;
     let tasks = Tasks::default();
-    serve_api(&tasks, socket, tls, &server);
+    if let Some(host) = host {
+        server.start_event_expiry();
+        tasks.spawn(host.clone().watch_lease());
+        serve_handler(&tasks, socket, tls, host);
+    } else {
+        serve_api(&tasks, socket, tls, &server);
+    }
+    let reload = async || {
+        certificates.set_platform(&authentication::serving_certificate(&flags)?)?;
+        server.apply_tenant(tenant(authentication::access(&flags)?, authentication::root_ca(&flags)?)).await?;
+        anyhow::Ok(())
+    };
     tracing::info!(url, "serving; objects are kept in {}", if etcd.is_some() { "etcd" } else { "memory" });
     // There is nothing to save, so open requests and watches end with the process.
     let outcome = tokio::select! {
         biased;
         cause = server.fatal_error() => Err(Failure::new(Code::Internal, format!("internal error: {cause}"))),
         () = stop => Ok(()),
+        never = files.watch(reload) => match never {},
     };
     server.flush_audit_log().await;
     if let Some(etcd) = etcd {
@@ -88,7 +105,7 @@ fn options(flags: &Apiserver) -> Result<ServerOptions, String> {
     }
     let mut options = ServerOptions::default();
     options.disabled = plugins::disabled(&flags.enable_admission_plugins, &flags.disable_admission_plugins)?;
-    options.disabled.insert(Component::ControllerManager);
+    options.disabled.extend((!flags.built_in_controllers).then_some(Component::ControllerManager));
     options.service_range = flags.service_cluster_ip_range;
     Ok(options)
 }

@@ -1,6 +1,7 @@
 //! Loads the certificates, keys and tokens that the flags of `allot apiserver` name.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use allotment_apiserver::auth::{AccessConfig, ServiceAccountIssuer, UserInfo};
 use allotment_pki::{CaBundle, Certificate, CertificatePair, PrivateKey, PublicKey, ServiceAccountKeys};
@@ -10,17 +11,28 @@ use zeroize::Zeroizing;
 use crate::cli::Apiserver;
 
 pub(super) fn serving_certificate(flags: &Apiserver) -> Result<CertificatePair> {
-    let (certificate_flag, certificate, key_flag, key) = match (&flags.tls_cert_file, &flags.tls_private_key_file) {
+    let [(certificate_flag, certificate), (key_flag, key)] = serving_files(flags);
+    let chain = load(certificate_flag, &certificate, Certificate::all_from_pem)?;
+    load(key_flag, &key, |text| CertificatePair::new(chain, PrivateKey::from_pem(text)?))
+}
+
+/// Returns the flag and the path of the serving certificate and of its key.
+pub(super) fn serving_files(flags: &Apiserver) -> [(&'static str, PathBuf); 2] {
+    match (&flags.tls_cert_file, &flags.tls_private_key_file) {
         (Some(certificate), Some(key)) => {
-            ("--tls-cert-file", certificate.clone(), "--tls-private-key-file", key.clone())
+            [("--tls-cert-file", certificate.clone()), ("--tls-private-key-file", key.clone())]
         }
         _ => {
             let dir = flags.cert_dir.clone().unwrap_or_default();
-            ("--cert-dir", dir.join("apiserver.crt"), "--cert-dir", dir.join("apiserver.key"))
+            ["apiserver.crt", "apiserver.key"].map(|name| ("--cert-dir", dir.join(name)))
         }
-    };
-    let chain = load(certificate_flag, &certificate, Certificate::all_from_pem)?;
-    load(key_flag, &key, |text| CertificatePair::new(chain, PrivateKey::from_pem(text)?))
+    }
+}
+
+/// Returns the CAs to publish. They are empty without the built-in controllers, which alone publish them.
+pub(super) fn root_ca(flags: &Apiserver) -> Result<Arc<str>> {
+    let bundle = flags.root_ca_file.as_ref().map(|path| load("--root-ca-file", path, CaBundle::from_pem));
+    Ok(bundle.transpose()?.map(|bundle| bundle.to_pem()).unwrap_or_default().into())
 }
 
 pub(super) fn access(flags: &Apiserver) -> Result<AccessConfig> {

@@ -64,7 +64,10 @@ pub(super) fn disabled(enable: &[String], disable: &[String]) -> Result<BTreeSet
         ("--disable-admission-plugins", disable, PERMANENT, "cannot be disabled"),
     ] {
         for name in names.iter().map(String::as_str).filter(|name| !name.is_empty()) {
-            if impossible.contains(&name) {
+            // The templates enable it. It limits what the Node authorizer grants, and that authorizer grants nothing here.
+            if name == "NodeRestriction" && impossible.contains(&name) {
+                tracing::warn!("{flag}: ignoring {name}; nodes have only the permissions that RBAC gives them");
+            } else if impossible.contains(&name) {
                 return Err(format!("{flag}: {name} {reason}; remove it, or use kube-apiserver for this test"));
             }
             if optional(name).is_none() && !PERMANENT.contains(&name) && !MISSING.contains(&name) {

@@ -3,6 +3,7 @@
 //! - `ports`: the first port of the control plane's block.
 //! - `data/etcd-N/`: the data of an etcd member.
 //! - `etcd-voters`: the ordinals of etcd's voting members, as last listed.
+//! - `programs`: whether the control plane runs the upstream programs or their substitutes.
 //! - `volumes/<component>/<volume>/`: Secrets and scratch directories.
 //! - `<member>.pid`, `<member>.json` and `<member>.log`: a process's identity, its supervisor's record, and its output.
 //! - `original-uid`: the control plane's first UID, if `allot bootstrap` has moved it.
@@ -16,6 +17,7 @@ use allotment_core::controlplanes::membership::MAX_MEMBERS;
 use anyhow::{Context as _, Result, ensure};
 
 pub(super) const DATA: &str = "data";
+pub(super) const PROGRAMS: &str = "programs";
 pub(super) const VOTERS: &str = "etcd-voters";
 
 /// The identity of one process within its control plane.

@@ -181,6 +181,13 @@ pub(super) fn servers_flag(dir: &Path, ports: Ports) -> Result<String> {
     Ok(format!("--etcd-servers={}", urls.join(",")))
 }
 
+/// Asks a ready member whether the data belongs to `allot apiserver`. Returns `None` if no member responds.
+pub(super) async fn has_substitute_data(members: &Members, ports: Ports) -> Option<bool> {
+    let (id, state) = members.active(Etcd).into_iter().find(|(_, state)| state.ready)?;
+    let client = connect(&members.dir, &state.running?, &ports.client_url(id.ordinal)).ok()?;
+    client.has_substitute_data().await.ok()
+}
+
 fn members_with_data(dir: &Path) -> Result<Vec<MemberId>> {
     MemberId::all(Etcd).filter_map(|id| id.has_data(dir).map(|has| has.then_some(id)).transpose()).collect()
 }

@@ -14,6 +14,7 @@ use super::cgroup::Limits;
 use super::directory::MemberId;
 use super::ports::Ports;
 use super::probe::{Probe, Probes};
+use super::substitute;
 use crate::assets::Program;
 
 pub(super) const LOOPBACK: &str = "127.0.0.1";
@@ -33,6 +34,8 @@ pub(super) struct Launch {
 #[serde(default)]
 pub(super) struct ProcessSpec {
     pub(super) program: PathBuf,
+    /// Whether the program is this executable, as a substitute for the upstream program.
+    pub(super) is_substitute: bool,
     pub(super) version: String,
     pub(super) args: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
@@ -56,6 +59,7 @@ pub(super) struct Template<'a> {
     pub(super) plane: &'a ControlPlane,
     pub(super) container: &'a Container,
     pub(super) program: &'a Program,
+    pub(super) is_substitute: bool,
     pub(super) ports: Ports,
     /// The local directory for each mount path.
     pub(super) mounts: BTreeMap<String, String>,
@@ -75,8 +79,9 @@ impl Template<'_> {
             .collect();
         args.extend(overrides.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))));
         let probe = |probe: &Option<v1::Probe>| probe.as_ref().map(|probe| self.probe(member, probe));
-        ProcessSpec {
+        let spec = ProcessSpec {
             program: self.program.path.clone(),
+            is_substitute: self.is_substitute,
             version: self.program.version.clone(),
             args,
             env,
@@ -89,7 +94,8 @@ impl Template<'_> {
             limits: Limits::of(container),
             secrets_revision: self.secrets_revision.to_owned(),
             peer_revision: 0,
-        }
+        };
+        if self.is_substitute { ProcessSpec { args: substitute::args(member.kind, &spec), ..spec } } else { spec }
     }
 
     /// Returns the flags that the runtime controls. Those without a value are dropped, or set by [`Launch::peer_args`].

@@ -30,7 +30,8 @@ fn error_in(line: &str) -> Option<String> {
     if let Ok(entry) = serde_json::from_str::<Value>(line) {
         return entry["error"].as_str().or(entry["err"].as_str()).map(str::to_owned);
     }
-    let cause = line.strip_prefix("Error: ").or_else(|| Some(line.split_once(" err=")?.1))?;
+    let cause = line.strip_prefix("Error: ").or(line.strip_prefix("error: "));
+    let cause = cause.or_else(|| Some(line.split_once(" err=")?.1))?;
     Some(serde_json::from_str(cause).unwrap_or_else(|_| cause.to_owned()))
 }
 
@@ -53,6 +54,7 @@ mod tests {
             (r#"E01 run.go:72] "command failed" err="plugin \"X\" is unknown""#, Some(r#"plugin "X" is unknown"#)),
             ("{\"error\":\"first\"}\n{\"error\":\"too short\"}\n{\"msg\":\"closed\"}", Some("too short")),
             (key.as_str(), Some("cannot parse [redacted]")),
+            ("error: Odd is not an admission plugin", Some("Odd is not an admission plugin")),
             ("starting", None),
         ] {
             fs::write(log.path(), [earlier, text].concat()).unwrap();

@@ -10,6 +10,7 @@ use anyhow::Result;
 
 use super::directory::MemberId;
 use super::launch::{LOOPBACK, Launch};
+use super::substitute;
 use super::supervisor::{MemberState, OnChange, Supervisor};
 
 /// The supervisors of one control plane.
@@ -88,11 +89,14 @@ impl Members {
             let port = state.desired_spec().filter(|_| kind == ComponentKind::Etcd)?.ports.start.into();
             Some(EtcdAddress { ip: Some(LOOPBACK.to_owned()), hostname: None, port })
         };
+        let is_substitute =
+            states().filter_map(|it| it.running.as_ref().or(it.desired_spec())).any(|it| it.is_substitute);
+        let upstream = version.as_ref().map(|version| format!("{} {version}", kind.program()));
         let limits_error = states().find_map(|state| state.limits_error.as_ref());
         WorkloadState {
             secrets_revision: (readiness == Readiness::Ready && revisions.len() == 1).then(|| revisions[0].clone()),
             readiness,
-            program: version.as_ref().map(|version| format!("{} {version}", kind.program())),
+            program: is_substitute.then(|| substitute::name(kind)).or(upstream),
             version,
             members: members.iter().map(member).collect(),
             addresses: states().filter_map(address).collect(),

@@ -6,6 +6,7 @@
 //! # Guarantees
 //! - The processes outlive the server, which adopts them when it starts again. [`stop_all`] stops them.
 //! - Etcd never starts with empty storage for an initialized control plane.
+//! - A control plane never switches between the upstream [`programs`] and their built-in substitutes.
 //! - A member's data is deleted only after etcd has removed the member, or with the control plane.
 
 mod cgroup;
@@ -18,8 +19,10 @@ mod log;
 mod members;
 mod ports;
 mod probe;
+mod programs;
 mod restore;
 mod runtime;
+mod substitute;
 mod supervisor;
 mod unsupported;
 mod volumes;

@@ -76,7 +76,9 @@ pub(super) fn is_pending(dir: &Path) -> bool {
 pub(super) fn complete(dir: &Path) -> Result<()> {
     let (pending, data, replaced) = (dir.join(PENDING), dir.join(DATA), dir.join(REPLACED));
     Ports::load(&pending)?.context("the submitted data is incomplete")?.save(dir)?;
-    directory::if_exists(fs::remove_file(dir.join(directory::VOTERS)))?;
+    for record in [directory::VOTERS, directory::PROGRAMS] {
+        directory::if_exists(fs::remove_file(dir.join(record)))?;
+    }
     if data.try_exists()? {
         directory::remove(&replaced)?;
         fs::rename(&data, replaced)?;

@@ -27,9 +27,11 @@ use super::etcd::{self, EtcdCluster};
 use super::launch::{LOOPBACK, Launch, ProcessSpec, Template, image_version};
 use super::members::Members;
 use super::ports::Ports;
+use super::programs::{self, Programs, Record};
 use super::supervisor::Startup;
-use super::{cgroup, handover, lock, restore, unsupported, volumes};
+use super::{cgroup, handover, lock, restore, substitute, unsupported, volumes};
 use crate::assets::{Assets, Program};
+use crate::cli::KUBERNETES_VERSION;
 use crate::platform::files::create_private_dir;
 
 const FLAG_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,6 +40,8 @@ const FLAG_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct ProcessRuntime {
     root: PathBuf,
     assets: Arc<Assets>,
+    /// The path of this executable at startup. Linux reports another one after an upgrade has replaced the file.
+    executable: Option<PathBuf>,
     notifier: Arc<Mutex<Notifier>>,
     /// The supervised control planes, by UID.
     planes: Mutex<BTreeMap<String, Arc<AsyncMutex<Plane>>>>,
@@ -55,6 +59,7 @@ impl ProcessRuntime {
         ProcessRuntime {
             root: directory::root(data_dir),
             assets,
+            executable: std::env::current_exe().ok(),
             notifier: Arc::default(),
             planes: Mutex::default(),
             port_reservation: Arc::default(),
@@ -86,6 +91,9 @@ impl ProcessRuntime {
             restore::complete(dir).context("cannot restore the backup")?;
             plane.etcd = EtcdCluster::default();
         }
+        if Ports::load(dir)?.is_none() && Record::load(dir)? == Record::Missing {
+            Record::Undecided.save(dir)?;
+        }
         let _guard = lock(&self.port_reservation);
         Ports::reserve(&self.root, dir)
     }
@@ -109,10 +117,12 @@ impl ProcessRuntime {
         let mounts = volumes::ensure(&members.dir, desired, container, pod.volumes.as_deref().unwrap_or_default())?;
         let version = container.image.as_deref().and_then(|it| image_version(kind, it)).unwrap_or(&workload.version);
         check_container(kind, container, version, &workload.version)?;
-        let program = self.find_program(kind, version).await?;
+        let (program, is_substitute) = self.select_program(members, desired, ports, version).await?;
         let uid = handover::original_uid(&members.dir)?.unwrap_or_else(|| plane.uid.clone());
         let plane = &ControlPlane { uid, ..plane.clone() };
-        let template = Template { plane, container, program: &program, ports, mounts, secrets_revision, external_etcd };
+        let program = &program;
+        let template =
+            Template { plane, container, program, is_substitute, ports, mounts, secrets_revision, external_etcd };
 
         let first = MemberId { kind, ordinal: 0 };
         let spec = template.spec(first);
@@ -146,15 +156,37 @@ impl ProcessRuntime {
     /// Submits the data. The runtime switches to it before it starts any member again.
     async fn submit_snapshot(&self, plane: &ControlPlane, version: &str, snapshot: Snapshot) -> Result<()> {
         let ports = self.ensure_directory(&mut *self.supervised(plane).await?)?;
-        let etcdutl = self.find_program(ComponentKind::Etcd, version).await?.path.with_file_name("etcdutl");
+        let etcdutl = self.find_program(ComponentKind::Etcd, version).await??.path.with_file_name("etcdutl");
         let data_dir = self.root.parent().unwrap_or(&self.root);
         restore::Restore::unpack(data_dir, &etcdutl, snapshot, ports).await?.submit(&plane.uid).map(drop)
     }
 
-    async fn find_program(&self, kind: ComponentKind, version: &str) -> Result<Program> {
+    /// Returns the program that runs a component, and whether it is a substitute.
+    async fn select_program(
+        &self,
+        members: &Members,
+        desired: &DesiredWorkload<'_>,
+        ports: Ports,
+        version: &str,
+    ) -> Result<(Program, bool)> {
+        let kind = desired.workload.kind;
+        let installed = self.find_program(kind, version).await?;
+        if kind == ComponentKind::Etcd {
+            return Ok((installed?, false));
+        }
+        match programs::ensure(members, desired, ports, installed.is_ok()).await? {
+            Programs::Upstream => Ok((installed.map_err(|missing| substitute::cannot_replace(kind, missing))?, false)),
+            Programs::Substitutes => {
+                let path = self.executable.clone().context("cannot find the path of this executable")?;
+                Ok((Program { path, version: version.to_owned() }, true))
+            }
+        }
+    }
+
+    async fn find_program(&self, kind: ComponentKind, version: &str) -> Result<Result<Program, Problem>> {
         let (assets, version) = (self.assets.clone(), version.to_owned());
         // The lookup may run programs to learn their versions.
-        Ok(tokio::task::spawn_blocking(move || assets.find(kind.program(), &version)).await??)
+        Ok(tokio::task::spawn_blocking(move || assets.find(kind.program(), &version)).await?)
     }
 }
 
@@ -165,13 +197,17 @@ impl Runtime for ProcessRuntime {
     }
 
     fn has_program(&self, kind: ComponentKind, version: &str) -> bool {
+        // Beside any installed Kubernetes, the substitutes would win requests for the newest version.
+        let offers_substitutes = || self.assets.installed(ComponentKind::ApiServer.program()).next().is_none();
         self.assets.find(kind.program(), version).is_ok_and(|program| program.version == version)
+            || (kind != ComponentKind::Etcd && version == KUBERNETES_VERSION && offers_substitutes())
     }
 
     fn fork(&self) -> Option<Arc<dyn Runtime>> {
         Some(Arc::new(ProcessRuntime {
             root: self.root.clone(),
             assets: self.assets.clone(),
+            executable: self.executable.clone(),
             notifier: Arc::default(),
             planes: Mutex::default(),
             port_reservation: self.port_reservation.clone(),
@@ -303,6 +339,9 @@ fn check_startup(members: &Members, kind: ComponentKind, template: &Template<'_>
 
 /// Lets the program parse its new flags, so that a mistyped one does not take down the running process.
 async fn check_flags(dir: &Path, kind: ComponentKind, spec: &ProcessSpec) -> Result<()> {
+    if spec.is_substitute {
+        return Ok(substitute::check_flags(kind, &spec.args)?);
+    }
     let mut command = Command::new(&spec.program);
     command.arg("--version").args(&spec.args).env_clear().current_dir(dir).stdin(Stdio::null()).kill_on_drop(true);
     let failure = || format!("cannot run {}", spec.program.display());

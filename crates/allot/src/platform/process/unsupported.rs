@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::directory::MemberId;
 use super::launch::{Template, image_version};
+use super::substitute;
 
 const CONTAINERS: &str = "spec.template.spec.containers";
 const IDENTITY: [&str; 4] = ["apiVersion", "kind", "metadata.name", "metadata.namespace"];
@@ -12,6 +13,9 @@ const IDENTITY: [&str; 4] = ["apiVersion", "kind", "metadata.name", "metadata.na
 /// Returns each ignored setting as `field: reason`.
 pub(super) fn not_applied(kind: ComponentKind, spec: &ComponentSpec, template: &Template<'_>) -> Vec<String> {
     let mut notes = Vec::new();
+    if template.is_substitute {
+        notes.push(substitute::note(kind, &template.program.version));
+    }
     if kind != ComponentKind::Etcd && spec.replicas() > 1 {
         notes.push(format!("spec.replicas: one machine runs one {}", kind.program()));
     }
@@ -23,9 +27,14 @@ pub(super) fn not_applied(kind: ComponentKind, spec: &ComponentSpec, template: &
     }
     let member = MemberId { kind, ordinal: 0 };
     let (overrides, process) = (template.overrides(member), template.spec(member));
+    let ignored_flags = if template.is_substitute { substitute::ignored_flags(kind) } else { Vec::new() };
     let filter = PatchFilter {
         kind,
-        reserved_flags: overrides.iter().map(|(name, _)| *name).collect(),
+        reserved_flags: overrides
+            .iter()
+            .map(|(name, _)| *name)
+            .chain(ignored_flags.iter().map(String::as_str))
+            .collect(),
         variables: process.env.keys().map(String::as_str).collect(),
     };
     for (index, patch) in spec.patches.iter().enumerate() {

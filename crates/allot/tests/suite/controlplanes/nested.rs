@@ -9,6 +9,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::commands::allot;
+use super::process::substitutes::serve_a_requested_cluster;
 use crate::harness::{Server, TestEnv, client, client_from, create, embedded_only, is_external, run, wait_for};
 use crate::quotas::fill;
 use crate::requests::is_ready;
@@ -22,7 +23,7 @@ fn succeed(env: &TestEnv, arguments: &[&str]) -> String {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn installed_programs_serve_a_real_cluster() {
+async fn substitutes_and_then_installed_programs_serve_a_cluster() {
     let env = TestEnv::new();
     let _server = Server::start_with(&env, if is_external() { &["--controlplane-runtime=process"] } else { &[] }).await;
     let admin = client(&env.kubeconfig()).await;
@@ -30,10 +31,12 @@ async fn installed_programs_serve_a_real_cluster() {
     let nested = [&nested[..], &["--static", "--write-kubeconfig", "-"]].concat();
 
     // The developer's own PATH may already have the programs.
-    if !succeed(&env, &["assets", "list", "-o", "name"]).contains("kube-apiserver") {
+    if succeed(&env, &["assets", "list", "-o", "name"]).trim().is_empty() {
         let denied = run(&env, &nested);
         assert_eq!(denied.status.code(), Some(2), "{denied:?}");
         assert!(String::from_utf8_lossy(&denied.stderr).contains("`allot assets install`"), "{denied:?}");
+        succeed(&env, &["delete", "cluster", "real"]);
+        serve_a_requested_cluster(&env).await;
     }
     let programs = std::env::var("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set");
     succeed(&env, &["assets", "install", "--from", &programs]);

@@ -59,7 +59,7 @@ async fn writer_token(env: &TestEnv, kubeconfig: &str) -> String {
 }
 
 /// Waits until the API server presents the certificate that is in its Secret.
-async fn wait_until_served(env: &TestEnv, plane: &Plane) {
+pub(super) async fn wait_until_served(env: &TestEnv, plane: &Plane) {
     let endpoint = plane.api().get("a").await.expect("an NCP").spec.control_plane_endpoint.expect("an endpoint");
     let expected = entry(&secrets(env).await.get("a-apiserver").await.expect("a Secret"), "tls.crt");
     let script = format!("openssl s_client -connect {endpoint} | openssl x509");

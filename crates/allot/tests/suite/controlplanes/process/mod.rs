@@ -3,5 +3,6 @@
 mod backup;
 mod certificates;
 pub(super) mod fixture;
+pub(super) mod substitutes;
 mod supervision;
 mod updates;
