@@ -35,7 +35,7 @@ use crate::admission::Context;
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::Installer;
-use crate::install::{conflicts, permissions, watch};
+use crate::install::{conflicts, disabled, permissions, watch};
 use crate::logical_clusters::{LogicalClusters, OptionalAreas};
 use crate::webhook::{CaStore, Configurations, Webhook, WebhookAddress, WebhookCa};
 
@@ -379,9 +379,22 @@ impl ExternalLandscape {
         let (address, user) = (&self.address, self.user.as_str());
         let (env, term, areas) = (&self.env, self.identity.as_str(), &self.areas);
         let (manager, bundle) = (FIELD_MANAGER, bundle.as_str());
-        Configurations { client, env, manager, term, address, user, bundle, areas, is_initialized, is_takeover }
-            .apply()
-            .await
+        let disabled = &disabled::leftover_rules(client, areas).await?;
+        Configurations {
+            client,
+            env,
+            manager,
+            term,
+            address,
+            user,
+            bundle,
+            areas,
+            disabled,
+            is_initialized,
+            is_takeover,
+        }
+        .apply()
+        .await
     }
 
     fn ca_store(&self, client: Client) -> CaStore {

@@ -54,44 +54,40 @@ reinvocationPolicy: Never
 {{- end }}
 
 {{/*
-Matches the kinds of the enabled features. It omits those that another system serves, so that uninstalling a failed
-release cannot block Gardener or Cluster API. They use an APIService, or CRDs from controller-gen.
+Matches the kinds of the enabled features, and those that a disabled feature has left behind. It omits kinds that another
+system serves, so that uninstalling a failed release cannot block Gardener or Cluster API. They use an APIService, or CRDs
+from controller-gen.
 */}}
 {{- define "allotment.rules" -}}
 {{- $features := .Values.features }}
 {{- $groups := dict }}
 {{- range list "" "existing." "kind." "local." }}
-{{- $_ := set $groups (print . "cluster.openmcp.cloud") (list "*") }}
+{{- $_ := set $groups (print . "cluster.openmcp.cloud") (list "*/*") }}
 {{- end }}
-{{- if $features.catalog }}
-{{- $tenancy := ternary (list "projectgroups" "projects" "seedbindings" "seeds") list $features.projects }}
-{{- $_ := set $groups "core.gardener.cloud" (concat (list "cloudprofiles" "privatecloudprofiles" "shoots") $tenancy) }}
+{{- $catalog := list "cloudprofiles" "privatecloudprofiles" "shoots" }}
+{{- $tenancy := list "projectgroups" "projects" "seedbindings" "seeds" }}
+{{- $controlPlanes := list "nestedapiservers" "nestedcontrollermanagers" "nestedcontrolplanes" "nestedetcds" }}
+{{- range list
+  (list $features.catalog "core.gardener.cloud" $catalog)
+  (list (and $features.catalog $features.projects) "core.gardener.cloud" $tenancy)
+  (list $features.controlPlanes "controlplane.cluster.x-k8s.io" $controlPlanes)
+  (list $features.controlPlanes "nested.cluster.openmcp.cloud" (list "providerconfigs"))
+  (list $features.gardener "gardener.cluster.openmcp.cloud" (list "clusterconfigs" "providerconfigs")) }}
+{{- $enabled := first . }}
+{{- $group := index . 1 }}
+{{- range last . }}
+{{- $crd := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" (print . "." $group) }}
+{{- $annotations := dig "metadata" "annotations" dict $crd }}
+{{- $wanted := or $enabled (hasKey $annotations "cluster.openmcp.cloud/installed-by") }}
+{{- if and $wanted (not (hasKey $annotations "controller-gen.kubebuilder.io/version")) }}
+{{- $_ := set $groups $group (concat (get $groups $group | default list) (list . (print . "/*"))) }}
 {{- end }}
-{{- if $features.controlPlanes }}
-{{- $kinds := list "nestedapiservers" "nestedcontrollermanagers" "nestedcontrolplanes" "nestedetcds" }}
-{{- $_ := set $groups "controlplane.cluster.x-k8s.io" $kinds }}
-{{- $_ := set $groups "nested.cluster.openmcp.cloud" (list "providerconfigs") }}
 {{- end }}
-{{- if $features.gardener }}
-{{- $_ := set $groups "gardener.cluster.openmcp.cloud" (list "clusterconfigs" "providerconfigs") }}
 {{- end }}
 {{- range (lookup "apiregistration.k8s.io/v1" "APIService" "" "").items }}
 {{- if .spec.service }}{{ $_ := unset $groups (.spec.group | default "") }}{{ end }}
 {{- end }}
-{{- range $group, $plurals := $groups }}
-{{- $resources := list }}
-{{- range $plurals }}
-{{- if eq . "*" }}
-{{- $resources = list "*/*" }}
-{{- else }}
-{{- $crd := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" (print . "." $group) }}
-{{- if not (dig "metadata" "annotations" "controller-gen.kubebuilder.io/version" "" $crd) }}
-{{- $resources = concat $resources (list . (print . "/*")) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- if $resources }}
+{{- range $group, $resources := $groups }}
 {{ include "allotment.rule" (list $group $resources) }}
-{{- end }}
 {{- end }}
 {{- end }}

@@ -14,14 +14,17 @@ use crate::install::manifests::is_installed_by_us;
 /// Checks that no APIService delegates an area's API group to another server.
 pub(crate) async fn check_api_services(client: &Client, areas: &[Area]) -> Result<(), LandscapeError> {
     for area in areas {
-        let resources = area.resources();
-        if let Some(found) =
-            foreign_api_services(client, |name| resources.iter().any(|(group, _)| group == name)).await?
-        {
+        if let Some(found) = delegating_api_services(client, area).await? {
             return Err((area.conflict_error)(found));
         }
     }
     Ok(())
+}
+
+/// Describes the APIServices that delegate one of the area's API groups, if there are any.
+pub(super) async fn delegating_api_services(client: &Client, area: &Area) -> Result<Option<String>, LandscapeError> {
+    let resources = area.resources();
+    foreign_api_services(client, |name| resources.iter().any(|(group, _)| group == name)).await
 }
 
 /// Checks that no other system serves an area's resources in a shared API group.

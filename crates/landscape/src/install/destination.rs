@@ -75,6 +75,7 @@ impl DestinationInstaller {
             user: exempt_user.unwrap_or_default(),
             bundle: "",
             areas: AREAS,
+            disabled: &[],
             is_initialized: false,
             is_takeover: true,
         };

@@ -18,7 +18,7 @@ use crate::install::definitions::Definitions;
 use crate::install::{purposes, roles};
 
 /// Annotation with the version of the platform that installed a CRD.
-const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
+pub(super) const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Timeout for an applied CRD to become established.

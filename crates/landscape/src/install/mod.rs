@@ -3,6 +3,7 @@
 pub(crate) mod conflicts;
 pub(crate) mod definitions;
 pub(crate) mod destination;
+pub(crate) mod disabled;
 pub(crate) mod manifests;
 pub(crate) mod permissions;
 mod purposes;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::names::GROUP;
+use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_controllers::framework::{DesiredObject, EnsureOutcome, Env, emit_warning};
 use k8s_openapi::ByteString;
@@ -37,6 +37,12 @@ const DIGEST_ANNOTATION: &str = "cluster.openmcp.cloud/webhooks-digest";
 const AKS_OPT_OUT_LABEL: &str = "admissions.enforcer/disabled";
 /// Name of both configurations.
 pub(crate) const NAME: &str = "allotment";
+/// The webhook for the kinds of disabled areas, and its Service, which does not exist. The API server's error quotes both.
+const DISABLED_WEBHOOK: &str = "feature-is-disabled.cluster.openmcp.cloud";
+const DISABLED_SERVICE: &str = "enable-the-feature-to-write";
+/// Matches callers who could not delete the configuration. It exempts the garbage collector and the namespace controller.
+const UNLESS_ADMINISTRATOR: &str = "!authorizer.group('admissionregistration.k8s.io')\
+    .resource('validatingwebhookconfigurations').name('allotment').check('delete').allowed()";
 const CLIENT_CONFIG: &str = "clientConfig";
 const TAMPERED_MESSAGE: &str = "repaired modified webhooks; writes of the platform's kinds may have bypassed admission";
 const DELETED_MESSAGE: &str =
@@ -110,6 +116,8 @@ pub(crate) struct Configurations<'a> {
     /// The PEM bundle of CAs that may sign the webhook certificates.
     pub(crate) bundle: &'a str,
     pub(crate) areas: &'a [Area],
+    /// The rules for the kinds that disabled areas have left behind.
+    pub(crate) disabled: &'a [RuleWithOperations],
     /// Whether the landscape was installed before, in which case a missing configuration was deleted.
     pub(crate) is_initialized: bool,
     /// Whether an earlier leader wrote the stored configurations. It may have had another version or other areas.
@@ -206,7 +214,22 @@ impl Configurations<'_> {
         };
         let mut webhooks = vec![webhook.clone()];
         webhooks.extend(self.areas.iter().flat_map(|area| (area.extra_webhooks)(&webhook)));
+        webhooks.extend((!self.disabled.is_empty()).then(|| self.rejecting(webhook)));
         ValidatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(webhooks) }
+    }
+
+    /// Returns a webhook that nothing serves, so that users cannot write the kinds of disabled areas.
+    fn rejecting(&self, template: ValidatingWebhook) -> ValidatingWebhook {
+        let (namespace, name) = (SYSTEM_NAMESPACE.to_owned(), DISABLED_SERVICE.to_owned());
+        let condition =
+            MatchCondition { name: "unless-administrator".to_owned(), expression: UNLESS_ADMINISTRATOR.to_owned() };
+        ValidatingWebhook {
+            name: DISABLED_WEBHOOK.to_owned(),
+            client_config: WebhookAddress::Service { namespace, name, port: 443 }.client_config(VALIDATE_PATH, ""),
+            rules: Some(self.disabled.to_vec()),
+            match_conditions: Some(vec![condition]),
+            ..template
+        }
     }
 
     fn metadata(&self) -> ObjectMeta {
@@ -241,9 +264,11 @@ fn mutated_platform_writes(areas: &[Area]) -> String {
 }
 
 /// Returns whether writes could have bypassed admission under the previous webhooks. Ignores the harmless changes of
-/// address and CA bundle that come with restarts and renewals.
+/// address and CA bundle that come with restarts and renewals, and [`DISABLED_WEBHOOK`], which follows the stored CRDs.
 fn was_tampered(before: &Value, desired: &Value) -> bool {
     let (Some(before), Some(desired)) = (before.as_array(), desired.as_array()) else { return before != desired };
+    let [before, desired] = [before, desired]
+        .map(|webhooks| webhooks.iter().filter(|webhook| webhook["name"] != DISABLED_WEBHOOK).collect::<Vec<_>>());
     let same = |(before, desired): (&Value, &Value)| {
         let mut before = before.clone();
         if reaches_only_platform(&before[CLIENT_CONFIG], &desired[CLIENT_CONFIG]) {
@@ -251,7 +276,7 @@ fn was_tampered(before: &Value, desired: &Value) -> bool {
         }
         before == *desired
     };
-    before.len() != desired.len() || !before.iter().zip(desired).all(same)
+    before.len() != desired.len() || !before.into_iter().zip(desired).all(same)
 }
 
 /// Returns whether the webhooks are as an earlier leader left them. Without a recorded digest, its rules are unknown,

@@ -1,18 +1,18 @@
 //! The control plane area in the running server. The simulation covers the controller's decisions.
 
-use allotment_api::controlplanes::{NestedControlPlane, names};
+use allotment_api::controlplanes::{NestedControlPlane, NestedEtcd, names};
 use allotment_machinery::yaml;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use k8s_openapi::api::rbac::v1::ClusterRole;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, CustomResourceExt, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::access::setup_access;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, external_only, wait_for,
-    wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, external_only, impersonate,
+    wait_for, wait_for_deletion,
 };
 
 const EXAMPLE: &str = include_str!("../../../../../examples/control-planes/demo.yaml");
@@ -89,9 +89,25 @@ async fn controllers_start_without_the_permissions_for_control_planes() {
     let first = rules.iter().position(|rule| rule.api_groups.iter().flatten().any(|group| group == names::GROUP));
     rules.truncate(first.expect("a rule for control planes"));
     roles.replace("allot-controllers", &PostParams::default(), &role).await.expect("the write succeeds");
+    // This CRD and its role remain from a time when the feature was enabled.
+    let mut crd = NestedEtcd::crd();
+    crd.annotations_mut().insert("cluster.openmcp.cloud/installed-by".to_owned(), "0.2.0".to_owned());
+    Api::all(admin.clone()).create(&PostParams::default(), &crd).await.expect("a CRD");
+    let rules = json!([{"apiGroups": [names::GROUP], "resources": ["nestedetcds"], "verbs": ["create"]}]);
+    create(&roles, json!({"metadata": {"name": "etcds"}, "rules": rules})).await;
+    let binding = json!({"metadata": {"name": "etcds"}, "subjects": [{"kind": "User", "name": "alice"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "etcds"}});
+    create(&Api::<ClusterRoleBinding>::all(admin.clone()), binding).await;
 
     let server = Server::start(&env).await;
     server.wait_for_log("nested control planes are disabled").await;
     setup_access(&admin, "team").await;
-    assert_eq!(code(Api::<NestedControlPlane>::all(admin).list(&ListParams::default()).await), 404);
+    assert_eq!(code(Api::<NestedControlPlane>::all(admin.clone()).list(&ListParams::default()).await), 404);
+
+    // Nothing admits the remaining kind, so only administrators can write it.
+    let alice = impersonate(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig"), "alice").await;
+    let etcd = NestedEtcd::new("etcd", Default::default());
+    let error = Api::namespaced(alice, "team").create(&PostParams::default(), &etcd).await.expect_err("a rejection");
+    assert!(error.to_string().contains("feature-is-disabled"), "{error}");
+    Api::namespaced(admin, "team").create(&PostParams::default(), &etcd).await.expect("the write succeeds");
 }
