@@ -58,6 +58,13 @@ pub(crate) struct Up {
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = namespace)]
     pub(crate) environment: String,
     #[command(flatten)]
+    pub(crate) server: ServerFlags<OidcFlags>,
+}
+
+/// The flags that `allot up` and `allot controllers` share. `Login` holds the flags for user login.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ServerFlags<Login: Args> {
+    #[command(flatten)]
     pub(crate) encryption: super::EncryptionFlags,
     #[command(flatten)]
     pub(crate) control_planes: ControlPlaneFlags,
@@ -66,7 +73,7 @@ pub(crate) struct Up {
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
     #[command(flatten)]
-    pub(crate) oidc: OidcFlags,
+    pub(crate) login: Login,
     #[command(flatten)]
     pub(crate) audit: AuditFlags,
     /// Make workloads in all logical clusters report ready, although nothing runs
@@ -76,6 +83,10 @@ pub(crate) struct Up {
     #[arg(long = "allow-webhook-address", value_name = "CIDR")]
     pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
 }
+
+/// The login flags of external mode, in which the external API server authenticates users.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct NoLogin {}
 
 /// Lifetimes and deadlines shared by `allot up` and `allot controllers`.
 #[derive(Clone, Copy, Debug, Args)]
@@ -137,21 +148,7 @@ pub(crate) struct Controllers {
     #[arg(long)]
     pub(crate) without_catalog: bool,
     #[command(flatten)]
-    pub(crate) encryption: super::EncryptionFlags,
-    #[command(flatten)]
-    pub(crate) control_planes: ControlPlaneFlags,
-    #[command(flatten)]
-    pub(crate) lifetimes: Lifetimes,
-    #[command(flatten)]
-    pub(crate) limits: limits::LimitFlags,
-    #[command(flatten)]
-    pub(crate) audit: AuditFlags,
-    /// Make workloads in all logical clusters report ready, although nothing runs
-    #[arg(long)]
-    pub(crate) simulate_rollouts: bool,
-    /// Let webhooks in logical clusters use loopback, link-local or this host's addresses in this range. Repeatable
-    #[arg(long = "allow-webhook-address", value_name = "CIDR")]
-    pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
+    pub(crate) server: ServerFlags<NoLogin>,
 }
 
 /// A reference to a port of a Kubernetes Service.

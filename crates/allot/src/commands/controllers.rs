@@ -25,10 +25,10 @@ const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 /// Runs one replica until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     check(&arguments)?;
-    let keyring = arguments.encryption.keyring_for(&arguments.data_dir)?;
+    let keyring = arguments.server.encryption.keyring_for(&arguments.data_dir)?;
     let pid_file = arguments.pid_file.clone();
     let rejections = client::Rejections::default();
-    let audit_log = arguments.audit.open(Some(&arguments.data_dir))?;
+    let audit_log = arguments.server.audit.open(Some(&arguments.data_dir))?;
     let options =
         options(client::connect_external(target, rejections.clone()).await?, rejections, keyring, audit_log, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
@@ -73,7 +73,7 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
 
 /// Validates the flags before anything starts.
 fn check(arguments: &Controllers) -> Result<(), Failure> {
-    check_lifetimes(arguments.lifetimes)?;
+    check_lifetimes(arguments.server.lifetimes)?;
     check_lease_duration(arguments.lease_duration)?;
     arguments.pid_file.as_ref().map_or(Ok(()), |path| check_output_path("--pid-file", path))
 }
@@ -107,7 +107,7 @@ fn options(
         data_dir: arguments.data_dir,
         keyring,
         listen: arguments.listen,
-        control_planes: arguments.control_planes,
+        control_planes: arguments.server.control_planes,
         url: arguments.url,
         webhook_listen: arguments.webhook_listen,
         webhook_address: service.or(url.map(WebhookAddress::Url)),
@@ -115,13 +115,13 @@ fn options(
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
         audit_log,
-        tenant_limits: arguments.limits.into(),
-        simulate_rollouts: arguments.simulate_rollouts,
-        webhook_allowed_addresses: arguments.webhook_allowed_addresses,
-        leaf_lifetime: arguments.lifetimes.leaf_lifetime,
+        tenant_limits: arguments.server.limits.into(),
+        simulate_rollouts: arguments.server.simulate_rollouts,
+        webhook_allowed_addresses: arguments.server.webhook_allowed_addresses,
+        leaf_lifetime: arguments.server.lifetimes.leaf_lifetime,
         settings: Settings {
-            access_token_lifetime: arguments.lifetimes.access_token_lifetime,
-            provisioning_deadline: arguments.lifetimes.provisioning_deadline,
+            access_token_lifetime: arguments.server.lifetimes.access_token_lifetime,
+            provisioning_deadline: arguments.server.lifetimes.provisioning_deadline,
             without_catalog: arguments.without_catalog,
         },
     }

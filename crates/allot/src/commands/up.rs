@@ -25,7 +25,7 @@ const MAX_LEAF_LIFETIME: Duration = Duration::from_secs(3650 * 24 * 3600);
 /// Runs the platform until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     let started = tokio::time::Instant::now();
-    check_lifetimes(arguments.lifetimes)?;
+    check_lifetimes(arguments.server.lifetimes)?;
     super::controllers::check_lease_duration(arguments.lease_duration)?;
     if arguments.provider_dir.is_some() && !arguments.etcd.etcd_servers.is_empty() {
         let message = "--provider-dir cannot be used with --etcd-servers, because provider processes keep their data \
@@ -47,20 +47,20 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         return super::local::detach(&daemon).await;
     }
     let stop = stop_signal()?;
-    let (oidc, audit_log) = (arguments.oidc.authenticator()?, arguments.audit.open(Some(&data_dir))?);
+    let (oidc, audit_log) = (arguments.server.login.authenticator()?, arguments.server.audit.open(Some(&data_dir))?);
     let options = Options {
-        keyring: arguments.encryption.keyring_for(&data_dir)?,
+        keyring: arguments.server.encryption.keyring_for(&data_dir)?,
         data_dir,
         listen: arguments.listen,
-        control_planes: arguments.control_planes,
-        access_token_lifetime: arguments.lifetimes.access_token_lifetime,
-        provisioning_deadline: arguments.lifetimes.provisioning_deadline,
+        control_planes: arguments.server.control_planes,
+        access_token_lifetime: arguments.server.lifetimes.access_token_lifetime,
+        provisioning_deadline: arguments.server.lifetimes.provisioning_deadline,
         oidc,
         audit_log,
-        tenant_limits: arguments.limits.into(),
-        simulate_rollouts: arguments.simulate_rollouts,
-        webhook_allowed_addresses: arguments.webhook_allowed_addresses,
-        leaf_lifetime: arguments.lifetimes.leaf_lifetime,
+        tenant_limits: arguments.server.limits.into(),
+        simulate_rollouts: arguments.server.simulate_rollouts,
+        webhook_allowed_addresses: arguments.server.webhook_allowed_addresses,
+        leaf_lifetime: arguments.server.lifetimes.leaf_lifetime,
         kubeconfig: target.kubeconfig.clone(),
         provider_dir: arguments.provider_dir,
         url: arguments.url,
