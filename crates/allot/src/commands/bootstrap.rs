@@ -87,25 +87,12 @@ fn options(arguments: &Bootstrap) -> Result<Options> {
     // The directory of `allot up` is not the default, because it could never be used again.
     let default = || paths::default_data_dir().map(|dir| dir.with_file_name("allot-bootstrap"));
     let data_dir = arguments.data_dir.clone().or_else(default);
+    let data_dir = std::path::absolute(data_dir.context("cannot find your home directory; pass --data-dir")?)?;
+    let defaults = Options::on_loopback(data_dir);
     Ok(Options {
-        data_dir: std::path::absolute(data_dir.context("cannot find your home directory; pass --data-dir")?)?,
-        listen: Some(([127, 0, 0, 1], 0).into()),
         control_planes: ControlPlaneFlags { assets: arguments.assets.clone(), ..ControlPlaneFlags::default() },
-        access_token_lifetime: Duration::from_secs(12 * 3600),
-        provisioning_deadline: Duration::from_secs(30 * 60).max(arguments.timeout),
-        leaf_lifetime: Duration::from_secs(90 * 24 * 3600),
-        tenant_limits: Default::default(),
-        simulate_rollouts: false,
-        webhook_allowed_addresses: Vec::new(),
-        kubeconfig: None,
-        provider_dir: None,
-        keyring: None,
-        oidc: None,
-        audit_log: None,
-        url: None,
-        etcd: Default::default(),
-        lease_duration: Duration::from_secs(10),
-        environment: "default".to_owned(),
+        provisioning_deadline: defaults.provisioning_deadline.max(arguments.timeout),
+        ..defaults
     })
 }
 

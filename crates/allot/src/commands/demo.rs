@@ -90,24 +90,10 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
     let start = Instant::now();
     let mut steps = Steps { last: start };
     let options = Options {
-        data_dir: dir.join("data"),
-        keyring: None,
-        listen: Some(([127, 0, 0, 1], 0).into()),
-        control_planes: Default::default(),
-        access_token_lifetime: Duration::from_secs(12 * 3600),
-        provisioning_deadline: Duration::from_secs(30 * 60),
-        oidc: None,
-        audit_log: None,
-        tenant_limits: Default::default(),
         simulate_rollouts: arguments.garden,
-        webhook_allowed_addresses: Vec::new(),
         leaf_lifetime: Duration::from_secs(24 * 3600),
-        kubeconfig: None,
-        provider_dir: None,
-        url: None,
-        etcd: Default::default(),
-        lease_duration: Duration::from_secs(10),
         environment: "demo".to_owned(),
+        ..Options::on_loopback(dir.join("data"))
     };
     let platform = Platform::start(options, failure_signal.clone()).await?;
     steps.done(&format!("platform ready at {}", platform.url()));

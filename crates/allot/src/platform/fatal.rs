@@ -92,26 +92,7 @@ mod tests {
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
-        let options = || Options {
-            data_dir: dir.join("data"),
-            keyring: None,
-            listen: Some(([127, 0, 0, 1], 0).into()),
-            control_planes: Default::default(),
-            access_token_lifetime: Duration::from_secs(3600),
-            provisioning_deadline: Duration::from_secs(60),
-            oidc: None,
-            audit_log: None,
-            tenant_limits: Default::default(),
-            simulate_rollouts: false,
-            webhook_allowed_addresses: Vec::new(),
-            leaf_lifetime: Duration::from_secs(3600),
-            kubeconfig: None,
-            provider_dir: None,
-            url: None,
-            etcd: Default::default(),
-            lease_duration: Duration::from_secs(10),
-            environment: "test".to_owned(),
-        };
+        let options = || Options::on_loopback(dir.join("data"));
         let failure_signal = FailureSignal::default();
         let platform = Platform::start(options(), failure_signal.clone())
             .await

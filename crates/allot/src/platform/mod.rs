@@ -100,6 +100,32 @@ pub(crate) struct Options {
     pub(crate) environment: String,
 }
 
+impl Options {
+    /// Returns the defaults of `allot up` for an embedded store in `data_dir`, except that any loopback port is used.
+    pub(crate) fn on_loopback(data_dir: PathBuf) -> Self {
+        Options {
+            data_dir,
+            keyring: None,
+            listen: Some(([127, 0, 0, 1], 0).into()),
+            control_planes: ControlPlaneFlags::default(),
+            access_token_lifetime: Duration::from_secs(12 * 3600),
+            provisioning_deadline: Duration::from_secs(30 * 60),
+            leaf_lifetime: Duration::from_secs(90 * 24 * 3600),
+            oidc: None,
+            audit_log: None,
+            tenant_limits: TenantLimits::default(),
+            simulate_rollouts: false,
+            webhook_allowed_addresses: Vec::new(),
+            kubeconfig: None,
+            provider_dir: None,
+            url: None,
+            etcd: EtcdFlags::default(),
+            lease_duration: Duration::from_secs(10),
+            environment: "default".to_owned(),
+        }
+    }
+}
+
 /// A running platform.
 pub(crate) struct Platform {
     dir: DataDir,
