@@ -4,7 +4,6 @@ pub(crate) mod external;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::time::Duration;
 
 use allotment_testkit::ports;
 use base64::Engine as _;
@@ -19,8 +18,8 @@ use crate::create_cluster::check_command;
 use crate::data_dir::content;
 use crate::etcd::EtcdCluster;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, embedded_only, impersonate,
-    retry_forbidden, wait_for,
+    Server, TestEnv, allot, client, client_from, client_with_token, code, create, embedded_only, eventually,
+    impersonate, retry_forbidden, wait_for,
 };
 
 const PASSWORD: &str = "correct horse battery staple";
@@ -57,17 +56,11 @@ impl Workload {
     /// Reads the Secret with the original kubeconfig, once the cluster is served.
     async fn read(&self) -> Result<Secret, kube::Error> {
         let secrets = Api::<Secret>::namespaced(client_from(&self.kubeconfig).await, "default");
-        let served = async {
-            loop {
-                match secrets.get("db").await {
-                    Err(kube::Error::Api(status)) if [404, 503].contains(&status.code) => {
-                        tokio::time::sleep(Duration::from_millis(20)).await;
-                    }
-                    response => break response,
-                }
-            }
-        };
-        tokio::time::timeout(TIMEOUT, served).await.expect("the cluster is served")
+        eventually(async || match secrets.get("db").await {
+            Err(kube::Error::Api(status)) if [404, 503].contains(&status.code) => Err(status.message),
+            response => Ok(response),
+        })
+        .await
     }
 
     /// Checks that the Secret is unchanged, and returns its resourceVersion.

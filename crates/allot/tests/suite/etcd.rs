@@ -6,14 +6,13 @@ use std::fs::File;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use allotment_pki::{CertificateAuthority, KeySource as _, Leaf, LeafUsage, RandomKeys};
 use allotment_testkit::ports;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 
-use crate::harness::TIMEOUT;
+use crate::harness::eventually;
 
 /// Certificate lifetime in seconds, which is longer than any test.
 const LIFETIME: i64 = 24 * 60 * 60;
@@ -83,15 +82,13 @@ impl EtcdCluster {
             Process::start(command, dir.path().join(format!("m{index}.log")))
         };
         let mut members: Vec<_> = (0..size).map(start).collect();
-        let listening = async {
-            for (member, [port, _]) in members.iter_mut().zip(&ports) {
-                while TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).await.is_err() {
-                    member.check();
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
-            }
-        };
-        tokio::time::timeout(TIMEOUT, listening).await.expect("etcd listens");
+        for (member, [port, _]) in members.iter_mut().zip(&ports) {
+            eventually(async || {
+                member.check();
+                TcpStream::connect((Ipv4Addr::LOCALHOST, *port)).await.map_err(|error| format!("etcd: {error}"))
+            })
+            .await;
+        }
         EtcdCluster { _members: members, urls, dir }
     }
 

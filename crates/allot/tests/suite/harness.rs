@@ -5,7 +5,7 @@
 //! `ALLOTMENT_KUBERNETES` is the directory with the Kubernetes binaries, which `cargo xtask assets` builds.
 
 use std::collections::BTreeSet;
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -384,6 +384,21 @@ where
 pub(crate) async fn create_namespace(client: &Client, name: &str) {
     let api = Api::<Namespace>::all(client.clone());
     create(&api, serde_json::json!({"metadata": {"name": name}})).await;
+}
+
+/// Polls until `check` succeeds and returns its value, or panics with its last error.
+pub(crate) async fn eventually<T, E: Display>(mut check: impl AsyncFnMut() -> Result<T, E>) -> T {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    let mut last_error = "the check did not finish".to_owned();
+    loop {
+        match tokio::time::timeout_at(deadline, check()).await {
+            Ok(Ok(value)) => return value,
+            Ok(Err(error)) => last_error = error.to_string(),
+            Err(_) => {}
+        }
+        assert!(tokio::time::Instant::now() < deadline, "timed out after {TIMEOUT:?}: {last_error}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 /// Waits until the object meets `condition`, and returns it.

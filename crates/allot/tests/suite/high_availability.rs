@@ -1,7 +1,6 @@
 //! Several replicas on one etcd, in both modes.
 
 use std::net::TcpListener;
-use std::time::Duration;
 
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_testkit::ports;
@@ -16,8 +15,8 @@ use crate::access::setup_access;
 use crate::controlplanes::logical::Plane;
 use crate::etcd::EtcdCluster;
 use crate::harness::{
-    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create, embedded_only,
-    external_only, is_external, wait_for_deletion,
+    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TestEnv, allot, client, client_from, code, create, embedded_only,
+    eventually, external_only, is_external, wait_for_deletion,
 };
 
 /// The host of the public URL, which no replica listens on.
@@ -76,12 +75,11 @@ async fn list(client: &Client) -> u16 {
 }
 
 async fn wait_for_code(client: &Client, expected: u16) {
-    let reached = async {
-        while list(client).await != expected {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, reached).await.unwrap_or_else(|_| panic!("the response never became {expected}"));
+    eventually(async || {
+        let found = list(client).await;
+        if found == expected { Ok(()) } else { Err(format!("the response is {found}, not {expected}")) }
+    })
+    .await;
 }
 
 /// Grants, uses and revokes access across two replicas. Then kills the leader and grants again.

@@ -10,7 +10,7 @@ use kube::api::DeleteParams;
 use serde_json::{Value, json};
 
 use crate::access::setup_access;
-use crate::harness::{Server, TIMEOUT, TestEnv, client, client_from, code, embedded_only};
+use crate::harness::{Server, TestEnv, client, client_from, code, embedded_only, eventually};
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/monitoring");
 const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.json");
@@ -43,13 +43,14 @@ async fn scrape(client: &Client) -> kube::Result<String> {
 
 /// Waits until the metrics contain each of `lines`, and returns them.
 async fn wait_for_lines(client: &Client, lines: &[&str]) -> String {
-    let started = tokio::time::Instant::now();
-    loop {
+    eventually(async || {
         let text = scrape(client).await.expect("metrics");
-        let Some(missing) = lines.iter().find(|line| !text.lines().any(|found| found == **line)) else { return text };
-        assert!(started.elapsed() < TIMEOUT, "expected {missing} in {text}");
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+        match lines.iter().find(|line| !text.lines().any(|found| found == **line)) {
+            Some(missing) => Err(format!("expected {missing} in {text}")),
+            None => Ok(text),
+        }
+    })
+    .await
 }
 
 /// Lints the metrics, and checks that they contain all that the dashboard, the rules and the guide name.
