@@ -7,7 +7,7 @@ use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_controllers::framework::{FailureSignal, Tasks};
 use allotment_controllers::{Controllers, Settings};
 use allotment_landscape::Landscape;
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
@@ -84,37 +84,31 @@ fn config_maps(client: &Client) -> Api<ConfigMap> {
 }
 
 /// The purpose for which a [`Platform`] starts.
+#[derive(Clone, Copy)]
 pub(super) enum Usage {
     /// The platform runs controllers for as long as it serves.
     Permanent,
-    /// The platform starts no controllers, and leaves here what they need.
-    Bootstrap(Option<Box<(Landscape, Settings)>>),
+    /// The platform runs controllers only until its landscape is frozen.
+    Bootstrap,
 }
 
 impl Usage {
     /// Rejects a moved directory before anything in it changes.
-    pub(super) fn check_dir(&self, dir: &DataDir) -> Result<(), Failure> {
+    pub(super) fn check_dir(self, dir: &DataDir) -> Result<(), Failure> {
         match self {
             Usage::Permanent => dir.check_not_moved(),
-            Usage::Bootstrap(_) => Ok(()),
+            Usage::Bootstrap => Ok(()),
         }
     }
 
     /// Enforces the record of a move. Call it before the server accepts connections.
-    pub(super) async fn check_record(&self, landscape: &Landscape, dir: &DataDir) -> Result<(), Failure> {
+    pub(super) async fn check_record(self, landscape: &Landscape, dir: &DataDir) -> Result<(), Failure> {
         match (self, Record::read(landscape.client()).await?) {
             (Usage::Permanent, Some(record)) => record.check_can_run(dir)?,
-            (Usage::Bootstrap(_), Some(record)) if record.state != State::Preparing => landscape.freeze(),
+            (Usage::Bootstrap, Some(record)) if record.state != State::Preparing => landscape.freeze(),
             _ => {}
         }
         Ok(())
-    }
-
-    pub(super) async fn run_controllers(&mut self, landscape: Landscape, tasks: &Tasks, settings: Settings) {
-        match self {
-            Usage::Permanent => landscape.supervise_controllers(tasks, settings).await,
-            Usage::Bootstrap(parts) => *parts = Some(Box::new((landscape, settings))),
-        }
     }
 }
 
@@ -129,10 +123,10 @@ pub(crate) struct BootstrapServer {
 impl BootstrapServer {
     /// Starts the API server. It is frozen if the record says so.
     pub(crate) async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
-        let mut usage = Usage::Bootstrap(None);
-        let platform = Platform::start_for(&mut usage, options, failure_signal.clone()).await?;
-        let Usage::Bootstrap(Some(parts)) = usage else { return Err(anyhow!("the server did not start").into()) };
-        let (landscape, settings) = *parts;
+        let settings = options.settings();
+        let (platform, landscape, credentials) =
+            Platform::serve(Usage::Bootstrap, options, failure_signal.clone()).await?;
+        credentials.publish(&platform.tasks)?;
         Ok(BootstrapServer { platform, landscape, settings, controllers: Tasks::with_failure_signal(failure_signal) })
     }
 

@@ -124,6 +124,14 @@ impl Options {
             environment: "default".to_owned(),
         }
     }
+
+    fn settings(&self) -> Settings {
+        Settings {
+            access_token_lifetime: self.access_token_lifetime,
+            provisioning_deadline: self.provisioning_deadline,
+            without_catalog: false,
+        }
+    }
 }
 
 /// A running platform.
@@ -144,10 +152,24 @@ impl Platform {
     ///
     /// `failure_signal` is triggered if an essential task fails, including during startup.
     pub(crate) async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
-        Platform::start_for(&mut Usage::Permanent, options, failure_signal).await
+        let (settings, timing) = (options.settings(), LeaseTiming::new(options.lease_duration));
+        let (platform, landscape, credentials) = Platform::serve(Usage::Permanent, options, failure_signal).await?;
+        if platform.is_replica() {
+            landscape.run_replica(&platform.election, settings, replica::lease_identity(&system_env()), timing).await;
+        } else {
+            landscape.supervise_controllers(&platform.tasks, settings).await;
+        }
+        credentials.publish(&platform.tasks)?;
+        Ok(platform)
     }
 
-    async fn start_for(usage: &mut Usage, options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
+    /// Serves the API and installs the platform's objects. The caller starts the controllers and publishes the
+    /// credentials.
+    async fn serve(
+        usage: Usage,
+        options: Options,
+        failure_signal: FailureSignal,
+    ) -> Result<(Self, Landscape, Credentials), Failure> {
         let definitions = tokio::task::spawn_blocking(Definitions::generate);
         if let Some(path) = &options.kubeconfig {
             outputs::check_kubeconfig(path)?;
@@ -179,12 +201,12 @@ impl Platform {
         let url = if options.url.is_some() || address.ip().is_unspecified() { public_url.clone() } else { own_url };
         let names = certificates::server_names(&public_url, address);
         let issuer = Issuer::new(&identity.authority, &names, options.leaf_lifetime);
-        let (serving, admin) = (issuer.serving(now)?, issuer.admin(now)?);
+        let serving = issuer.serving(now)?;
         let root_ca_pem: Arc<str> = identity.authority.certificate().to_pem().into();
 
         let config = Config {
             store: store.store(),
-            seams: env.clone(),
+            seams: env,
             keys: Arc::new(RandomKeys),
             authority: identity.authority.clone(),
             service_account_key: identity.service_account_key.clone(),
@@ -230,38 +252,12 @@ impl Platform {
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
         let definitions = definitions.await.context("cannot generate the CRDs")?;
         landscape.ensure_with(definitions).await.map_err(anyhow::Error::from)?;
-        let settings = Settings {
-            access_token_lifetime: options.access_token_lifetime,
-            provisioning_deadline: options.provisioning_deadline,
-            without_catalog: false,
-        };
-        let election = Tasks::with_failure_signal(failure_signal);
-        if uses_etcd {
-            let timing = LeaseTiming::new(options.lease_duration);
-            landscape.run_replica(&election, settings, replica::lease_identity(&env), timing).await;
-        } else {
-            usage.run_controllers(landscape, &tasks, settings).await;
-        }
 
-        let default_path = dir.kubeconfig();
-        let paths: Vec<PathBuf> =
-            [Some(default_path.clone()), options.kubeconfig.clone()].into_iter().flatten().collect();
-        let text = kubeconfig(&url, &root_ca_pem, admin);
-        for path in &paths {
-            let Err(error) = write_private(path, text.as_bytes()) else { continue };
-            if outputs::can_reuse_kubeconfig(path, &error, &url, &root_ca_pem, now.as_second()) {
-                // Start anyway, so that the data stays readable on a full disk.
-                warn!(path = %path.display(), %error, "failed to rewrite the kubeconfig, keeping the existing one");
-                continue;
-            }
-            let message = format!("cannot write the kubeconfig {}: {error}", path.display());
-            return Err(Failure::new(Code::Failed, message));
-        }
-        let kubeconfigs = AdminKubeconfigs { issuer: issuer.clone(), url: url.clone(), root_ca_pem, paths };
-        let write = move |now| std::future::ready(kubeconfigs.write(now));
-        tasks.spawn(certificates::renew(issuer, certificates, env, now, write));
-        let kubeconfig = options.kubeconfig.unwrap_or(default_path);
-        Ok(Platform { dir, kubeconfig, address, url, server, store, tasks, election })
+        let paths = [Some(dir.kubeconfig()), options.kubeconfig.clone()].into_iter().flatten().collect();
+        let credentials = Credentials { issuer, certificates, issued_at: now, url: url.clone(), root_ca_pem, paths };
+        let kubeconfig = options.kubeconfig.unwrap_or_else(|| dir.kubeconfig());
+        let election = Tasks::with_failure_signal(failure_signal);
+        Ok((Platform { dir, kubeconfig, address, url, server, store, tasks, election }, landscape, credentials))
     }
 
     /// Returns the path of the admin kubeconfig.
@@ -309,17 +305,39 @@ async fn claim(dir: &DataDir, options: &Options) -> Result<Claimed, Failure> {
     Claimed::embedded(dir, opened, existing, options.url.clone())
 }
 
-/// The admin kubeconfig files, which are rewritten on certificate renewal.
-struct AdminKubeconfigs {
+/// The serving certificate and the admin kubeconfig files, which are renewed together.
+struct Credentials {
     issuer: Issuer,
+    certificates: Arc<ServingCertificates>,
+    issued_at: jiff::Timestamp,
     url: String,
     root_ca_pem: Arc<str>,
     paths: Vec<PathBuf>,
 }
 
-impl AdminKubeconfigs {
+impl Credentials {
+    /// Writes the kubeconfigs, and starts the renewal in `tasks`.
+    fn publish(self, tasks: &Tasks) -> Result<(), Failure> {
+        let Credentials { url, root_ca_pem, issued_at, .. } = &self;
+        let text = kubeconfig(url, root_ca_pem, self.issuer.admin(*issued_at)?);
+        for path in &self.paths {
+            let Err(error) = write_private(path, text.as_bytes()) else { continue };
+            if outputs::can_reuse_kubeconfig(path, &error, url, root_ca_pem, issued_at.as_second()) {
+                // Start anyway, so that the data stays readable on a full disk.
+                warn!(path = %path.display(), %error, "failed to rewrite the kubeconfig, keeping the existing one");
+                continue;
+            }
+            let message = format!("cannot write the kubeconfig {}: {error}", path.display());
+            return Err(Failure::new(Code::Failed, message));
+        }
+        let (issuer, serving, issued_at) = (self.issuer.clone(), self.certificates.clone(), self.issued_at);
+        let rewrite = move |now| std::future::ready(self.rewrite(now));
+        tasks.spawn(certificates::renew(issuer, serving, system_env(), issued_at, rewrite));
+        Ok(())
+    }
+
     /// Rewrites the files with a new certificate. Fails rather than overwrite a file that the user has replaced.
-    fn write(&self, now: jiff::Timestamp) -> anyhow::Result<()> {
+    fn rewrite(&self, now: jiff::Timestamp) -> anyhow::Result<()> {
         let text = kubeconfig(&self.url, &self.root_ca_pem, self.issuer.admin(now)?);
         for path in &self.paths {
             outputs::check_kubeconfig(path).map_err(|failure| failure.error)?;
