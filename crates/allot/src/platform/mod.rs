@@ -220,7 +220,8 @@ impl Platform {
         server.start_event_expiry();
         let listen = (!uses_etcd).then_some(address);
         let saved = shared_identity::SharedIdentity { identity, url: public_url, listen, platform: None };
-        server.serve_backups(transfer::identity_object(&saved)?, options.keyring.clone());
+        let identity_object = move || transfer::identity_object(&saved).map_err(|error| format!("{error:#}"));
+        server.serve_backups(identity_object, options.keyring.clone());
         server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
 
         let tasks = Tasks::with_failure_signal(failure_signal.clone());
