@@ -163,14 +163,14 @@ impl Landscape {
     /// # Errors
     /// Fails if a request to the API server fails.
     pub async fn ensure(&self) -> Result<(), LandscapeError> {
-        self.ensure_with(Definitions::generate()).await
+        self.ensure_with(async { Definitions::generate() }).await
     }
 
-    /// Like [`Landscape::ensure`], with CRDs that were generated in advance.
+    /// Like [`Landscape::ensure`], with CRDs that are generated elsewhere. Only their installation waits for them.
     ///
     /// # Errors
     /// Fails if a request to the API server fails.
-    pub async fn ensure_with(&self, definitions: Definitions) -> Result<(), LandscapeError> {
+    pub async fn ensure_with(&self, definitions: impl Future<Output = Definitions>) -> Result<(), LandscapeError> {
         // Replicas that start together install one after the other.
         let _lock = match self.server().store().lock("install", LockMode::Exclusive).await {
             Ok(lock) => Some(lock),

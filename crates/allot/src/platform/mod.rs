@@ -251,7 +251,8 @@ impl Platform {
         landscape.clusters().set_serving_certificates(certificates.clone());
         landscape.clusters().serve_shared_clusters();
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
-        let definitions = definitions.await.context("cannot generate the CRDs")?;
+        // If the other thread panicked, repeating its work reports the cause.
+        let definitions = async { definitions.await.unwrap_or_else(|_| Definitions::generate()) };
         landscape.ensure_with(definitions).await.map_err(anyhow::Error::from)?;
 
         let paths = [Some(dir.kubeconfig()), options.kubeconfig.clone()].into_iter().flatten().collect();

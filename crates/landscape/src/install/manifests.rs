@@ -43,18 +43,17 @@ impl<'a> Installer<'a> {
         Installer { foreign_log: Some(throttle), ..self }
     }
 
-    /// Installs everything that is missing. `definitions` must be those of the installer's areas.
-    pub(crate) async fn ensure(&self, definitions: Definitions) -> Result<(), LandscapeError> {
-        futures::future::try_join3(self.namespaces(), self.ensure_crds(definitions), self.roles()).await?;
+    /// Installs everything that is missing. `definitions` must yield those of the installer's areas.
+    pub(crate) async fn ensure(&self, definitions: impl Future<Output = Definitions>) -> Result<(), LandscapeError> {
+        let crds = async { self.ensure_crds(definitions.await).await };
+        futures::future::try_join3(self.namespaces(), crds, self.roles()).await?;
         self.defaults().await
     }
 
-    /// Applies the roles of all areas.
+    /// Applies the roles of all areas. Concurrent writes share their disk syncs and the aggregation of roles.
     pub(crate) async fn roles(&self) -> Result<(), LandscapeError> {
-        for area in self.areas {
-            roles::apply(&self.client, self.manager, (area.roles)()).await?;
-        }
-        Ok(())
+        let areas = self.areas.iter().map(|area| roles::apply(&self.client, self.manager, (area.roles)()));
+        try_join_all(areas).await.map(drop)
     }
 
     /// Creates the platform's namespaces.
