@@ -12,7 +12,7 @@ use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::harness::{TestEnv, client, run, wait_for};
+use crate::harness::{TestEnv, client, eventually, run, wait_for};
 
 pub(crate) struct Garden {
     pub(crate) admin: Client,
@@ -119,16 +119,4 @@ pub(super) async fn admin_kubeconfig(shoots: &Api<Shoot>) -> String {
     let response = eventually(async || request_kubeconfig(shoots, "web", 600).await).await;
     let bytes: ByteString = serde_json::from_value(response["status"]["kubeconfig"].clone()).expect("base64");
     String::from_utf8(bytes.0).expect("text")
-}
-
-/// Retries a call until it succeeds, for example while a restarted server loads its control planes.
-pub(super) async fn eventually<T>(call: impl AsyncFn() -> kube::Result<T>) -> T {
-    let started = tokio::time::Instant::now();
-    loop {
-        match call().await {
-            Ok(value) => return value,
-            Err(error) => assert!(started.elapsed() < crate::harness::TIMEOUT, "{error}"),
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
 }

@@ -12,10 +12,11 @@ use kube::config::Kubeconfig;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 
-use super::fixture::{Garden, admin_kubeconfig, condition, eventually, migrate, secret_text, wait_until_on};
+use super::fixture::{Garden, admin_kubeconfig, condition, migrate, secret_text, wait_until_on};
 use crate::access::is_granted;
 use crate::harness::{
-    Server, TestEnv, client, client_from, client_with_token, code, create, embedded_only, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, client_with_token, code, create, embedded_only, eventually, wait_for,
+    wait_for_deletion,
 };
 
 /// The UIDs of the ConfigMaps whose creation was acknowledged, by name.

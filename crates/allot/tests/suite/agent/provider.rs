@@ -8,11 +8,11 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::fixture::{
-    Garden, apply, condition, eventually, example, migrate, secret_text, store_kubeconfig, wait_until_on,
-};
+use super::fixture::{Garden, apply, condition, example, migrate, secret_text, store_kubeconfig, wait_until_on};
 use crate::access::is_granted;
-use crate::harness::{Server, TestEnv, allot, client, client_from, create, embedded_only, wait_for, wait_for_deletion};
+use crate::harness::{
+    Server, TestEnv, allot, client, client_from, create, embedded_only, eventually, wait_for, wait_for_deletion,
+};
 
 #[tokio::test]
 async fn cluster_follows_its_shoot_in_the_own_garden() {

@@ -10,12 +10,11 @@ use kube::api::Patch;
 use serde_json::json;
 
 use super::fixture::{
-    Garden, admin_kubeconfig, apply, condition, eventually, example, migrate, request_kubeconfig, store_kubeconfig,
-    wait_until_on,
+    Garden, admin_kubeconfig, apply, condition, example, migrate, request_kubeconfig, store_kubeconfig, wait_until_on,
 };
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, embedded_only, impersonate, retry_forbidden, wait_for,
-    wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, embedded_only, eventually, impersonate, retry_forbidden,
+    wait_for, wait_for_deletion,
 };
 
 #[tokio::test]
