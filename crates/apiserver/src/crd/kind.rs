@@ -102,6 +102,8 @@ impl Strategy for CustomStrategy {
     }
 
     fn prepare(&self, operation: Operation<'_>, object: &mut Map) {
+        // A schema can preserve unknown fields, but only `to_stored` may set this one.
+        object.remove(STORED_VERSION);
         if !self.has_status_subresource(object) {
             return;
         }

@@ -169,3 +169,23 @@ async fn a_broken_webhook_blocks_only_conversions() {
     fixture.delete(&crd).await;
     fixture.wait_for(&crd, |response| response.code == 404).await;
 }
+
+#[tokio::test]
+async fn a_client_cannot_set_the_stored_version() {
+    let (fixture, server) = single_version().await;
+    let forged = |name: &str| with(widget("v1", name, json!({"size": 1})), json!({"$storedVersion": "v9"}));
+    for (method, path, name) in [
+        ("POST", V1.to_owned(), "created"),
+        ("PATCH", format!("{V1}/applied?fieldManager=test"), "applied"),
+        ("PATCH", format!("{V1}/old"), "old"),
+    ] {
+        let response = fixture.client(method, &path, &forged(name)).await;
+        assert!(response.code < 300 && response.body.get("$storedVersion").is_none(), "{}", response.body);
+    }
+    set_webhook(&fixture, &server, "/convert").await;
+    fixture.wait_for(V2, |response| response.code != 404).await;
+    for name in ["created", "applied", "old"] {
+        let response = fixture.get(&format!("{V2}/{name}")).await;
+        assert_eq!(response.body.get("spec"), Some(&json!({"length": 1})), "{}", response.body);
+    }
+}
