@@ -1,6 +1,7 @@
 //! The delete handlers. An object with finalizers is marked as terminating; any other is removed immediately.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
@@ -8,6 +9,7 @@ use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_store::{Entry, Expect};
 use bytes::Bytes;
+use tokio::time::{Instant, timeout_at};
 
 use super::admission::Admission;
 use super::list::{self, Predicate};
@@ -21,6 +23,9 @@ use crate::registry::RegisteredResource;
 use crate::server::{AdmissionOperation, Context};
 use crate::status::{ApiError, ErrorSubject};
 
+/// The time that deleting a collection may take. It equals kube-apiserver's request timeout.
+const COLLECTION_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Handles a DELETE on an object.
 pub(super) async fn delete(call: &Call<'_>) -> Result<Output, ApiError> {
     let Call { cx, resource, .. } = call;
@@ -28,7 +33,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<Output, ApiError> {
     warn_about_orphans(call, &options);
     let key = store::request_key(call)?;
     let current = store::get(cx, resource, &key).await?;
-    let deleted = delete_object(cx, resource, current, &options).await?;
+    let deleted = delete_object(cx, resource, current, &options, None).await?;
     Ok(match deleted {
         Deleted::Removed { uid, body } if !resource.kind.strategy.delete_answers_object() => {
             let _ = body;
@@ -48,9 +53,13 @@ pub(super) async fn delete_collection(call: &Call<'_>) -> Result<Output, ApiErro
     let predicate = Predicate::new(resource, &list_options)?;
     let options = options(call)?;
     warn_about_orphans(call, &options);
+    let deadline = Instant::now() + COLLECTION_TIMEOUT;
     let page = list::page(call, &list_options, &predicate).await?;
     for entry in &page.entries {
-        match delete_object(cx, resource, Arc::clone(entry), &options).await {
+        if Instant::now() >= deadline {
+            return Err(collection_timed_out());
+        }
+        match delete_object(cx, resource, Arc::clone(entry), &options, Some(deadline)).await {
             Ok(_) => {}
             // A concurrent request deleted it.
             Err(error) if error.code == 404 => {}
@@ -58,6 +67,12 @@ pub(super) async fn delete_collection(call: &Call<'_>) -> Result<Output, ApiErro
         }
     }
     Ok(Output::List(page))
+}
+
+fn collection_timed_out() -> ApiError {
+    let seconds = COLLECTION_TIMEOUT.as_secs();
+    let message = format!("Timeout: the collection was not deleted within {seconds}s; repeat the request to continue");
+    ApiError::new(504, "Timeout", message)
 }
 
 /// Warns if the request has no propagation policy and the kind orphans its dependents by default.
@@ -101,12 +116,14 @@ pub(super) enum Deleted {
     Terminating { body: Bytes },
 }
 
-/// Deletes one object, or marks it as terminating if it has finalizers.
+/// Deletes one object, or marks it as terminating if it has finalizers. The `deadline` of its collection interrupts
+/// webhooks and policies, but never a write.
 async fn delete_object(
     cx: &Context,
     resource: &RegisteredResource,
     mut current: Arc<Entry>,
     options: &DeleteOptions,
+    deadline: Option<Instant>,
 ) -> Result<Deleted, ApiError> {
     let key = current.key(&cx.tenant.tenant);
     let mut attempts = 0..MAX_ATTEMPTS;
@@ -120,7 +137,11 @@ async fn delete_object(
         let operation = AdmissionOperation::Delete;
         let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
         let old = Value::Object(old);
-        dynamic_admission::admit_deletion(&admission, &old, options).await?;
+        let admitted = dynamic_admission::admit_deletion(&admission, &old, options);
+        match deadline {
+            Some(deadline) => timeout_at(deadline, admitted).await.map_err(|_| collection_timed_out())??,
+            None => admitted.await?,
+        }
         let locks = admission.lock_for_delete(&old).await?;
         if admission.is_stale(&locks, &current).await? {
             current = store::get(cx, resource, &key).await?;
@@ -147,7 +168,7 @@ pub(crate) async fn delete_entry(
 ) -> Result<(), ApiError> {
     let resource_version = Some(current.revision.to_string());
     let options = DeleteOptions { propagation, resource_version, ..DeleteOptions::default() };
-    delete_object(cx, resource, current, &options).await.map(|_| ())
+    delete_object(cx, resource, current, &options, None).await.map(|_| ())
 }
 
 /// Deletes an evicted Pod, provided that it has not changed since `current`.
@@ -159,7 +180,7 @@ pub(super) async fn delete_evicted(
 ) -> Result<(), ApiError> {
     let resource_version = Some(current.revision.to_string());
     let options = DeleteOptions { resource_version, ..options.clone() };
-    delete_object(cx, resource, current, &options).await.map(|_| ())
+    delete_object(cx, resource, current, &options, None).await.map(|_| ())
 }
 
 pub(super) fn check_preconditions(

@@ -192,6 +192,37 @@ async fn a_shutdown_does_not_skip_a_webhook_that_fails_open() {
 }
 
 #[tokio::test]
+async fn deleting_a_collection_has_one_deadline() {
+    let (fixture, server) = start().await;
+    for name in ["a", "b", "c"] {
+        fixture.create(CONFIG_MAPS, config_map(name)).await;
+    }
+    configure(&fixture, &server, "validating", &[("/hang", json!({"failurePolicy": "Ignore"}))]).await;
+    // The first call exceeds the webhook's 30 seconds. The deadline passes while the second one still has time.
+    let clock = async {
+        for seconds in [45, 16] {
+            while server.take_requests().is_empty() {
+                tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+            }
+            tokio::time::pause();
+            tokio::time::advance(std::time::Duration::from_secs(seconds)).await;
+            tokio::time::resume();
+        }
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        biased;
+        response = fixture.client("DELETE", CONFIG_MAPS, &Value::Null) => {
+            assert_fails(&response, 504, "the collection was not deleted within 60s");
+        }
+        () = clock => {}
+    }
+    for (name, code) in [("a", 404), ("b", 200), ("c", 200)] {
+        assert_eq!(fixture.get(&format!("{CONFIG_MAPS}/{name}")).await.code, code, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn the_path_of_a_url_is_cleaned() {
     let (fixture, server) = start().await;
     configure(&fixture, &server, "validating", &[("//a/.././deny/", json!({"name": "deny.example.com"}))]).await;
