@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::commands::check;
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge, MergeStatus};
 use crate::garden::{Garden, User, binding, builtin, items, manifest, shoot};
-use crate::harness::{Server, TIMEOUT, TestEnv, allot, run};
+use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, is_external, run};
 
 const PROTECTED: &str = "seed.gardener.cloud/protected";
 
@@ -24,7 +24,7 @@ struct Scenario<'a> {
 #[tokio::test]
 async fn shoots_follow_bindings_taints_and_capacity() {
     let env = TestEnv::new();
-    let _server = Server::start(&env).await;
+    let server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
     let scenario = Scenario { env: &env, ada: garden.user("ada").await, bob: garden.user("bob").await, garden };
     scenario.shoots_from_before_the_first_seed_keep_working().await;
@@ -37,6 +37,10 @@ async fn shoots_follow_bindings_taints_and_capacity() {
     scenario.concurrent_binds_stay_within_capacity().await;
     scenario.strategy_changes_without_a_restart().await;
     scenario.seed_outlives_its_shoots().await;
+    if is_external() {
+        server.kill();
+        scenario.reservations_need_no_review().await;
+    }
 }
 
 impl Scenario<'_> {
@@ -253,6 +257,15 @@ impl Scenario<'_> {
         self.bob.cannot(Create, &pinned("garden-lab/s", "spare"), &["is being deleted"]).await;
         self.bob.can(Delete, &shoot("garden-lab/remote", "us")).await;
         operator.wait_for(&spare, Value::is_null).await;
+    }
+
+    /// Checks, while no webhook is served, that the write of a reservation cannot wait for the review that makes it.
+    async fn reservations_need_no_review(&self) {
+        let platform = User(client(&self.env.controller_kubeconfig()).await);
+        let annotate = || Merge(json!({"metadata": {"annotations": {"example.com/note": "x"}}}));
+        platform.can(annotate(), &seed("far")).await;
+        platform.cannot(annotate(), &manifest("Project", "lab", json!({})), &["failed calling webhook"]).await;
+        self.garden.admin.cannot(annotate(), &seed("shared"), &["failed calling webhook"]).await;
     }
 
     /// Waits until the Seed `far` has three Shoots, checks that it has no more, and returns them.

@@ -47,6 +47,11 @@ const CLIENT_CONFIG: &str = "clientConfig";
 const TAMPERED_MESSAGE: &str = "repaired modified webhooks; writes of the platform's kinds may have bypassed admission";
 const DELETED_MESSAGE: &str =
     "recreated the deleted configuration; writes of the platform's kinds may have bypassed admission";
+/// CEL expression for the platform's own writes that need validation.
+///
+/// Seeds are exempt, because the review of a Shoot writes its reservation there. If that write needed a review too,
+/// concurrent Shoots would occupy all review slots and wait for it until they time out. No rule restricts these writes.
+const VALIDATED_PLATFORM_WRITES: &str = "!has(request.subResource) && request.resource.resource != 'seeds'";
 /// Webhook timeout. Lookups may use up to half of it.
 const TIMEOUT_SECS: i32 = 10;
 
@@ -202,7 +207,7 @@ impl Configurations<'_> {
             name: format!("validate.{GROUP}"),
             client_config: self.address.client_config(VALIDATE_PATH, self.bundle),
             rules: Some(rules),
-            match_conditions: Some(vec![self.unless_platform("!has(request.subResource)")]),
+            match_conditions: Some(vec![self.unless_platform(VALIDATED_PLATFORM_WRITES)]),
             failure_policy: Some("Fail".to_owned()),
             match_policy: Some("Equivalent".to_owned()),
             namespace_selector: Some(LabelSelector::default()),
