@@ -138,6 +138,10 @@ impl Tenants for LogicalTenants {
         Ok(())
     }
 
+    async fn is_absent(&self, id: &str) -> Result<bool, TenantError> {
+        Ok(!self.has_storage(id).await?)
+    }
+
     fn served_clusters(&self) -> Vec<ObjectKey> {
         self.index.clusters()
     }

@@ -1,14 +1,15 @@
 //! Deletion order, deletion of Clusters that are in use, and forced deletion.
 
+use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
-use k8s_openapi::api::core::v1::{Event, Namespace};
+use k8s_openapi::api::core::v1::{Event, Namespace, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use crate::access::setup_access;
-use crate::harness::{Server, TestEnv, client, client_from, code, wait_for, wait_for_deletion};
+use crate::harness::{Server, TestEnv, client, client_from, code, create, wait_for, wait_for_deletion};
 
 /// Returns the API and name of the Cluster assigned to a request.
 async fn cluster_of(admin: &Client, namespace: &str, request: &str) -> (Api<Cluster>, String) {
@@ -46,6 +47,45 @@ async fn terminating_cluster_serves_tenants_across_restart() {
     wait_for_deletion(&clusters, &name).await;
     let response = code(namespaces.list(&ListParams::default()).await);
     assert!([401, 404].contains(&response), "the token outlived its Cluster: {response}");
+}
+
+#[tokio::test]
+async fn restart_removes_a_record_without_cluster_or_data() {
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    setup_access(&admin, "n").await;
+    let (clusters, name) = cluster_of(&admin, "n", "r").await;
+    let record_name = |uid: &str| {
+        let hash = allotment_pki::sha256(uid.as_bytes());
+        format!("c-{:016x}", u64::from_be_bytes(hash[..8].try_into().expect("eight bytes")))
+    };
+    let secrets = Api::<Secret>::namespaced(admin, PLANES_NAMESPACE);
+    let live = record_name(&clusters.get(&name).await.expect("the Cluster").uid().expect("a UID"));
+    let original = secrets.get(&live).await.expect("the record");
+
+    // All three belong to earlier Clusters of the same name. The stray one is listed last, so it is removed last.
+    let mut uids = ["a", "b", "c"];
+    uids.sort_by_key(|uid| record_name(uid));
+    let [with_data, in_other_store, stray] = uids;
+    for (uid, changes) in [
+        (with_data, json!({})),
+        (in_other_store, json!({"tenant": "unknown", "home": "other"})),
+        (stray, json!({"tenant": "unknown"})),
+    ] {
+        let mut labels = original.labels().clone();
+        labels.insert(CLUSTER_UID.to_owned(), uid.to_owned());
+        let metadata = json!({"name": record_name(uid), "labels": labels, "annotations": original.annotations()});
+        create(&secrets, json!({"metadata": metadata, "data": original.data, "stringData": changes})).await;
+    }
+    server.kill();
+
+    let _server = Server::start(&env).await;
+    let secrets = Api::<Secret>::namespaced(client(&env.kubeconfig()).await, PLANES_NAMESPACE);
+    wait_for_deletion(&secrets, &record_name(stray)).await;
+    for kept in [live, record_name(with_data), record_name(in_other_store)] {
+        assert_eq!(code(secrets.get(&kept).await), 200, "{kept}");
+    }
 }
 
 /// Returns the only Event with this reason. Forced deletion emits it before the object disappears.

@@ -3,7 +3,9 @@
 mod cleanup;
 mod lifecycle;
 mod provisioning;
+mod stray_records;
 
 pub(crate) use cleanup::CleanupController;
 pub(crate) use lifecycle::LifecycleController;
 pub(crate) use provisioning::ProvisioningController;
+pub(crate) use stray_records::remove_stray_records;

@@ -6,10 +6,14 @@ use std::fmt::Debug;
 
 use allotment_api::requests::Cluster;
 use allotment_core::metadata::is_forced;
+use allotment_core::write::ObjectKey;
 use kube::{Resource, ResourceExt};
 
 use crate::cache::Config;
 use crate::moved::cluster_id;
+
+/// A test of whether the Cluster with this key and UID has the provider's finalizer, according to the cache.
+pub type IsManaged<'a> = dyn Fn(&ObjectKey, &str) -> bool + Sync + 'a;
 
 /// Minimum token lifetime that kube-apiserver accepts in a TokenRequest.
 const MIN_TOKEN_LIFETIME_SECS: i64 = 600;

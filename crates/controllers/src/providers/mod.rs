@@ -23,7 +23,7 @@ pub use allotment_core::providers::{Health, Readiness, Removal};
 use async_trait::async_trait;
 
 pub use crate::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
-pub use crate::contract::{AdminAccess, ClusterContext, Endpoint};
+pub use crate::contract::{AdminAccess, ClusterContext, Endpoint, IsManaged};
 pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
 use crate::framework::ObjectKey;
@@ -208,6 +208,12 @@ pub trait Provider: Debug + Send + Sync + 'static {
     /// Stops serving clusters whose Cluster object disappeared without a call to [`Provider::remove`], and keeps their
     /// data. `uid` belongs to the Cluster that has this key now, if any. Called on every reconcile, so it must be cheap.
     async fn stop_orphans(&self, _cluster: &ObjectKey, _uid: Option<&str>) {}
+
+    /// Deletes the records that an interrupted [`Provider::ensure`] left for Clusters that no longer exist. Called after
+    /// each start until it succeeds. It must not touch the records of managed Clusters, which are being reconciled.
+    async fn remove_stray_records(&self, _is_managed: &IsManaged<'_>) -> Result<(), ProviderError> {
+        Ok(())
+    }
 
     /// Returns whether the clusters enforce name prefixes themselves. If not, the platform installs an admission policy
     /// before it grants access to a shared Cluster.

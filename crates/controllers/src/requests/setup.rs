@@ -15,7 +15,7 @@ use super::scheduler::{Scheduler, SchedulingLock};
 use super::spares::SparesController;
 use crate::access::AccessController;
 use crate::cache::{AccessSecret, RequestsCache, State};
-use crate::clusters::{CleanupController, LifecycleController, ProvisioningController};
+use crate::clusters::{CleanupController, LifecycleController, ProvisioningController, remove_stray_records};
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};
 use crate::providers::{
@@ -64,6 +64,7 @@ pub(crate) fn register(
     registry.controller(&cache, &queues.cleanup, cleanup);
     registry.controller(&cache, &queues.access, access);
     registry.controller(&cache, &queues.fleets, fleets);
+    registry.task(remove_stray_records(cache.clone(), providers.clone()));
     Some(providers)
 }
 

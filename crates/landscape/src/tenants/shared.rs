@@ -229,6 +229,10 @@ impl Tenants for SharedTenants {
         self.local.remove(id).await
     }
 
+    async fn is_absent(&self, id: &str) -> Result<bool, TenantError> {
+        Ok(!self.has_storage(id).await?)
+    }
+
     fn served_clusters(&self) -> Vec<ObjectKey> {
         self.local.served_clusters()
     }

@@ -8,7 +8,8 @@ use allotment_api::reasons::ClusterConditionReason;
 use async_trait::async_trait;
 
 use super::{
-    AdminAccess, ClusterContext, Config, Health, LOCAL, OfferedProfile, Offers, Provider, ProviderError, Removal,
+    AdminAccess, ClusterContext, Config, Health, IsManaged, LOCAL, OfferedProfile, Offers, Provider, ProviderError,
+    Removal,
 };
 use crate::framework::ObjectKey;
 use crate::runtimes::logical::LogicalRuntime;
@@ -79,6 +80,10 @@ impl Provider for Local {
 
     async fn stop_orphans(&self, cluster: &ObjectKey, uid: Option<&str>) {
         self.runtime.tenants().stop_orphans(cluster, uid).await;
+    }
+
+    async fn remove_stray_records(&self, is_managed: &IsManaged<'_>) -> Result<(), ProviderError> {
+        self.runtime.remove_stray_records(is_managed).await
     }
 
     fn keeps_prefixes(&self) -> bool {

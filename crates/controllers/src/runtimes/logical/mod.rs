@@ -10,7 +10,7 @@
 //!
 //! # Guarantees
 //! A record is never replaced. Removal deletes it last, so an interrupted removal resumes. A control plane is served
-//! only from the store that holds its data.
+//! only from the store that holds its data. A record that has neither a Cluster nor data is deleted at the next start.
 //!
 //! # Caveats
 //! Removing a control plane that belongs to another store deletes only its record and keys. It is never served again,
@@ -27,16 +27,20 @@ use allotment_api::requests::Cluster;
 use allotment_core::providers::{Health, Removal};
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
+use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use crate::contract::{AdminAccess, ClusterContext, records};
+use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, Writer, is_conflict};
+use crate::framework::{Env, ObjectKey, Writer, is_conflict, with_timeout};
 
 pub use nested::NestedLogicalRuntime;
 pub use record::PLANES_NAMESPACE;
 use record::{from_secret, record_name, to_secret};
 pub use tenants::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
+
+/// Number of records per list request.
+const PAGE_SIZE: u32 = 500;
 
 /// The runtime for logical control planes.
 #[derive(Debug)]
@@ -71,7 +75,7 @@ impl LogicalRuntime {
                 let tenant = self.create_record(context).await?;
                 // A stale cache can show a deleted Cluster. Check after writing the record, because any later deletion
                 // will find the record.
-                if !self.is_active(context).await? {
+                if !self.is_active(&ObjectKey::new(&context.namespace, &context.name), &context.uid).await? {
                     self.remove(context).await?;
                     let message = "the Cluster was deleted before its control plane was created".to_owned();
                     return Ok(Health::Progressing { message });
@@ -114,6 +118,31 @@ impl LogicalRuntime {
         Ok(Removal::Gone)
     }
 
+    /// Deletes the records that [`Self::ensure`] wrote for a deleted Cluster and could not take back, because it failed
+    /// or the process crashed. A record with data is kept: its Cluster may have lost its finalizer by mistake.
+    pub(crate) async fn remove_stray_records(&self, is_managed: &IsManaged<'_>) -> Result<(), ProviderError> {
+        let mut params = ListParams::default().labels(&record::selector()).limit(PAGE_SIZE);
+        loop {
+            let page = with_timeout(self.secrets.list_metadata(&params)).await?;
+            for listed in &page.items {
+                if let Some((cluster, uid)) = record::owner(&listed.metadata)
+                    && !is_managed(&cluster, uid)
+                    && !self.is_active(&cluster, uid).await?
+                    && let Some(secret) = self.secrets.get_opt(&listed.name_any()).await?
+                    && let Some(id) = record::tenant_in(&secret, self.tenants.home())
+                    && self.tenants.is_absent(id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?
+                {
+                    records::delete(&self.secrets, &secret).await?;
+                    tracing::info!(%cluster, "deleted the unused control plane record of a deleted Cluster");
+                }
+            }
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if params.continue_token.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
     /// Returns admin access to the Cluster's control plane.
     pub async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
         let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
@@ -136,11 +165,11 @@ impl LogicalRuntime {
     }
 
     /// Confirms with a live read that the Cluster exists and is not terminating.
-    async fn is_active(&self, context: &ClusterContext) -> Result<bool, ProviderError> {
-        let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &context.namespace);
-        let live = clusters.get_opt(&context.name).await?;
+    async fn is_active(&self, key: &ObjectKey, uid: &str) -> Result<bool, ProviderError> {
+        let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &key.namespace);
+        let live = clusters.get_opt(&key.name).await?;
         Ok(live.is_some_and(|cluster| {
-            cluster.uid().as_deref() == Some(&context.uid) && cluster.metadata.deletion_timestamp.is_none()
+            cluster.uid().as_deref() == Some(uid) && cluster.metadata.deletion_timestamp.is_none()
         }))
     }
 

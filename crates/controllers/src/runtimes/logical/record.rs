@@ -99,6 +99,23 @@ pub(super) fn to_secret(tenant: &Tenant, context: &ClusterContext) -> Secret {
     }
 }
 
+/// Returns the label selector that matches all records.
+pub(super) fn selector() -> String {
+    format!("{CLUSTER_LABEL},{CLUSTER_UID}")
+}
+
+/// Returns the key and UID of a record's Cluster, or `None` if the Secret is not a record.
+pub(super) fn owner(metadata: &ObjectMeta) -> Option<(ObjectKey, &str)> {
+    let uid = metadata.labels.as_ref()?.get(CLUSTER_UID)?;
+    let key = ObjectKey::parse(metadata.annotations.as_ref()?.get(CLUSTER)?)?;
+    (metadata.name == Some(record_name(uid))).then_some((key, uid.as_str()))
+}
+
+/// Returns the ID of the storage tenant, unless it belongs to another store than `home`.
+pub(super) fn tenant_in<'a>(secret: &'a Secret, home: &str) -> Option<&'a str> {
+    records::entry(secret, TENANT).filter(|_| records::entry(secret, HOME).unwrap_or_default() == home)
+}
+
 /// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
 pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Tenant, ProviderError> {
     records::check(secret, context)?;

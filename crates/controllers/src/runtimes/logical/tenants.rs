@@ -56,6 +56,11 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     /// Stops serving the tenant, closes its watches and deletes all of its data. Succeeds if it does not exist.
     async fn remove(&self, id: &str) -> Result<(), TenantError>;
 
+    /// Returns whether the store certainly has no data of the tenant.
+    async fn is_absent(&self, _id: &str) -> Result<bool, TenantError> {
+        Ok(false)
+    }
+
     /// Returns the Clusters of the served tenants.
     fn served_clusters(&self) -> Vec<ObjectKey> {
         Vec::new()
