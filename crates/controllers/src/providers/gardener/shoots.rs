@@ -91,10 +91,13 @@ impl Gardener {
                 match self.update(context, cluster, located, shoot).await {
                     // A change that cannot be applied leaves the cluster usable.
                     Err(Fault::Reported(reason, message)) if reason != Reason::Unreachable => {
-                        let event = new_event(self.env.now(), cluster.object_ref(&()), "Warning", reason, &message);
-                        with_timeout(emit(&self.gardens.platform, &event)).await?;
+                        self.warn(cluster, reason, &message).await?;
                     }
                     result => result?,
+                }
+                // An upgrade that fails leaves the API server available, so the Cluster's health does not show it.
+                if let Some(message) = failed_operation(shoot).filter(|_| is_provisioned(cluster)) {
+                    self.warn(cluster, Reason::Failed, &message).await?;
                 }
                 json!(shoot)
             }
@@ -202,6 +205,11 @@ impl Gardener {
         self.cache.read().cluster_configs.get(&key).cloned().ok_or_else(missing).map(Some)
     }
 
+    async fn warn(&self, cluster: &Cluster, reason: Reason, message: &str) -> kube::Result<()> {
+        let event = new_event(self.env.now(), cluster.object_ref(&()), "Warning", reason, message);
+        with_timeout(emit(&self.gardens.platform, &event)).await
+    }
+
     async fn connect(&self, address: &Address) -> Result<Arc<Garden>, Fault> {
         self.gardens.connect(address).await?.map_err(unusable)
     }
@@ -228,6 +236,15 @@ pub(super) fn garden_fault(error: kube::Error) -> Fault {
             Fault::Reported(Reason::Unreachable, format!("a request to the garden failed: {}", redacted_error(&error)))
         }
     }
+}
+
+/// Describes the Shoot's last operation if it failed. Gardener retries after `Error`, but not after `Failed`.
+fn failed_operation(shoot: &DynamicObject) -> Option<String> {
+    let operation = &shoot.data["status"]["lastOperation"];
+    matches!(operation["state"].as_str(), Some("Error" | "Failed")).then(|| {
+        let cause = one_line(operation["description"].as_str().unwrap_or("no description"), MAX_REJECTION_BYTES);
+        format!("the last operation of Shoot {} failed: {cause}", ObjectKey::of(&shoot.metadata))
+    })
 }
 
 fn unusable(message: String) -> Fault {
