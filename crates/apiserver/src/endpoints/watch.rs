@@ -231,8 +231,9 @@ impl WatchStream {
                 }
             }
             if !batch.is_empty() {
-                // A full frame means that more events are waiting.
-                if self.permit.is_some() && batch.len() < CHUNK_SIZE {
+                // A full frame means that more events are waiting. A converted frame has one event, so a pause would
+                // collect nothing and only limit the rate.
+                if self.permit.is_some() && self.converter.is_none() && batch.len() < CHUNK_SIZE {
                     self.paused_until = pause_after_frame(self.source.fan_out()).map(|pause| Instant::now() + pause);
                 }
                 return Some(Bytes::from(batch));
