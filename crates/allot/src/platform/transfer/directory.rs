@@ -158,6 +158,11 @@ impl Location for DirectoryLocation {
         let address = listen.unwrap_or_else(|| listen_address(url));
         self.dir.set_address(address)?;
         self.dir.set_url((*url != format!("https://{address}")).then_some(url))?;
+        // The directory may have belonged to a replica. Its next restart must use the embedded store.
+        if let Ok(mut flags) = self.dir.flags() {
+            flags.retain(|flag| !flag.starts_with("--etcd-"));
+            self.dir.set_flags(&flags)?;
+        }
         if let Some(uid) = platform {
             self.dir.set_platform(uid)?;
         }
