@@ -30,6 +30,7 @@ const RULES: &[Rule] = &[
         forbidden: &["kube-core", "kube-client", "k8s-openapi"],
     },
     Rule { name: "allotment-controllers", allowed: &["core", "api", "machinery", "pki"], forbidden: &[] },
+    Rule { name: "allotment-payload", allowed: &["controllers", "core", "api", "machinery", "pki"], forbidden: &[] },
     Rule {
         name: "allotment-landscape",
         allowed: &["admission", "apiserver", "cel", "controllers", "core", "api", "machinery", "pki", "store"],

@@ -9,7 +9,6 @@ mod duration;
 mod exit;
 mod output;
 mod paths;
-mod payload;
 mod platform;
 mod progress;
 

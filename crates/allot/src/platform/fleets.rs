@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use allotment_controllers::FleetOptions;
 use allotment_core::fleet::Defaults;
-
-use crate::payload::Loader;
+use allotment_payload::Loader;
 
 pub(super) fn options() -> FleetOptions {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());

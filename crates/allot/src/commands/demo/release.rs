@@ -5,12 +5,12 @@ use std::path::Path;
 use allotment_api::requests::{Cluster, FleetRelease};
 use allotment_controllers::releases::PayloadSource as _;
 use allotment_core::fleet::{Defaults, Settings, fleet_views};
+use allotment_payload::Loader;
 use anyhow::{Context as _, anyhow};
 use kube::api::ListParams;
 use kube::{Api, Client};
 
 use super::Steps;
-use crate::payload::Loader;
 
 macro_rules! example_files {
     ($($name:literal),+) => {

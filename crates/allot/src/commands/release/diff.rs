@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allotment_core::releases::{ChangeType, ObjectChange, Release, compare_releases};
+use allotment_payload::is_local;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
@@ -11,7 +12,6 @@ use super::selection::{check_outcome, print};
 use crate::cli::ReleaseDiff;
 use crate::exit::{Failure, Outcome};
 use crate::output;
-use crate::payload::is_local;
 
 /// Text output shortens longer values.
 const MAX_VALUE_CHARS: usize = 160;

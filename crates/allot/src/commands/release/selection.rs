@@ -7,12 +7,12 @@ use allotment_controllers::releases::PayloadSource as _;
 use allotment_core::releases::{
     Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities, intended_capability,
 };
+use allotment_payload::Loader;
 use serde::Serialize;
 
 use crate::cli::{ExplainFormat, SelectorArgs};
 use crate::exit::{Code, Failure, Outcome};
 use crate::output;
-use crate::payload::Loader;
 use crate::progress::Progress;
 
 const PROFILE_VARIABLE: &str = "CLUSTER_PROFILE";

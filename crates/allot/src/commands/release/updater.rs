@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_controllers::framework::{LeaseTiming, Tasks};
 use allotment_controllers::releases::{ApplyOptions, Updater};
+use allotment_payload::Loader;
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,6 @@ use crate::client;
 use crate::commands::controllers::check_lease_duration;
 use crate::commands::up::stop_signal;
 use crate::exit::{Code, Failure, Outcome};
-use crate::payload::Loader;
 use crate::platform::system_env;
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);

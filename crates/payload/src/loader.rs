@@ -16,7 +16,7 @@ use super::{directory, registry};
 
 /// The [`PayloadSource`] of the binary. It uses the files and registry credentials of the process's user.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Loader;
+pub struct Loader;
 
 #[async_trait]
 impl PayloadSource for Loader {
@@ -33,7 +33,7 @@ impl PayloadSource for Loader {
 }
 
 /// Returns whether a payload came from the file system rather than a registry.
-pub(crate) fn is_local(payload: &Payload) -> bool {
+pub fn is_local(payload: &Payload) -> bool {
     payload.info.image.starts_with('/') || payload.info.image.starts_with("oci:/")
 }
 

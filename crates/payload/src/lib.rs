@@ -1,4 +1,4 @@
-//! Reads release payloads from directories, archives and registries.
+//! Internal to Allotment, with no stable API. Reads release payloads from directories, archives and registries.
 //!
 //! Every source yields the payload's files in memory. No archive entry is ever written to disk.
 
@@ -12,4 +12,4 @@ mod layout;
 mod loader;
 mod registry;
 
-pub(crate) use loader::{Loader, is_local};
+pub use loader::{Loader, is_local};
