@@ -26,7 +26,7 @@ env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(
 DOCUMENTS = {"docs/tasks/use-the-gardener-provider.md": 7,
              "docs/operations/apply-releases.md": 7, "docs/operations/high-availability.md": 11,
              "README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/tasks/use-manifests.md": 12,
-             "docs/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3,
+             "docs/concepts/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3,
              "docs/tasks/omit-control-plane-operators.md": 12, "docs/tasks/run-operators-on-workers.md": 8,
              "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25,
              "docs/tasks/run-a-control-plane.md": 20}
