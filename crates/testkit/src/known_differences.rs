@@ -1,4 +1,4 @@
-//! Recognizes the intentional differences from kube-apiserver that ADR 7 lists. Any other difference is a bug.
+//! Recognizes the intentional differences in `docs/reference/api-server-differences.md`. Any other is a bug.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! The keys and values in etcd. ARCHITECTURE.md has an overview.
+//! The keys and values in etcd. `docs/reference/storage-format.md` lists them.
 
 use std::borrow::Cow;
 use std::sync::Arc;
