@@ -1,5 +1,7 @@
 //! Size limits for the warnings in one admission response.
 
+use allotment_machinery::text::truncate_with;
+
 /// Maximum total size of the warnings. kube-apiserver silently drops warnings beyond 4,096 characters
 /// (`truncateAtTotalRunes` in k8s.io/apiserver/pkg/endpoints/filters), and other webhooks share that budget.
 const MAX_TOTAL_BYTES: usize = 3 << 10;
@@ -12,7 +14,7 @@ const MAX_WARNING_BYTES: usize = 1 << 10;
 pub(crate) fn bounded(warnings: Vec<String>, omitted: usize, hint: &str) -> Vec<String> {
     let (total, mut size, mut kept) = (warnings.len() + omitted, 0, Vec::new());
     for warning in warnings {
-        let warning = truncate(warning);
+        let warning = truncate_with(warning, MAX_WARNING_BYTES, "…");
         size += warning.len();
         if size > MAX_TOTAL_BYTES {
             break;
@@ -23,14 +25,6 @@ pub(crate) fn bounded(warnings: Vec<String>, omitted: usize, hint: &str) -> Vec<
         kept.push(format!("and {} more warnings{hint}", total - kept.len()));
     }
     kept
-}
-
-fn truncate(mut text: String) -> String {
-    if text.len() > MAX_WARNING_BYTES {
-        text.truncate(text.floor_char_boundary(MAX_WARNING_BYTES));
-        text.push('…');
-    }
-    text
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Errors of compilation and evaluation, with the wording of cel-go.
 
+use allotment_machinery::text::truncate;
+
 /// Length at which source lines and messages are cut. Both can echo large input.
 const MAX_TEXT_BYTES: usize = 4096;
 
@@ -23,11 +25,11 @@ impl CompileError {
 
     /// Creates an error at a byte offset in `source`.
     pub(crate) fn at(source: &str, offset: usize, problem: &str) -> Self {
-        let before = &source[..source.floor_char_boundary(offset)];
+        let before = truncate(source, offset);
         let start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let (number, column) = (before.matches('\n').count() + 1, before[start..].chars().count());
         let line = source[start..].lines().next().unwrap_or_default();
-        let mut message = format!("ERROR: <input>:{number}:{}: {}", column + 1, shorten(problem));
+        let mut message = format!("ERROR: <input>:{number}:{}: {}", column + 1, truncate(problem, MAX_TEXT_BYTES));
         if !line.is_empty() && line.len() <= MAX_TEXT_BYTES {
             message.push_str(&format!("\n | {}\n | {}^", line.replace('\t', " "), ".".repeat(column)));
         }
@@ -52,10 +54,6 @@ pub enum EvalError {
 
 impl EvalError {
     pub(crate) fn failed(message: impl AsRef<str>) -> Self {
-        EvalError::Failed(shorten(message.as_ref()).into())
+        EvalError::Failed(truncate(message.as_ref(), MAX_TEXT_BYTES).into())
     }
-}
-
-fn shorten(text: &str) -> &str {
-    &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
 }

@@ -1,4 +1,6 @@
 //! Durations in the format of Go's `time.ParseDuration` and `metav1.Duration`, such as `5m`, `1h30m` or `-1.5s`.
+//!
+//! Command-line flags and schemas with `format: duration` use variants of it, which are also parsed here.
 
 use std::fmt;
 use std::str::FromStr;
@@ -28,6 +30,34 @@ pub enum DurationError {
 }
 
 const SECOND: u64 = 1_000_000_000;
+const HOUR: u64 = 3600 * SECOND;
+const DAY: u64 = 24 * HOUR;
+
+/// The units and range of one duration syntax.
+struct Syntax {
+    /// Each unit's name and its length in nanoseconds.
+    units: &'static [(&'static str, u64)],
+    max_nanos: u128,
+}
+
+const GO_SYNTAX: Syntax = Syntax {
+    units: &[
+        ("ns", 1),
+        ("us", 1_000),
+        ("µs", 1_000),
+        ("μs", 1_000),
+        ("ms", 1_000_000),
+        ("s", SECOND),
+        ("m", 60 * SECOND),
+        ("h", HOUR),
+    ],
+    max_nanos: 1 << 63,
+};
+
+const FLAG_SYNTAX: Syntax = Syntax {
+    units: &[("ms", 1_000_000), ("s", SECOND), ("m", 60 * SECOND), ("h", HOUR), ("d", DAY)],
+    max_nanos: u64::MAX as u128 * 1_000_000,
+};
 
 impl Duration {
     /// Creates a duration from nanoseconds.
@@ -77,24 +107,86 @@ impl FromStr for Duration {
         if unsigned == "0" {
             return Ok(Duration::default());
         }
-        if unsigned.is_empty() {
-            return Err(invalid());
+        let total = i128::try_from(parse_components(text, unsigned, &GO_SYNTAX)?).map_err(|_| invalid())?;
+        i64::try_from(if negative { -total } else { total }).map(Duration::from_nanos).map_err(|_| invalid())
+    }
+}
+
+/// Parses the value of a command-line flag: whole numbers with the units `ms`, `s`, `m`, `h` and `d`, and no sign.
+#[doc(hidden)]
+pub fn parse_flag(text: &str) -> Option<std::time::Duration> {
+    if text.contains('.') {
+        return None;
+    }
+    let nanos = parse_components(text, text, &FLAG_SYNTAX).ok()?;
+    u64::try_from(nanos / 1_000_000).ok().map(std::time::Duration::from_millis)
+}
+
+/// Parses a field with `format: duration`. It accepts Go's syntax and words, as in `2 days`.
+#[doc(hidden)]
+pub fn parse_schema_format(text: &str) -> Option<Duration> {
+    if let Ok(duration) = text.parse() {
+        return Some(duration);
+    }
+    let mut total = None;
+    for (digits, size) in components_in_words(text) {
+        total = Some(digits.parse::<i64>().ok()?.checked_mul(size.cast_signed())?.checked_add(total.unwrap_or(0))?);
+    }
+    total.map(Duration::from_nanos)
+}
+
+/// Returns whether `text` has the syntax of `format: duration`. A duration in words may be out of range.
+pub(crate) fn matches_schema_format(text: &str) -> bool {
+    text.parse::<Duration>().is_ok() || components_in_words(text).next().is_some()
+}
+
+/// Finds each number that is followed by a known unit, and returns its digits and the unit's length in nanoseconds.
+fn components_in_words(text: &str) -> impl Iterator<Item = (&str, u64)> {
+    // The abbreviations of each unit, and the prefix of its full name.
+    const UNITS: [(&[&str], &str, u64); 8] = [
+        (&["ns"], "nano", 1),
+        (&["us", "µs"], "micro", 1_000),
+        (&["ms"], "milli", 1_000_000),
+        (&["s"], "sec", SECOND),
+        (&["m"], "min", 60 * SECOND),
+        (&["h", "hr"], "hour", HOUR),
+        (&["d"], "day", DAY),
+        (&["w", "wk"], "week", 7 * DAY),
+    ];
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        loop {
+            let start = rest.find(|character: char| character.is_ascii_digit())?;
+            let after = rest[start..].trim_start_matches(|character: char| character.is_ascii_digit());
+            let (digits, unit) = (&rest[start..rest.len() - after.len()], after.trim_start());
+            rest = unit.trim_start_matches(|character: char| character.is_ascii_alphabetic() || character == 'µ');
+            let unit = unit[..unit.len() - rest.len()].to_ascii_lowercase();
+            let known = UNITS.iter().find(|(short, word, _)| short.contains(&&*unit) || unit.starts_with(word));
+            if let Some((_, _, size)) = known {
+                return Some((digits, *size));
+            }
         }
-        let mut total = 0u64;
-        let mut rest = unsigned;
-        while !rest.is_empty() {
-            let (part, after) = parse_component(text, rest)?;
-            total = total.checked_add(part).filter(|sum| *sum <= 1 << 63).ok_or_else(invalid)?;
-            rest = after;
+    })
+}
+
+/// Adds up the one or more components of `rest`, which is `text` without its sign. Returns nanoseconds.
+fn parse_components(text: &str, mut rest: &str, syntax: &Syntax) -> Result<u128, DurationError> {
+    let mut total = 0;
+    loop {
+        let (part, after) = parse_component(text, rest, syntax)?;
+        total += part;
+        if total > syntax.max_nanos {
+            return Err(DurationError::Invalid(text.to_owned()));
         }
-        // The magnitude of `i64::MIN` does not fit in an `i64`.
-        let nanos = if negative { 0i64.checked_sub_unsigned(total) } else { i64::try_from(total).ok() };
-        nanos.map(Duration::from_nanos).ok_or_else(invalid)
+        if after.is_empty() {
+            return Ok(total);
+        }
+        rest = after;
     }
 }
 
 /// Parses one number and unit from the start of `rest`. Returns the nanoseconds and the remaining input.
-fn parse_component<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationError> {
+fn parse_component<'a>(text: &str, rest: &'a str, syntax: &Syntax) -> Result<(u128, &'a str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let end = |text: &str, stop: fn(char) -> bool| text.find(stop).unwrap_or(text.len());
     let (whole, after) = rest.split_at(end(rest, |character| !character.is_ascii_digit()));
@@ -106,19 +198,14 @@ fn parse_component<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), Dura
         return Err(invalid());
     }
     let (unit, after) = after.split_at(end(after, |character| character == '.' || character.is_ascii_digit()));
-    let size = match unit {
-        "" => return Err(DurationError::MissingUnit(text.to_owned())),
-        "ns" => 1,
-        "us" | "µs" | "μs" => 1_000,
-        "ms" => 1_000_000,
-        "s" => SECOND,
-        "m" => 60 * SECOND,
-        "h" => 3600 * SECOND,
-        _ => return Err(DurationError::UnknownUnit { unit: unit.to_owned(), text: text.to_owned() }),
+    if unit.is_empty() {
+        return Err(DurationError::MissingUnit(text.to_owned()));
+    }
+    let Some(&(_, size)) = syntax.units.iter().find(|(name, _)| *name == unit) else {
+        return Err(DurationError::UnknownUnit { unit: unit.to_owned(), text: text.to_owned() });
     };
     let whole = if whole.is_empty() { 0 } else { whole.parse::<u64>().map_err(|_| invalid())? };
-    let nanos = whole.checked_mul(size).ok_or_else(invalid)?;
-    Ok((nanos.checked_add(fraction_of(size, fraction)).ok_or_else(invalid)?, after))
+    Ok((u128::from(whole) * u128::from(size) + u128::from(fraction_of(size, fraction)), after))
 }
 
 /// Multiplies `size` by `0.<digits>`, with the same floating-point arithmetic as Go.
@@ -215,6 +302,35 @@ mod tests {
             ("10000000000000000000000s", "time: invalid duration \"10000000000000000000000s\""),
         ] {
             assert_eq!(input.parse::<Duration>().expect_err(input).to_string(), message);
+        }
+    }
+
+    #[test]
+    fn flags_take_whole_numbers_and_days() {
+        for (text, millis) in
+            [("90s", 90_000), ("1h30m", 5_400_000), ("250ms", 250), ("0s", 0), ("999999d", 999_999 * 86_400_000)]
+        {
+            assert_eq!(parse_flag(text), Some(std::time::Duration::from_millis(millis)), "{text}");
+        }
+        for text in
+            ["", "0", "5", "s", "5 m", "-5m", "+5m", "1.5h", "1us", "99999999999999999999h", "9999999999999999h"]
+        {
+            assert_eq!(parse_flag(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn schema_format_takes_words() {
+        for (text, matches, seconds) in [
+            ("-1.5h", true, Some(-5400)),
+            ("2 days", true, Some(172_800)),
+            ("1 Week, 3 apples and 5min", true, Some(605_100)),
+            ("99999999999 weeks", true, None),
+            ("3 apples", false, None),
+            ("", false, None),
+        ] {
+            let parsed = parse_schema_format(text).map(Duration::as_secs);
+            assert_eq!((matches_schema_format(text), parsed), (matches, seconds), "{text}");
         }
     }
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::gotext::go_quote;
 use crate::json::Value;
+use crate::text::truncate_with;
 
 pub use crate::deprecated::field::*;
 
@@ -17,20 +18,10 @@ const MAX_VALUE_BYTES: usize = 64 * 1024;
 /// Length at which paths are truncated. Real paths are at most a few hundred bytes long.
 const MAX_PATH_BYTES: usize = 4 * 1024;
 
-/// Truncates `text` to `max` bytes and appends an ellipsis if it was longer.
-fn truncate(mut text: String, max: usize) -> String {
-    if text.len() > max {
-        text.truncate(text.floor_char_boundary(max));
-        text.push('…');
-        text.shrink_to_fit();
-    }
-    text
-}
-
 /// Records a field path for a warning, unless `paths` already has [`MAX_ERRORS`] entries.
 pub fn record_path(paths: &mut Vec<String>, path: impl FnOnce() -> String) {
     if paths.len() < MAX_ERRORS {
-        paths.push(truncate(path(), MAX_PATH_BYTES));
+        paths.push(truncate_with(path(), MAX_PATH_BYTES, "…"));
     }
 }
 
@@ -52,7 +43,7 @@ impl Path {
     }
 
     fn from_string(text: String) -> Self {
-        Path { text: truncate(text, MAX_PATH_BYTES) }
+        Path { text: truncate_with(text, MAX_PATH_BYTES, "…") }
     }
 
     /// Returns the path of the child field `name`.
@@ -168,13 +159,13 @@ impl From<&Value> for BadValue {
 impl BadValue {
     /// Uses `text` without quoting, truncating it if it is too long. Messages omit an empty text.
     pub fn raw(text: impl Into<String>) -> Self {
-        BadValue(truncate(text.into(), MAX_VALUE_BYTES))
+        BadValue(truncate_with(text.into(), MAX_VALUE_BYTES, "…"))
     }
 }
 
 impl FieldError {
     fn new(path: &Path, kind: FieldErrorKind, detail: impl Into<String>) -> Self {
-        FieldError { path: path.clone(), kind, detail: truncate(detail.into(), MAX_VALUE_BYTES) }
+        FieldError { path: path.clone(), kind, detail: truncate_with(detail.into(), MAX_VALUE_BYTES, "…") }
     }
 
     /// Creates a "Required value" error.
@@ -235,7 +226,7 @@ impl FieldError {
     /// Replaces the detail message.
     #[must_use]
     pub fn with_detail(self, detail: impl Into<String>) -> Self {
-        FieldError { detail: truncate(detail.into(), MAX_VALUE_BYTES), ..self }
+        FieldError { detail: truncate_with(detail.into(), MAX_VALUE_BYTES, "…"), ..self }
     }
 
     /// Creates an "Internal error".

@@ -57,6 +57,13 @@ pub(crate) fn is_printable(character: char) -> bool {
     ["a", character.encode_utf8(&mut [0; 4])].concat().escape_debug().count() == 2
 }
 
+/// Formats a list of strings like Go's `%q`: `["a" "b"]`.
+#[doc(hidden)]
+pub fn go_quote_list(items: &[String]) -> String {
+    let quoted: Vec<String> = items.iter().map(|item| go_quote(item)).collect();
+    format!("[{}]", quoted.join(" "))
+}
+
 /// Formats a value like Go's `%v`: `map[a:1 b:x]` or `[1 2]`.
 pub fn go_plain(value: &Value) -> String {
     match value {

@@ -20,6 +20,12 @@ pub mod quantity;
 pub mod rbac;
 pub mod schema;
 pub mod selector;
+#[doc(hidden)]
+pub mod status_reason;
+#[doc(hidden)]
+pub mod sync;
+#[doc(hidden)]
+pub mod text;
 pub mod time;
 pub mod version;
 pub mod yaml;

@@ -4,6 +4,8 @@
 //! Each function returns a list of messages and does not allocate for valid input. Callers such as [`crate::metadata`]
 //! and [`crate::selector`] add the field path.
 
+use crate::text::truncate;
+
 pub use crate::deprecated::names::*;
 
 /// Maximum length of a DNS label, a label value, or the name part of a label key, in bytes.
@@ -100,11 +102,7 @@ impl NameRule {
 
 /// Appends `suffix` to `generate_name`, truncating the prefix so that the result fits in a DNS label.
 pub fn generated(generate_name: &str, suffix: &str) -> String {
-    let mut end = generate_name.len().min(MAX_GENERATE_NAME_LENGTH);
-    while !generate_name.is_char_boundary(end) {
-        end -= 1;
-    }
-    [&generate_name[..end], suffix].concat()
+    [truncate(generate_name, MAX_GENERATE_NAME_LENGTH), suffix].concat()
 }
 
 /// Validates a DNS-1123 label, such as `my-name` or `123-abc`.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::gotext::go_quote;
+use crate::gotext::{go_quote, go_quote_list};
 use crate::json::{Map, Value};
 
 /// The wildcard in a rule's lists.
@@ -179,7 +179,7 @@ impl fmt::Display for PolicyRule {
         ] {
             if !items.is_empty() {
                 let comma = if std::mem::take(&mut first) { "" } else { ", " };
-                write!(f, "{comma}{title}:{}", quoted_list(items))?;
+                write!(f, "{comma}{title}:{}", go_quote_list(items))?;
             }
         }
         f.write_str("}")
@@ -236,14 +236,9 @@ pub fn escalation_message(user: &str, groups: &[String], missing: &[PolicyRule])
     format!(
         "user {} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}",
         go_quote(user),
-        quoted_list(groups),
+        go_quote_list(groups),
         lines.join("\n")
     )
-}
-
-fn quoted_list(items: &[String]) -> String {
-    let quoted: Vec<String> = items.iter().map(|item| go_quote(item)).collect();
-    format!("[{}]", quoted.join(" "))
 }
 
 fn has(list: &[String], requested: &str) -> bool {

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use allotment_core::catalog::{CachedShoot, join_truncated};
+use allotment_core::catalog::CachedShoot;
 use allotment_core::write::ObjectKey;
+use allotment_machinery::text::join_truncated;
 
 /// Maximum number of objects that one message names.
 const MAX_LISTED: usize = 10;

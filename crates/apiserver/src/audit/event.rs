@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use allotment_machinery::json::{Map, Value};
+use allotment_machinery::text::truncate_with;
 use http::header::USER_AGENT;
 use http::request::Parts;
 use jiff::Timestamp;
@@ -18,6 +19,8 @@ use crate::service::text;
 const MAX_TEXT_BYTES: usize = 1024;
 /// Maximum length of the request URI, whose selectors can be long.
 const MAX_URI_BYTES: usize = 8 * 1024;
+/// The suffix of a truncated value.
+const TRUNCATED: &str = "...TRUNCATED";
 /// Maximum number of addresses taken from proxy headers.
 const MAX_FORWARDED_ADDRESSES: usize = 8;
 
@@ -39,7 +42,7 @@ pub(super) fn request_fields(parts: &Parts, request: &RequestInfo) -> Map {
     let mut event = Map::new();
     event.insert("kind", "Event");
     event.insert("apiVersion", "audit.k8s.io/v1");
-    event.insert("requestURI", truncate(&request_uri(parts), MAX_URI_BYTES));
+    event.insert("requestURI", truncate_with(request_uri(parts), MAX_URI_BYTES, TRUNCATED));
     event.insert("verb", request.verb);
     insert_text(&mut event, "userAgent", text(&parts.headers, &USER_AGENT).unwrap_or_default());
     let addresses: Vec<Value> = source_addresses(parts).iter().map(|address| address.to_string().into()).collect();
@@ -66,7 +69,7 @@ pub(super) fn request_fields(parts: &Parts, request: &RequestInfo) -> Map {
 /// Sets a field to a truncated string, unless the string is empty or the field is set.
 pub(super) fn insert_text(object: &mut Map, field: &str, value: &str) {
     if !value.is_empty() && !object.contains_key(field) {
-        object.insert(field, truncate(value, MAX_TEXT_BYTES));
+        object.insert(field, truncate_with(value, MAX_TEXT_BYTES, TRUNCATED));
     }
 }
 
@@ -113,12 +116,4 @@ fn source_addresses(parts: &Parts) -> Vec<IpAddr> {
     let peer = peer.filter(|address| addresses.last() != Some(address));
     addresses.extend(peer);
     addresses
-}
-
-fn truncate(text: &str, max_bytes: usize) -> String {
-    if text.len() <= max_bytes {
-        return text.to_owned();
-    }
-    let end = (0..=max_bytes).rev().find(|end| text.is_char_boundary(*end)).unwrap_or_default();
-    format!("{}...TRUNCATED", &text[..end])
 }

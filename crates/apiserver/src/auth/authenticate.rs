@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use allotment_machinery::gotext::go_quote;
+use allotment_machinery::gotext::{go_quote, go_quote_list};
 use allotment_machinery::json::{self, Value};
 use allotment_pki::{Certificate, Claims, SECRET_TOKEN_ISSUER, TokenError, token_digest};
 use allotment_store::{Key, Resource};
@@ -254,8 +254,8 @@ async fn authenticate_service_account(
     if matching.is_empty() {
         return Err(TokenRejection::Invalid(format!(
             "token audiences {} is invalid for the target audiences {}",
-            quoted_list(&token_audiences),
-            quoted_list(audiences)
+            go_quote_list(&token_audiences),
+            go_quote_list(audiences)
         )));
     }
     let now = server.clock().now().as_second();
@@ -401,10 +401,4 @@ pub(super) async fn get_object(
     let deleted_at = text("deletionTimestamp").and_then(|time| time.parse::<Timestamp>().ok());
     let deleted_at = deleted_at.map(Timestamp::as_second);
     Ok(Some(StoredObject { uid, deleted_at, object }))
-}
-
-/// Formats strings like Go's `%q`: `["a" "b"]`.
-pub(super) fn quoted_list<'a>(items: impl IntoIterator<Item = &'a String>) -> String {
-    let items: Vec<String> = items.into_iter().map(|item| go_quote(item)).collect();
-    format!("[{}]", items.join(" "))
 }

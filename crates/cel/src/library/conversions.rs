@@ -1,6 +1,7 @@
 //! Conversions between types.
 
 use allotment_machinery::duration::Duration;
+use allotment_machinery::text::truncate;
 
 use super::Timestamp;
 use super::operators::overflow;
@@ -114,7 +115,7 @@ pub(super) fn scalar_text(value: &Value<'_>) -> Option<String> {
 /// Formats a key for an error message.
 pub(crate) fn describe(value: &Value<'_>) -> String {
     match value {
-        Value::String(text) => text[..text.floor_char_boundary(256)].to_owned(),
+        Value::String(text) => truncate(text, 256).to_owned(),
         other => scalar_text(other).unwrap_or_else(|| other.type_name().to_owned()),
     }
 }

@@ -34,7 +34,7 @@ pub(crate) use regex::Regex;
 pub(crate) use semver::Semver;
 use signature::Overload;
 pub(crate) use template::check_template;
-pub(crate) use time::{Timestamp, parse_schema_duration};
+pub(crate) use time::Timestamp;
 pub(crate) use url::Url;
 
 use crate::budget::Budget;

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use allotment_machinery::duration::Duration;
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, date};
 use jiff::tz::TimeZone;
@@ -155,34 +154,4 @@ fn fixed_offset(text: &str) -> Option<i32> {
 fn has_shape(text: &str, shape: &str) -> bool {
     let fits = |(own, wanted): (u8, u8)| if wanted == b'0' { own.is_ascii_digit() } else { own == wanted };
     text.len() == shape.len() && text.bytes().zip(shape.bytes()).all(fits)
-}
-
-/// Parses a field with `format: duration` into nanoseconds. It accepts Go's syntax and words, as in `2 days`.
-pub(crate) fn parse_schema_duration(text: &str) -> Option<i64> {
-    const UNITS: [(&[&str], &str, i64); 8] = [
-        (&["ns"], "nano", 1),
-        (&["us", "µs"], "micro", 1000),
-        (&["ms"], "milli", 1_000_000),
-        (&["s"], "sec", SECOND),
-        (&["m"], "min", 60 * SECOND),
-        (&["h", "hr"], "hour", 3600 * SECOND),
-        (&["d"], "day", 24 * 3600 * SECOND),
-        (&["w", "wk"], "week", 7 * 24 * 3600 * SECOND),
-    ];
-    if let Ok(duration) = text.parse::<Duration>() {
-        return Some(duration.as_nanos());
-    }
-    let (mut rest, mut total) = (text, None);
-    while let Some(start) = rest.find(|symbol: char| symbol.is_ascii_digit()) {
-        let after = rest[start..].trim_start_matches(|symbol: char| symbol.is_ascii_digit());
-        let (digits, unit) = (&rest[start..rest.len() - after.len()], after.trim_start());
-        rest = unit.trim_start_matches(|symbol: char| symbol.is_ascii_alphabetic() || symbol == 'µ');
-        let unit = unit[..unit.len() - rest.len()].to_ascii_lowercase();
-        if let Some((_, _, nanos)) =
-            UNITS.iter().find(|(short, word, _)| short.contains(&&*unit) || unit.starts_with(word))
-        {
-            total = Some(digits.parse::<i64>().ok()?.checked_mul(*nanos)?.checked_add(total.unwrap_or(0))?);
-        }
-    }
-    total
 }

@@ -1,5 +1,6 @@
 //! Conversions between JSON and CEL values.
 
+use allotment_machinery::duration;
 use allotment_machinery::json;
 use allotment_machinery::schema::Shape;
 use base64::Engine as _;
@@ -9,7 +10,7 @@ use super::{List, Map, Outcome, Value};
 use crate::budget::{Budget, UNIT};
 use crate::declaration::Declaration;
 use crate::error::EvalError;
-use crate::library::{Timestamp, parse_schema_duration};
+use crate::library::Timestamp;
 
 impl<'a> Value<'a> {
     /// Wraps a JSON value. Its declaration, if it has one, selects the type of numbers and formatted strings.
@@ -91,7 +92,7 @@ fn formatted<'a>(text: &'a str, format: &str, budget: &mut Budget) -> Outcome<'a
     budget.charge(if format == "byte" { text.len() / 4 } else { text.len() })?;
     let value = match format {
         "byte" => STANDARD.decode(text).or_else(|_| URL_SAFE.decode(text)).ok().map(|bytes| Value::Bytes(bytes.into())),
-        "duration" => parse_schema_duration(text).map(Value::Duration),
+        "duration" => duration::parse_schema_format(text).map(|parsed| Value::Duration(parsed.as_nanos())),
         "date" => Timestamp::parse(&format!("{text}T00:00:00Z")).map(Value::Timestamp),
         _ => Timestamp::parse(&text.to_ascii_uppercase()).map(Value::Timestamp),
     };

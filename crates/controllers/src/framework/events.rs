@@ -3,6 +3,7 @@
 use std::fmt::{Display, Write as _};
 
 use allotment_api::reasons::EventReason;
+use allotment_machinery::text::truncate;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, Time};
@@ -107,15 +108,6 @@ pub(crate) fn new_event(
     }
 }
 
-/// Truncates `text` at a character boundary.
-fn truncate(text: &str, max_bytes: usize) -> &str {
-    let mut end = text.len().min(max_bytes);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, Mutex};
@@ -205,14 +197,5 @@ mod tests {
         }
         assert_eq!(emit(10).await, (2, 10, 2));
         assert_eq!(emit(75).await, (3, 75, 3));
-    }
-
-    #[test]
-    fn truncates_at_character_boundaries() {
-        for (text, max_bytes, expected) in
-            [("abc", 5, "abc"), ("abc", 2, "ab"), ("aé", 2, "a"), ("é", 1, ""), ("", 0, "")]
-        {
-            assert_eq!(truncate(text, max_bytes), expected, "{text:?} at {max_bytes}");
-        }
     }
 }

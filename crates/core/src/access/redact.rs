@@ -4,34 +4,13 @@
 //! Only the status code and a standard reason are passed on. An error message can echo the request: a rejected policy
 //! lists all tenants, and a proxy may include the credential. The full message belongs in the log.
 
-pub use super::deprecated::in_redact::*;
+use allotment_machinery::status_reason;
 
-/// The standard values of `metav1.StatusReason`.
-const REASONS: [&str; 19] = [
-    "AlreadyExists",
-    "BadRequest",
-    "Conflict",
-    "Expired",
-    "Forbidden",
-    "Gone",
-    "InternalError",
-    "Invalid",
-    "MethodNotAllowed",
-    "NotAcceptable",
-    "NotFound",
-    "RequestEntityTooLarge",
-    "ServerTimeout",
-    "ServiceUnavailable",
-    "StorageReadError",
-    "Timeout",
-    "TooManyRequests",
-    "Unauthorized",
-    "UnsupportedMediaType",
-];
+pub use super::deprecated::in_redact::*;
 
 /// Returns a summary that is safe to show to any user, such as `503 ServiceUnavailable`.
 pub fn status_summary(code: u16, reason: &str) -> String {
-    match REASONS.iter().find(|known| **known == reason) {
+    match status_reason::standard(reason) {
         Some(known) => format!("{code} {known}"),
         None => code.to_string(),
     }

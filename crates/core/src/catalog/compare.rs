@@ -8,6 +8,7 @@ use allotment_api::catalog::{
     Amount, Conflict, ContainerRuntime, ImageVersion, KubernetesVersion, Lifecycle, LifecycleStage, MachineImage,
     MachineType, Other, Region, VolumeType, Zone,
 };
+use allotment_machinery::text::{join_and, truncate_with};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -22,12 +23,7 @@ const MAX_VALUE_BYTES: usize = 1024;
 
 /// Formats a value as JSON, truncated to [`MAX_VALUE_BYTES`].
 pub(super) fn truncated_json(value: &Value) -> String {
-    let mut text = value.to_string();
-    if text.len() > MAX_VALUE_BYTES {
-        text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
-        text.push('…');
-    }
-    text
+    truncate_with(value.to_string(), MAX_VALUE_BYTES, "…")
 }
 
 /// The fields in which two entries differ.
@@ -61,12 +57,8 @@ impl Differences {
         if self.private.is_empty() {
             return None;
         }
-        let names: Vec<&str> = self.private.keys().map(String::as_str).collect();
-        let (fields, differ) = match names.as_slice() {
-            [item] => ((*item).to_owned(), "differs"),
-            [all @ .., last] => (format!("{} and {last}", all.join(", ")), "differ"),
-            [] => (String::new(), "differ"),
-        };
+        let fields = join_and(self.private.keys());
+        let differ = if self.private.len() == 1 { "differs" } else { "differ" };
         Some(Conflict {
             path: path(),
             reason: format!("{fields} {differ} from the parent's definition, which takes precedence"),

@@ -11,6 +11,7 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json;
 use allotment_machinery::names;
 use allotment_machinery::selector::validate_object;
+use allotment_machinery::text::truncate;
 use allotment_machinery::version::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 
@@ -126,7 +127,7 @@ impl ValidationResult {
                 Some(invalid) if invalid.len() > MAX_KEY_BYTES => {
                     let detail =
                         format!("field names must be no longer than {MAX_KEY_BYTES} bytes: choose a shorter one");
-                    self.error(FieldError::invalid(&path(), truncate(invalid).as_str(), detail));
+                    self.error(FieldError::invalid(&path(), preview(invalid).as_str(), detail));
                 }
                 Some(invalid) => {
                     let detail = "field names must not contain unprintable characters";
@@ -150,8 +151,8 @@ fn find_invalid_name<'a>(name: &'a str, value: &'a Value) -> Option<&'a str> {
 }
 
 /// Truncates and escapes an overlong name for an error message.
-fn truncate(text: &str) -> String {
-    format!("{}…", &text[..text.floor_char_boundary(KEY_PREVIEW_BYTES)]).escape_debug().to_string()
+fn preview(text: &str) -> String {
+    format!("{}…", truncate(text, KEY_PREVIEW_BYTES)).escape_debug().to_string()
 }
 
 /// Validator for the keys of a list. It yields each entry's path by key, or by index if the key is invalid.
@@ -180,7 +181,7 @@ impl<'a> KeyValidator<'a> {
         }
         if key.len() > MAX_KEY_BYTES {
             let detail = format!("must be no longer than {MAX_KEY_BYTES} bytes: choose a shorter one");
-            result.error(FieldError::invalid(&path.child(self.field), truncate(key).as_str(), detail));
+            result.error(FieldError::invalid(&path.child(self.field), preview(key).as_str(), detail));
             return path;
         }
         if key.contains(is_unprintable) {

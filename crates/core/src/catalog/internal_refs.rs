@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{Bastion, BastionImage, CloudProfileSpec, ImageVersion, MachineType, Region, Shared};
 use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::text::join_truncated;
 
 use super::capabilities::Hardware;
 use super::entries::ValidationResult;
-use super::name_list::join_truncated;
 use super::versions::VersionKey;
 
 /// Maximum number of names in one warning.

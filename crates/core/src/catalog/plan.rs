@@ -10,6 +10,7 @@ use allotment_api::catalog::{
     MachineImage, PrivateCloudProfileStatus, REMOVE_EXPIRED_VERSIONS, REMOVED_VERSIONS, RemovedVersion, Shared,
 };
 use allotment_api::reasons::{CatalogReason, ConditionType, EventReason};
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
@@ -18,7 +19,6 @@ use serde_json::{Value, json};
 use super::expiry::{Expiry, expire_cloud_profile, expire_private_profile, removed_within};
 use super::index::{CachedShoot, Catalog, DependentCounts, IndexedCloudProfile, ProfileKey};
 use super::internal_refs::bastion_version;
-use super::name_list::join_truncated;
 use super::status::{
     CloudView, ParentView, PrivateView, cached_status, cloud_status, private_status, recorded_removals,
     undecodable_private_status,

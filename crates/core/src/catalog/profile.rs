@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::catalog::{CloudProfileSpec, Date};
 use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::text::join_truncated;
 use allotment_machinery::version::Version;
 use k8s_openapi::jiff::Timestamp;
 
@@ -11,7 +12,6 @@ use super::capabilities;
 use super::dates::has_passed;
 use super::entries::{self, ValidationResult};
 use super::internal_refs;
-use super::name_list::join_truncated;
 use super::parent::Parent;
 use super::render::kubernetes_of;
 use super::versions::{VersionKey, date_field, versions_with_dates};

@@ -6,13 +6,13 @@ use allotment_api::catalog::{
     REMOVED_VERSIONS, RemovedVersion, RenderedProfile,
 };
 use allotment_api::reasons::{CatalogReason, ConditionType};
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 
 use super::expiry::expire_private_profile;
 use super::index::{CachedShoot, IndexedCloudProfile};
 use super::lineage::{refers_to_cloud_profile, unsupported_parent_message};
-use super::name_list::join_truncated;
 use super::parent::Parent;
 use super::render::render;
 use super::size_limit::{MAX_CONFLICTS, Size, fits_worst_case, json_size};

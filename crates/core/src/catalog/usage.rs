@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::catalog::{CloudProfileSpec, Date, Lifecycle, ShootSpec, Worker};
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
+use allotment_machinery::text::join_truncated;
 use allotment_machinery::version::{Version, VersionRequest};
 use k8s_openapi::jiff::Timestamp;
 
@@ -25,7 +26,7 @@ const MAX_LISTED: usize = 20;
 
 pub(super) fn list_or_none<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let mut names = names.peekable();
-    if names.peek().is_none() { "none".to_owned() } else { super::name_list::join_truncated(names, MAX_LISTED) }
+    if names.peek().is_none() { "none".to_owned() } else { join_truncated(names, MAX_LISTED) }
 }
 
 /// Validator for one Shoot and one profile.

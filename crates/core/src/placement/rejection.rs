@@ -3,12 +3,12 @@
 use allotment_api::catalog::SeedSelector;
 use allotment_api::placement::Taint;
 use allotment_api::reasons::PlacementReason;
+use allotment_machinery::text::join_truncated;
 use serde::Serialize;
 
 use super::filters::MIN_ZONES;
 use super::selector::describe;
 use super::{Binding, Source};
-use crate::catalog::join_truncated;
 
 /// Maximum number of names that one message lists.
 pub(super) const MAX_NAMES: usize = 3;

@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::PlacementReason;
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 
 use super::filters::{Candidate, Choice, Rule};
 use super::rejection::{MAX_NAMES, Rejection};
 use super::{Refusal, ShootEntry, Snapshot, Strategy};
-use crate::catalog::join_truncated;
 
 /// A sequence of decisions on one snapshot. Each decision counts the Shoots that the earlier ones placed.
 #[derive(Debug)]

@@ -10,6 +10,7 @@ use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::{KindConfigSpec, KindVersion};
 use allotment_machinery::backoff::exponential;
+use allotment_machinery::text::truncate;
 use serde_json::json;
 
 use super::{Health, ProbeResult};
@@ -133,9 +134,9 @@ pub fn error_summary(stderr: &str) -> String {
     let messages: Vec<&str> = output.lines().filter(is_message).map(str::trim).collect();
     let cause = messages[messages.len().saturating_sub(MAX_OUTPUT_LINES)..].join("; ");
     if cause.is_empty() {
-        return step[..step.floor_char_boundary(MAX_ERROR_BYTES)].to_owned();
+        return truncate(&step, MAX_ERROR_BYTES).to_owned();
     }
-    let step = format!("{}: ", &step[..step.floor_char_boundary(MAX_STEP_BYTES)]);
+    let step = format!("{}: ", truncate(&step, MAX_STEP_BYTES));
     let start = cause.ceil_char_boundary(cause.len().saturating_sub(MAX_ERROR_BYTES - step.len()));
     step + &cause[start..]
 }

@@ -1,5 +1,7 @@
 //! Sanitizes untrusted text, such as messages from API servers and providers, for display.
 
+use allotment_machinery::text::truncate;
+
 /// Collapses text to one line of at most `max_bytes`, without control or bidirectional formatting characters.
 pub fn one_line(text: &str, max_bytes: usize) -> String {
     let sanitize = |c: char| match c {
@@ -10,11 +12,7 @@ pub fn one_line(text: &str, max_bytes: usize) -> String {
     };
     let line: String = text.chars().filter_map(sanitize).collect();
     let line = line.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-    let mut end = line.len().min(max_bytes);
-    while !line.is_char_boundary(end) {
-        end -= 1;
-    }
-    line[..end].to_owned()
+    truncate(&line, max_bytes).to_owned()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use allotment_api::names;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, ProviderReason};
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, DeletionPolicy, PurposeSpec};
 use allotment_machinery::duration::Duration;
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -419,13 +420,7 @@ fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSe
 
 /// Joins up to [`MAX_LISTED_NAMES`] names and appends a count of the rest.
 pub(crate) fn list_names(all: impl Iterator<Item = String>) -> String {
-    let mut all = all;
-    let mut text = all.by_ref().take(MAX_LISTED_NAMES).collect::<Vec<_>>().join(", ");
-    let more = all.count();
-    if more > 0 {
-        text.push_str(&format!(" and {more} more"));
-    }
-    text
+    join_truncated(all, MAX_LISTED_NAMES)
 }
 
 fn ready(cluster: &Cluster, old: &ClusterStatus) -> DesiredCondition {

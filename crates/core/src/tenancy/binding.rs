@@ -3,11 +3,11 @@
 use allotment_api::placement::Seed;
 use allotment_api::reasons::{ConditionType, TenancyReason};
 use allotment_api::tenancy::{NameList, SeedBinding, SeedBindingStatus, names};
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 
 use super::plan::{MAX_MESSAGE_NAMES, problem, ready};
 use super::{Plan, Resource, Snapshot};
-use crate::catalog::join_truncated;
 use crate::conditions::DesiredCondition;
 use crate::placement::selects;
 use crate::write::ObjectKey;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::reasons::{ConditionType, MembershipState, TenancyReason};
 use allotment_api::tenancy::{GroupProject, Project, ProjectGroupStatus};
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
@@ -14,7 +15,6 @@ use super::roles::decide_leftover_roles;
 use super::snapshot::{Group, in_namespace};
 use super::taints::decide_tolerations;
 use super::{Plan, Precondition, Resource, Snapshot, TeamKind, decide_taints};
-use crate::catalog::join_truncated;
 use crate::conditions::DesiredCondition;
 use crate::write::ObjectKey;
 

@@ -2,6 +2,7 @@
 
 use allotment_api::reasons::TenancyReason;
 use allotment_api::tenancy::ProjectStatus;
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 
 use super::copies::observe_copies;
@@ -10,7 +11,6 @@ use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::decide_leftover_roles;
 use super::taints::decide_tolerations;
 use super::{Plan, Resource, Snapshot, TeamKind};
-use crate::catalog::join_truncated;
 use crate::conditions::DesiredCondition;
 use crate::write::ObjectKey;
 

@@ -5,7 +5,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use crate::names;
+use crate::{duration, names};
 
 /// The supported string formats, without dashes: `date-time` is listed as `datetime`.
 const STRING_FORMATS: [&str; 26] = [
@@ -65,7 +65,7 @@ pub fn matches(format: &str, text: &str) -> bool {
         "creditcard" => is_credit_card(text),
         "date" => is_date(text),
         "datetime" => is_date_time(text),
-        "duration" => is_duration(text),
+        "duration" => duration::matches_schema_format(text),
         "email" => is_email(text),
         "hexcolor" => {
             let digits = text.strip_prefix('#').unwrap_or(text);
@@ -144,40 +144,6 @@ fn is_offset(zone: &str) -> bool {
         return false;
     };
     hours.len() == 2 && minutes.len() == 2 && all_digits(hours) && all_digits(minutes)
-}
-
-/// Matches the syntax of Go's `time.ParseDuration`, or an integer with a spelled-out unit such as `3 days`.
-fn is_duration(text: &str) -> bool {
-    text.parse::<crate::duration::Duration>().is_ok() || is_duration_in_words(text)
-}
-
-fn is_duration_in_words(text: &str) -> bool {
-    const UNITS: [&[&str]; 8] = [
-        &["ns", "nano"],
-        &["us", "µs", "micro"],
-        &["ms", "milli"],
-        &["s", "sec"],
-        &["m", "min"],
-        &["h", "hr", "hour"],
-        &["d", "day"],
-        &["w", "wk", "week"],
-    ];
-    let mut rest = text;
-    while let Some(start) = rest.find(|character: char| character.is_ascii_digit()) {
-        let number = &rest[start..];
-        let unit = number.trim_start_matches(|character: char| character.is_ascii_digit()).trim_start();
-        let end =
-            unit.find(|character: char| !character.is_ascii_alphabetic() && character != 'µ').unwrap_or(unit.len());
-        let word = unit[..end].to_lowercase();
-        let known = UNITS
-            .iter()
-            .any(|names| names.contains(&word.as_str()) || names.last().is_some_and(|last| word.starts_with(last)));
-        if known {
-            return true;
-        }
-        rest = &unit[end..];
-    }
-    false
 }
 
 /// Matches an RFC 5322 address with an optional display name, such as `Ada <ada@example.com>`.

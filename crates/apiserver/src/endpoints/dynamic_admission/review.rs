@@ -4,6 +4,7 @@ use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::patch::json::JsonPatch;
+use allotment_machinery::status_reason;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -12,29 +13,6 @@ use crate::builtin::accessors::{flag, int, is_set, items, object, string, string
 use crate::status::{ApiError, Cause, Details};
 
 const V1: &str = "admission.k8s.io/v1";
-
-/// The reasons that a denial can keep. Clients treat any other as unknown, and use the code instead.
-const REASONS: [&str; 19] = [
-    "AlreadyExists",
-    "BadRequest",
-    "Conflict",
-    "Expired",
-    "Forbidden",
-    "Gone",
-    "InternalError",
-    "Invalid",
-    "MethodNotAllowed",
-    "NotAcceptable",
-    "NotFound",
-    "RequestEntityTooLarge",
-    "ServerTimeout",
-    "ServiceUnavailable",
-    "StorageReadError",
-    "Timeout",
-    "TooManyRequests",
-    "Unauthorized",
-    "UnsupportedMediaType",
-];
 
 /// The verified `response` of a review.
 pub(super) struct Response(Map);
@@ -93,7 +71,7 @@ impl Response {
         let code = int(status, "code").and_then(|code| u16::try_from(code).ok());
         Some(ApiError {
             code: code.filter(|code| (400..600).contains(code)).unwrap_or(400),
-            reason: REASONS.into_iter().find(|reason| *reason == string(status, "reason")).unwrap_or_default(),
+            reason: status_reason::standard(string(status, "reason")).unwrap_or_default(),
             message: format!("admission webhook {} denied the request{explanation}", go_quote(webhook)),
             details: object(status, "details").map(|fields| Box::new(details(fields))),
         })

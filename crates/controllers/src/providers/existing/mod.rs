@@ -29,6 +29,7 @@ use allotment_core::providers::{
     Claim, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult, decide_existing,
     decide_existing_removal,
 };
+use allotment_machinery::text::join_truncated;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -172,12 +173,7 @@ impl Existing {
 
 /// Formats the first few names and the number of remaining ones.
 fn summarize(names: &BTreeSet<String>) -> String {
-    let first = names.iter().take(MAX_NAMES_PER_EVENT).map(String::as_str).collect::<Vec<_>>().join(", ");
-    match names.len() {
-        0 => "none".to_owned(),
-        count if count > MAX_NAMES_PER_EVENT => format!("{first} and {} more", count - MAX_NAMES_PER_EVENT),
-        _ => first,
-    }
+    if names.is_empty() { "none".to_owned() } else { join_truncated(names, MAX_NAMES_PER_EVENT) }
 }
 
 #[async_trait]

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use allotment_machinery::text::join_truncated;
+
 /// The number of components that a summary names.
 const MAX_NAMES: usize = 5;
 
@@ -37,11 +39,8 @@ impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} done ({}%)", self.done, self.total, self.done * 100 / self.total.max(1))?;
         let components: BTreeSet<&str> = self.waiting.values().map(|wait| wait.component.as_str()).collect();
-        for (index, component) in components.iter().take(MAX_NAMES).enumerate() {
-            write!(f, ", {}{component}", if index == 0 { "waiting on " } else { "" })?;
-        }
-        if components.len() > MAX_NAMES {
-            write!(f, " and {} more", components.len() - MAX_NAMES)?;
+        if !components.is_empty() {
+            write!(f, ", waiting on {}", join_truncated(components, MAX_NAMES))?;
         }
         Ok(())
     }

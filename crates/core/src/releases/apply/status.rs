@@ -2,6 +2,7 @@
 
 use allotment_api::reasons::{ConditionType, UpdaterReason};
 use allotment_api::releases::{ClusterVersionStatus, UpdateHistory, UpdateState};
+use allotment_machinery::text::truncate;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
@@ -184,5 +185,5 @@ fn expected(kind: ConditionType, status: bool, message: &str) -> DesiredConditio
 }
 
 fn condition(kind: ConditionType, status: bool, reason: UpdaterReason, message: &str) -> DesiredCondition {
-    DesiredCondition::new(kind, status, reason.as_str(), &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)])
+    DesiredCondition::new(kind, status, reason.as_str(), truncate(message, MAX_MESSAGE_BYTES))
 }
