@@ -1,10 +1,11 @@
 //! API discovery, in aggregated form (KEP-3352) and as legacy per-group and per-version documents.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::token_digest;
 use base64::Engine;
 use bytes::Bytes;
@@ -162,7 +163,7 @@ impl DocumentCache {
     /// Returns the aggregated document for the core group (`/api`) or for all other groups (`/apis`).
     pub(crate) fn aggregated(&self, registry: &Registry, core: bool) -> Arc<EncodedDocument> {
         let slot = &registry.documents().aggregated[usize::from(core)];
-        let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = slot.lock().ignore_poison();
         let document =
             slot.upgrade().unwrap_or_else(|| Arc::new(EncodedDocument::from_value(&aggregated(registry, core))));
         let document = self.intern(document);
@@ -178,7 +179,7 @@ impl DocumentCache {
         path: &str,
         build: impl FnOnce() -> Option<Value>,
     ) -> Option<Arc<EncodedDocument>> {
-        let plain = || registry.documents().plain.lock().unwrap_or_else(PoisonError::into_inner);
+        let plain = || registry.documents().plain.lock().ignore_poison();
         let known = plain().get(path).and_then(Weak::upgrade);
         let document = match known {
             Some(document) => document,
@@ -195,7 +196,7 @@ impl DocumentCache {
 
     /// Inserts the document unless an identical one is cached. Returns the cached copy and marks it as recently used.
     fn intern(&self, document: Arc<EncodedDocument>) -> Arc<EncodedDocument> {
-        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.0.lock().ignore_poison();
         if let Some(cached) = cache.get(&document.digest) {
             return cached;
         }

@@ -1,9 +1,10 @@
 //! Server metrics in the Prometheus text format. Every label has a fixed set of values, so clients cannot increase
 //! cardinality.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::Usage;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -98,7 +99,7 @@ impl Metrics {
 impl ApiServer {
     /// Adds the output of `render` to the server's metrics. It must be in the Prometheus text format.
     pub fn add_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
-        self.metrics().sources.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(render));
+        self.metrics().sources.lock().ignore_poison().push(Box::new(render));
     }
 
     /// Renders the metrics in the Prometheus text format. They cover all tenants, so no tenant may see them.
@@ -118,7 +119,7 @@ impl ApiServer {
             // Writing into a string cannot fail.
             let _ = prometheus_text::encode(&mut text, registry);
         }
-        let sources = self.metrics().sources.lock().unwrap_or_else(PoisonError::into_inner);
+        let sources = self.metrics().sources.lock().ignore_poison();
         text.extend(sources.iter().map(|render| render()));
         text
     }

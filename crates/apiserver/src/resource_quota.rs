@@ -7,10 +7,11 @@
 //! Without the controller, the status is the only record of limits and usage, as in kube-apiserver.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{Encoded, metadata_str};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Expect, ListQuery, LockGuard, Page, Resource, Revision, Scope, StoreError, Write};
 use tokio::sync::OwnedMutexGuard;
 
@@ -195,7 +196,7 @@ impl Ledgers {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, Arc<tokio::sync::Mutex<Ledger>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

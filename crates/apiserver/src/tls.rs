@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::CertificatePair;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -69,27 +70,27 @@ impl ServingCertificates {
     /// Replaces the platform's certificate.
     pub fn set_platform(&self, pair: &CertificatePair) -> Result<(), TlsError> {
         let key = certified(&self.provider, pair, "the platform")?;
-        *self.platform.write().unwrap_or_else(PoisonError::into_inner) = key;
+        *self.platform.write().ignore_poison() = key;
         Ok(())
     }
 
     /// Serves `pair` to clients whose SNI selects the tenant `id`.
     pub fn set_tenant(&self, id: &str, pair: &CertificatePair) -> Result<(), TlsError> {
         let key = certified(&self.provider, pair, id)?;
-        self.tenants.write().unwrap_or_else(PoisonError::into_inner).insert(id.to_ascii_lowercase(), key);
+        self.tenants.write().ignore_poison().insert(id.to_ascii_lowercase(), key);
         Ok(())
     }
 
     /// Removes a tenant's certificate.
     pub fn remove_tenant(&self, id: &str) {
-        self.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(&id.to_ascii_lowercase());
+        self.tenants.write().ignore_poison().remove(&id.to_ascii_lowercase());
     }
 
     fn select(&self, server_name: Option<&str>) -> Arc<CertifiedKey> {
         let tenant_key = server_name
             .and_then(tenant_of_server_name)
-            .and_then(|id| self.tenants.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned());
-        tenant_key.unwrap_or_else(|| Arc::clone(&self.platform.read().unwrap_or_else(PoisonError::into_inner)))
+            .and_then(|id| self.tenants.read().ignore_poison().get(&id).cloned());
+        tenant_key.unwrap_or_else(|| Arc::clone(&self.platform.read().ignore_poison()))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Maps the served logical clusters to their owners, and back.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{RwLock, RwLockReadGuard};
 
 use allotment_controllers::framework::ObjectKey;
+use allotment_machinery::sync::IgnorePoison;
 
 /// The owner of each logical cluster, by logical cluster ID.
 #[derive(Debug, Default)]
@@ -29,17 +30,17 @@ pub(crate) struct NestedOwner {
 
 impl ClusterIndex {
     pub(crate) fn set(&self, id: &str, cluster: ObjectKey, uid: String) {
-        let mut maps = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut maps = self.0.write().ignore_poison();
         maps.by_key.insert((cluster.clone(), id.to_owned()));
         maps.by_id.insert(id.to_owned(), (cluster, uid));
     }
 
     pub(crate) fn set_nested(&self, id: &str, owner: NestedOwner) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).nested.insert(id.to_owned(), owner);
+        self.0.write().ignore_poison().nested.insert(id.to_owned(), owner);
     }
 
     pub(crate) fn remove(&self, id: &str) {
-        let mut maps = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut maps = self.0.write().ignore_poison();
         maps.nested.remove(id);
         if let Some((cluster, _)) = maps.by_id.remove(id) {
             maps.by_key.remove(&(cluster, id.to_owned()));
@@ -74,6 +75,6 @@ impl ClusterIndex {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Maps> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read().ignore_poison()
     }
 }

@@ -1,8 +1,9 @@
 //! A handle to the running controllers, for components that outlive their restarts.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use allotment_controllers::Controllers;
+use allotment_machinery::sync::IgnorePoison;
 
 /// The controllers that were published last, if any.
 #[derive(Debug, Default)]
@@ -10,7 +11,7 @@ pub(crate) struct CurrentControllers(RwLock<Option<Arc<Controllers>>>);
 
 impl CurrentControllers {
     pub(crate) fn get(&self) -> Option<Arc<Controllers>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().ignore_poison().clone()
     }
 
     /// Returns the controllers if their snapshot is complete.
@@ -19,10 +20,10 @@ impl CurrentControllers {
     }
 
     pub(crate) fn set(&self, controllers: Arc<Controllers>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(controllers);
+        *self.0.write().ignore_poison() = Some(controllers);
     }
 
     pub(crate) fn clear(&self) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.0.write().ignore_poison() = None;
     }
 }

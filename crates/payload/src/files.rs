@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io::Read;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::thread;
 
 use allotment_core::releases::{Payload, PayloadError, PayloadFile};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::yaml;
 use allotment_pki::sha256;
 use anyhow::{Context as _, Result, ensure};
@@ -45,7 +46,7 @@ impl Budget {
 pub(super) fn parse(image: &str, files: Files) -> Result<Payload, PayloadError> {
     let queue = Mutex::new(files.into_iter());
     let work = || {
-        let files = std::iter::from_fn(|| queue.lock().unwrap_or_else(PoisonError::into_inner).next());
+        let files = std::iter::from_fn(|| queue.lock().ignore_poison().next());
         files.map(|(path, bytes)| (checksum_line(&path, &bytes), PayloadFile::parse(&path, &bytes))).collect::<Vec<_>>()
     };
     let threads = thread::available_parallelism().map_or(1, usize::from).min(MAX_PARSER_THREADS);

@@ -4,10 +4,11 @@
 //! defect in one component, so production code needs no hooks.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::Encoded;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{
     Entry, Event, EventKind, Expect, Key, Memory, Outcome, Revision, Store, StoreError, Tenant, Write,
 };
@@ -97,7 +98,7 @@ impl InjectedBug {
     }
 
     fn per_mille(&self, rate: u64) -> bool {
-        self.rng.lock().unwrap_or_else(PoisonError::into_inner).per_mille(rate)
+        self.rng.lock().ignore_poison().per_mille(rate)
     }
 
     /// Commits `write` as altered by the bug.
@@ -160,13 +161,13 @@ impl InjectedBug {
     async fn hold(&self, memory: &Memory, key: Key, expect: Expect, body: Encoded) -> Result<Outcome, StoreError> {
         if is_resource(&key, GRANTS) && (expect == Expect::Absent || self.held(&key).is_some()) {
             let outcome = fabricated(memory, &key, &body).await;
-            self.held.lock().unwrap_or_else(PoisonError::into_inner).insert(key, body);
+            self.held.lock().ignore_poison().insert(key, body);
             return outcome;
         }
         let flush = is_resource(&key, REQUESTS);
         let outcome = memory.commit(Write::Put { key, expect, body }).await;
         if flush {
-            let held = std::mem::take(&mut *self.held.lock().unwrap_or_else(PoisonError::into_inner));
+            let held = std::mem::take(&mut *self.held.lock().ignore_poison());
             for (key, body) in held {
                 // A conflict means that the Grant exists by now.
                 let _ = memory.commit(Write::Put { key, expect: Expect::Absent, body }).await;
@@ -177,7 +178,7 @@ impl InjectedBug {
 
     /// Returns the delayed write for `key`, if any.
     pub(crate) fn held(&self, key: &Key) -> Option<Encoded> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+        self.held.lock().ignore_poison().get(key).cloned()
     }
 
     /// Returns whether a controller's request should get a false 404.

@@ -1,12 +1,13 @@
 //! Invariants that are checked after every write to the store.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::names;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_machinery::env::Clock;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Event, EventKind, ObservedWrite, Observer};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
@@ -47,7 +48,7 @@ impl InvariantChecker {
 
     /// Locks the results. Never hold the guard across an await.
     pub(crate) fn report(&self) -> MutexGuard<'_, Report> {
-        self.report.lock().unwrap_or_else(PoisonError::into_inner)
+        self.report.lock().ignore_poison()
     }
 }
 

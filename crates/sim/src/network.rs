@@ -1,8 +1,9 @@
 //! A faulty network between the controllers and the API server. It loses requests and responses and disconnects
 //! watches.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use allotment_machinery::sync::IgnorePoison;
 use bytes::Bytes;
 use futures::StreamExt;
 use http::{Request, Response};
@@ -54,7 +55,7 @@ impl Network {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, (Rng, Losses)> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     fn per_mille(&self, select_rate: impl FnOnce(&Losses) -> u64) -> bool {

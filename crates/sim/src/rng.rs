@@ -1,8 +1,9 @@
 //! Seeded random number generation.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use allotment_machinery::env::Entropy;
+use allotment_machinery::sync::IgnorePoison;
 
 /// A small generator (SplitMix64: Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators").
 #[derive(Clone, Debug)]
@@ -66,6 +67,6 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn fill(&self, out: &mut [u8]) {
-        self.rng.lock().unwrap_or_else(PoisonError::into_inner).fill(out);
+        self.rng.lock().ignore_poison().fill(out);
     }
 }

@@ -3,8 +3,9 @@
 
 use std::fmt;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{
     Entry, Event, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
     WatchScope, Write,
@@ -42,7 +43,7 @@ impl CrashTimer {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<(u64, CancellationToken)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

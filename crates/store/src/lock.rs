@@ -3,8 +3,9 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use allotment_machinery::sync::IgnorePoison;
 use tokio::sync::RwLock;
 
 /// The access that [`crate::Store::lock`] requests.
@@ -55,7 +56,7 @@ struct User {
 impl LocalLocks {
     pub(crate) async fn lock(&self, name: &str, mode: LockMode) -> LockGuard {
         let lock = {
-            let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut locks = self.0.lock().ignore_poison();
             let named = locks.entry(name.to_owned()).or_default();
             named.users += 1;
             named.lock.clone()
@@ -70,7 +71,7 @@ impl LocalLocks {
 
 impl Drop for User {
     fn drop(&mut self) {
-        let mut locks = self.locks.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.locks.0.lock().ignore_poison();
         if let Some(named) = locks.get_mut(&self.name) {
             named.users -= 1;
             if named.users == 0 {

@@ -2,9 +2,10 @@
 //! seeded random number generator.
 
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 
 use crate::cursor::Cursor;
@@ -125,7 +126,7 @@ impl Memory {
     }
 
     fn injector(&self) -> std::sync::MutexGuard<'_, FaultInjector> {
-        self.injector.lock().unwrap_or_else(PoisonError::into_inner)
+        self.injector.lock().ignore_poison()
     }
 
     fn should_inject(&self, rate: impl FnOnce(&Faults) -> u32) -> bool {
@@ -161,7 +162,7 @@ impl Memory {
 
     fn write(&self, write: Write) -> Result<Outcome, StoreError> {
         let write = Proposal::from(write);
-        let write_lock = self.write_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let write_lock = self.write_lock.lock().ignore_poison();
         let revision = self.shared.revision().0 + 1;
         let prepared = self.shared.prepare(&Pending::new(), write, revision)?;
         if let Some(change) = prepared.change {
@@ -272,7 +273,7 @@ impl Watch for DelayedWatch {
         if self.pending.is_none() {
             let event = self.cursor.next().await?;
             let late = {
-                let mut injector = self.injector.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut injector = self.injector.lock().ignore_poison();
                 let max = injector.faults.stale;
                 injector.up_to(max)
             };
@@ -291,7 +292,7 @@ impl Watch for DelayedWatch {
     }
 
     fn ready(&mut self) -> Result<Option<Arc<Event>>, StoreError> {
-        let injector = self.injector.lock().unwrap_or_else(PoisonError::into_inner);
+        let injector = self.injector.lock().ignore_poison();
         let late = !injector.faults.stale.is_zero();
         drop(injector);
         if late || self.pending.is_some() { Ok(None) } else { self.cursor.ready() }

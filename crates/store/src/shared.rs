@@ -3,7 +3,9 @@
 //! Reads are served here and never wait for the disk. Each backend orders its writes and decides when to publish them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use allotment_machinery::sync::IgnorePoison;
 
 use crate::body::Content;
 use crate::history::{Change, SharedTemplate};
@@ -65,11 +67,11 @@ impl Shared {
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, State> {
         // Changes only move values, so a panic cannot leave the state inconsistent for readers.
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read().ignore_poison()
     }
 
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, State> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write().ignore_poison()
     }
 
     pub(crate) fn revision(&self) -> Revision {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use allotment_machinery::sync::IgnorePoison;
 use anyhow::{Context, Result};
 use tokio::task::JoinSet;
 
@@ -82,7 +83,7 @@ impl Shared {
     }
 
     fn report(&self) -> std::sync::MutexGuard<'_, Report> {
-        self.report.lock().unwrap_or_else(PoisonError::into_inner)
+        self.report.lock().ignore_poison()
     }
 }
 

@@ -1,9 +1,10 @@
 //! A raw HTTP/1.1 client. Requests reuse one connection, and each watch opens its own.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_machinery::json::{self, Value};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::yaml;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -235,13 +236,13 @@ struct WatchState {
 impl Watch {
     /// Returns the number of events received and whether the watch has ended.
     pub fn count(&self) -> (usize, bool) {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock().ignore_poison();
         (state.events.len(), state.ended || self.reply.status != 200)
     }
 
     /// Returns the events received so far, without periodic bookmarks.
     pub fn events(&self) -> Vec<Value> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).events.clone()
+        self.state.lock().ignore_poison().events.clone()
     }
 }
 
@@ -254,11 +255,11 @@ async fn read_events(mut body: Incoming, state: &Mutex<WatchState>) {
             let line: Vec<u8> = pending.drain(..=end).collect();
             let event = json::parse(&line).unwrap_or_else(|_| String::from_utf8_lossy(&line).into_owned().into());
             if !is_periodic_bookmark(&event) {
-                state.lock().unwrap_or_else(PoisonError::into_inner).events.push(event);
+                state.lock().ignore_poison().events.push(event);
             }
         }
     }
-    state.lock().unwrap_or_else(PoisonError::into_inner).ended = true;
+    state.lock().ignore_poison().ended = true;
 }
 
 /// Returns true for any bookmark except the one that ends the initial events.

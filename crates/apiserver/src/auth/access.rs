@@ -1,8 +1,9 @@
 //! Per-tenant authentication and authorization state: authenticators, keys and the RBAC index.
 
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::{CaBundle, ServiceAccountKeys, token_digest};
 use allotment_store::Event;
 use rustls_pki_types::CertificateDer;
@@ -123,24 +124,24 @@ impl Access {
 
     /// Returns the CAs trusted for client certificates.
     pub fn client_authorities(&self) -> Arc<CaBundle> {
-        Arc::clone(&self.authorities.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.authorities.read().ignore_poison())
     }
 
     /// Replaces the CAs trusted for client certificates.
     pub fn set_client_authorities(&self, authorities: CaBundle) {
-        *self.authorities.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(authorities);
+        *self.authorities.write().ignore_poison() = Arc::new(authorities);
         self.verified.clear();
         self.watchers.notify_all();
     }
 
     /// Returns the issuer of service account tokens.
     pub fn service_account_issuer(&self) -> Option<Arc<ServiceAccountIssuer>> {
-        self.issuer.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.issuer.read().ignore_poison().clone()
     }
 
     /// Replaces the issuer of service-account tokens, or its keys.
     pub fn set_service_account_issuer(&self, issuer: Option<ServiceAccountIssuer>) {
-        *self.issuer.write().unwrap_or_else(PoisonError::into_inner) = issuer.map(Arc::new);
+        *self.issuer.write().ignore_poison() = issuer.map(Arc::new);
         self.verified.clear();
         self.watchers.notify_all();
     }

@@ -1,10 +1,11 @@
 //! Authenticates requests by client certificate, static token, service account token or ID token.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use allotment_machinery::gotext::{go_quote, go_quote_list};
 use allotment_machinery::json::{self, Value};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::{Certificate, Claims, SECRET_TOKEN_ISSUER, TokenError, token_digest};
 use allotment_store::{Key, Resource};
 use base64::Engine;
@@ -80,13 +81,13 @@ struct CachedCertificate {
 impl CredentialCache {
     /// Empties the cache after the keys or CAs have changed.
     pub(super) fn clear(&self) {
-        self.certificates.lock().unwrap_or_else(PoisonError::into_inner).clear();
-        self.tokens.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.certificates.lock().ignore_poison().clear();
+        self.tokens.lock().ignore_poison().clear();
     }
 }
 
 fn cache_insert<V>(cache: &Mutex<BTreeMap<[u8; 32], V>>, key: [u8; 32], value: V) {
-    let mut cache = cache.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut cache = cache.lock().ignore_poison();
     if cache.len() >= MAX_VERIFIED {
         cache.clear();
     }
@@ -94,7 +95,7 @@ fn cache_insert<V>(cache: &Mutex<BTreeMap<[u8; 32], V>>, key: [u8; 32], value: V
 }
 
 fn cache_get<V: Clone>(cache: &Mutex<BTreeMap<[u8; 32], V>>, key: &[u8; 32]) -> Option<V> {
-    cache.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+    cache.lock().ignore_poison().get(key).cloned()
 }
 
 /// Authenticates a request. Returns `None` if it has no credentials and anonymous access is off, and 401 for invalid

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Event, EventKind};
 use tokio::sync::Notify;
 
@@ -102,7 +103,7 @@ impl Watchers {
     }
 
     fn index(&self) -> MutexGuard<'_, Index> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        self.index.lock().ignore_poison()
     }
 }
 

@@ -31,9 +31,10 @@ mod token_secrets;
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
@@ -62,7 +63,7 @@ struct SharedIndex(Mutex<Index>);
 
 impl SharedIndex {
     fn lock(&self) -> MutexGuard<'_, Index> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

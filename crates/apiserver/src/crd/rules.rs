@@ -1,11 +1,12 @@
 //! Shares the CEL rules of identical schemas, so that logical clusters with the same CRD compile them once.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use allotment_cel::Rules;
 use allotment_machinery::json::Value;
 use allotment_machinery::schema::Schema;
+use allotment_machinery::sync::IgnorePoison;
 
 /// The rules in use, by the digest of their `openAPIV3Schema`.
 static IN_USE: Mutex<BTreeMap<Box<str>, Weak<Rules>>> = Mutex::new(BTreeMap::new());
@@ -13,7 +14,7 @@ static IN_USE: Mutex<BTreeMap<Box<str>, Weak<Rules>>> = Mutex::new(BTreeMap::new
 /// Returns the rules in `source`, if it has any. `schema` is its parsed form and `digest` its SHA-256 digest.
 pub(super) fn shared(source: &Value, schema: &Arc<Schema>, digest: &str) -> Option<Arc<Rules>> {
     let rules = Rules::new(source, Arc::clone(schema))?;
-    let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut in_use = IN_USE.lock().ignore_poison();
     if let Some(existing) = in_use.get(digest).and_then(Weak::upgrade) {
         return Some(existing);
     }

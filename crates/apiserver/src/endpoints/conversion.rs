@@ -4,11 +4,12 @@
 //! records the version that it is given. Handlers convert at their boundaries with the functions here, which do
 //! nothing for other kinds. Deletion needs no conversion, so a broken webhook cannot block it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_machinery::json::Map;
 use allotment_machinery::object::metadata_str;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Event};
 use bytes::Bytes;
 
@@ -66,7 +67,7 @@ impl Conversions {
     }
 
     fn lock(&self) -> MutexGuard<'_, Memory> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

@@ -5,9 +5,10 @@
 //! evicted next. Authenticated connections with a request in flight are never evicted, and the new one waits.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::CLOSE_TIMEOUT;
@@ -44,7 +45,7 @@ impl Drop for Slot {
 }
 
 fn lock(connections: &Mutex<Connections>) -> MutexGuard<'_, Connections> {
-    connections.lock().unwrap_or_else(PoisonError::into_inner)
+    connections.lock().ignore_poison()
 }
 
 impl Slots {

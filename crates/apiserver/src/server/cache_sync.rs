@@ -5,10 +5,11 @@
 //! access a write may have revoked.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_machinery::json::{self, Value};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Scope, StoreError, WatchScope};
 use tokio::sync::Notify;
 
@@ -46,12 +47,12 @@ pub(super) struct SyncedRevision {
 
 impl SyncedRevision {
     fn revision(&self) -> Option<Revision> {
-        *self.revision.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.revision.lock().ignore_poison()
     }
 
     fn advance(&self, revision: Revision) {
         {
-            let mut current = self.revision.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut current = self.revision.lock().ignore_poison();
             *current = (*current).max(Some(revision));
         }
         self.advanced.notify_waiters();

@@ -1,6 +1,8 @@
 //! The per-request context that handlers receive.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use allotment_machinery::sync::IgnorePoison;
 
 use super::{ApiServer, TenantState};
 use crate::auth::UserInfo;
@@ -36,11 +38,11 @@ impl Context {
 
     /// Adds a warning to the response, unless the warning limit is reached.
     pub fn warn(&self, text: impl Into<String>) {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).push(text.into());
+        self.warnings.lock().ignore_poison().push(text.into());
     }
 
     /// Removes and returns the collected warnings.
     pub(crate) fn take_warnings(&self) -> Warnings {
-        std::mem::take(&mut *self.warnings.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.warnings.lock().ignore_poison())
     }
 }

@@ -1,9 +1,10 @@
 //! Changes to a tenant while the server runs: suspending it, pausing its controllers and replacing its settings.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{StoreError, Tenant};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -61,7 +62,7 @@ impl Lifecycle {
     }
 
     fn lock(&self) -> MutexGuard<'_, TenantSets> {
-        self.tenants.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tenants.lock().ignore_poison()
     }
 }
 
@@ -107,7 +108,7 @@ impl ApiServer {
         let _guard = lock.lock().await;
         let Some(state) = self.tenant(&config.tenant) else {
             // An interrupted call may have registered an older configuration.
-            self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(&config.tenant);
+            self.shared.tenants.write().ignore_poison().remove(&config.tenant);
             return self.start_serving(config).await.map(drop);
         };
         self.reconfigure(&state, config);
@@ -138,7 +139,7 @@ impl ApiServer {
         let _guard = lock.lock().await;
         self.shared.lifecycle.lock().suspended.insert(tenant.clone());
         self.shared.lifecycle.finish_starting(tenant);
-        let state = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(tenant);
+        let state = self.shared.tenants.write().ignore_poison().remove(tenant);
         if let Some(state) = state {
             state.stop_watches.cancel();
             state.end().await;

@@ -18,11 +18,12 @@ mod tenant_locks;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
+use std::sync::{Arc, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::schema::Interner;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Store, Tenant, Write};
 use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
@@ -305,12 +306,12 @@ impl ApiServer {
 
     /// Returns the tenant even if it is still loading.
     pub(crate) fn known_tenant(&self, tenant: &Tenant) -> Option<Arc<TenantState>> {
-        self.shared.tenants.read().unwrap_or_else(PoisonError::into_inner).get(tenant).cloned()
+        self.shared.tenants.read().ignore_poison().get(tenant).cloned()
     }
 
     /// Returns all registered tenants, in order.
     pub fn tenants(&self) -> Vec<Arc<TenantState>> {
-        self.shared.tenants.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.shared.tenants.read().ignore_poison().values().cloned().collect()
     }
 
     /// Starts serving a tenant: creates its key space from the template if necessary and loads its CRDs.
@@ -340,7 +341,7 @@ impl ApiServer {
         let registry = Arc::new(self.shared.config.builtin.clone());
         let state = Arc::new(TenantState::new(config, registry, Arc::clone(&self.shared.interner), self.stopping()));
         let state = {
-            let mut tenants = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner);
+            let mut tenants = self.shared.tenants.write().ignore_poison();
             Arc::clone(tenants.entry(tenant).or_insert(state))
         };
         // The tenant is registered before loading, so no event is missed. It is served only once it is ready.
@@ -370,7 +371,7 @@ impl ApiServer {
     async fn stop_serving(&self, tenant: &Tenant) {
         self.shared.lifecycle.forget(tenant);
         self.set_tenant_seats(tenant, None);
-        let state = self.shared.tenants.write().unwrap_or_else(PoisonError::into_inner).remove(tenant);
+        let state = self.shared.tenants.write().ignore_poison().remove(tenant);
         if let Some(state) = state {
             state.end().await;
         }

@@ -8,9 +8,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Key, LockGuard, Store, StoreError, Tenant, Usage};
 use tokio::sync::Notify;
 
@@ -246,7 +247,7 @@ impl PendingGrowth {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Usage>> {
-        self.by_prefix.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_prefix.lock().ignore_poison()
     }
 }
 

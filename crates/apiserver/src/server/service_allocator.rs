@@ -17,9 +17,10 @@
 //! only in this process.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{ListQuery, LockGuard, Resource, Revision, Scope};
 
 use super::{Context, TenantState};
@@ -123,7 +124,7 @@ impl Index {
 
 impl ServiceAllocator {
     fn reservations(&self) -> std::sync::MutexGuard<'_, Reservations> {
-        self.reserved.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reserved.lock().ignore_poison()
     }
 
     /// Allocates and reserves the values that `service` needs. `old` is the existing Service on update.

@@ -3,9 +3,10 @@
 use std::fmt;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 
 use allotment_machinery::schema::Interner;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Revision, Template, Tenant};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -153,16 +154,16 @@ impl TenantState {
 
     /// Returns the version that `/version` reports.
     pub(crate) fn current_version(&self) -> Arc<str> {
-        self.published.read().unwrap_or_else(PoisonError::into_inner).version.clone()
+        self.published.read().ignore_poison().version.clone()
     }
 
     /// Returns the content of `kube-root-ca.crt`.
     pub(crate) fn current_root_ca(&self) -> Arc<str> {
-        self.published.read().unwrap_or_else(PoisonError::into_inner).root_ca_pem.clone()
+        self.published.read().ignore_poison().root_ca_pem.clone()
     }
 
     pub(super) fn publish(&self, version: Arc<str>, root_ca_pem: Arc<str>) {
-        *self.published.write().unwrap_or_else(PoisonError::into_inner) = Published { version, root_ca_pem };
+        *self.published.write().ignore_poison() = Published { version, root_ca_pem };
     }
 
     /// Returns the limits and connections of the tenant's webhook calls, which the first call creates.
@@ -172,11 +173,11 @@ impl TenantState {
 
     /// Returns a snapshot of the registry. A request uses one snapshot throughout.
     pub fn registry(&self) -> Arc<Registry> {
-        Arc::clone(&self.registry.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.registry.read().ignore_poison())
     }
 
     /// Replaces the registry.
     pub fn set_registry(&self, registry: Arc<Registry>) {
-        *self.registry.write().unwrap_or_else(PoisonError::into_inner) = registry;
+        *self.registry.write().ignore_poison() = registry;
     }
 }

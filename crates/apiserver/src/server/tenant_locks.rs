@@ -2,8 +2,9 @@
 //! recreated.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::Tenant;
 
 /// Maximum number of tombstones. A stale create can only arrive shortly after the removal, so the newest are enough.
@@ -50,7 +51,7 @@ impl TenantLocks {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::client::conn::http1::SendRequest;
@@ -73,7 +74,7 @@ impl TenantCalls {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock().ignore_poison()
     }
 }
 
@@ -88,12 +89,12 @@ pub(crate) struct RequestSlot {
 impl RequestSlot {
     /// Holds the seat until the request ends or calls a webhook.
     pub(crate) fn hold(&self, seat: Option<Seat>) {
-        *self.seat.lock().unwrap_or_else(PoisonError::into_inner) = seat;
+        *self.seat.lock().ignore_poison() = seat;
     }
 
     /// Exchanges the seat, if there is one, for a permit. Returns false if the tenant has no permit left.
     pub(super) fn release_seat(&self, tenant: &TenantCalls) -> bool {
-        let mut seat = self.seat.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seat = self.seat.lock().ignore_poison();
         if seat.is_some() {
             let Ok(permit) = Arc::clone(&tenant.requests).try_acquire_owned() else { return false };
             self.permit.get_or_init(|| permit);

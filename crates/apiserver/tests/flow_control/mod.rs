@@ -1,11 +1,12 @@
 //! Fairness between tenants and users under load. The tests check the order in which writes reach the store, not their
 //! timing.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_machinery::json::Value;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{
     Entry, HistoryLimits, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Watch,
     WatchScope, Write,
@@ -38,7 +39,7 @@ struct BlockingStore {
 
 impl BlockingStore {
     fn arrived(&self) -> Vec<String> {
-        self.arrived.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.arrived.lock().ignore_poison().clone()
     }
 
     /// Waits until `count` writes have arrived.
@@ -76,7 +77,7 @@ impl Store for BlockingStore {
             && key.name.starts_with("held")
         {
             let arrived = format!("{}/{}", key.tenant.as_str(), key.name);
-            self.arrived.lock().unwrap_or_else(PoisonError::into_inner).push(arrived);
+            self.arrived.lock().ignore_poison().push(arrived);
             self.gate.acquire().await.expect("it is never closed").forget();
         }
         self.store.commit(write).await

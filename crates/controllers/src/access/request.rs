@@ -3,7 +3,7 @@
 mod delivery;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::ACCESS_SECRET;
@@ -13,6 +13,7 @@ use allotment_core::access::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, PrefixScan, RemoteObservation,
     RemoteState, TargetCluster, decide_access,
 };
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -162,11 +163,11 @@ impl AccessController {
     }
 
     fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, DriftCheck>> {
-        self.last_checks.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_checks.lock().ignore_poison()
     }
 
     fn obstacles(&self) -> MutexGuard<'_, BTreeMap<(String, String), (Timestamp, Obstacle)>> {
-        self.obstacles.lock().unwrap_or_else(PoisonError::into_inner)
+        self.obstacles.lock().ignore_poison()
     }
 
     /// Records the result of a completed reconcile: the target cluster is in sync or no longer exists.

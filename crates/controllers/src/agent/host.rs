@@ -4,10 +4,11 @@
 //! controllers against it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::controlplanes::{self, ComponentKind, ComponentSpec, NestedControlPlane, RuntimeKind, names};
 use allotment_core::agent::Record;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -185,5 +186,5 @@ impl Host {
 }
 
 fn lock(client: &Mutex<Client>) -> MutexGuard<'_, Client> {
-    client.lock().unwrap_or_else(PoisonError::into_inner)
+    client.lock().ignore_poison()
 }

@@ -1,8 +1,9 @@
 //! A single wall-clock timer that enqueues each profile when its next version expires.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use allotment_machinery::sync::IgnorePoison;
 use jiff::Timestamp;
 use tokio::sync::Notify;
 
@@ -54,7 +55,7 @@ impl ExpiryDates {
 
     fn lock(&self) -> MutexGuard<'_, Schedule> {
         // Only allocation can panic under this lock. At worst, one wake-up is missed or repeated.
-        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        self.schedule.lock().ignore_poison()
     }
 }
 

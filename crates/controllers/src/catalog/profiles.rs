@@ -1,7 +1,7 @@
 //! The controller for CloudProfiles and PrivateCloudProfiles: finalizers, expired versions, status and deletion.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, CloudProfileStatus};
 use allotment_api::reasons::EventReason;
@@ -9,6 +9,7 @@ use allotment_core::catalog::{
     IndexedCloudProfile, PendingEvent, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite,
     UndecodableProfile, decide_profile,
 };
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use kube::Client;
 use kube::api::ObjectMeta;
@@ -80,7 +81,7 @@ impl ProfileController {
     }
 
     fn pending_events(&self) -> MutexGuard<'_, HashMap<ObjectKey, Vec<PendingEvent>>> {
-        self.pending_events.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pending_events.lock().ignore_poison()
     }
 
     /// Emits the pending Events. They cannot be derived again once the status has been written.

@@ -2,7 +2,7 @@
 //! releases the quarantined prefixes of former tenants, and keeps the name prefix policy in place.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
@@ -12,6 +12,7 @@ use allotment_core::access::released::{
 };
 use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use jiff::Timestamp;
 use kube::api::ListParams;
@@ -91,7 +92,7 @@ impl CleanupController {
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock().ignore_poison()
     }
 
     fn forget(&self, uid: &str) {

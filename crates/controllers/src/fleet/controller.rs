@@ -1,12 +1,13 @@
 //! Reconciles one fleet at a time: loads its payload, writes to its Clusters, and starts and cancels their jobs.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::requests::{Cluster, FleetRelease};
 use allotment_core::fleet::{FleetObserved, Member, Step, decide_fleet, decide_leave};
 use allotment_machinery::backoff::exponential;
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use futures::StreamExt;
 use kube::{Client, Resource, ResourceExt};
@@ -147,7 +148,7 @@ impl FleetController {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ObjectKey, Fleet>> {
-        self.fleets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.fleets.lock().ignore_poison()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The background job that applies a release to one cluster until it succeeds.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::names::SKIP_ROLLOUT;
@@ -10,6 +10,7 @@ use allotment_api::requests::Cluster;
 use allotment_core::fleet::{Attempt, Revision, check_prefixes};
 use allotment_core::releases::{ClusterProfile, ProfileOrigin};
 use allotment_machinery::backoff::exponential;
+use allotment_machinery::sync::IgnorePoison;
 use kube::Client;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
@@ -81,12 +82,12 @@ impl Job {
     }
 
     pub(super) fn attempt(&self) -> (Revision, Attempt) {
-        let state = self.worker.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.worker.state.lock().ignore_poison();
         (self.worker.release.desired.revision.clone(), state.clone())
     }
 
     pub(super) fn profile(&self) -> Option<String> {
-        self.worker.profile.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.worker.profile.lock().ignore_poison().clone()
     }
 }
 
@@ -150,9 +151,7 @@ impl Worker {
             match tokio::time::timeout(PROGRESS_INTERVAL, &mut applying).await {
                 Ok(Ok(profile)) => return Attempt::Succeeded { profile },
                 Ok(Err(message)) => return Attempt::Failed(message),
-                Err(_) => {
-                    self.report(Attempt::Running(progress.lock().unwrap_or_else(PoisonError::into_inner).clone()))
-                }
+                Err(_) => self.report(Attempt::Running(progress.lock().ignore_poison().clone())),
             }
         }
     }
@@ -180,7 +179,7 @@ impl Worker {
             timeout: Some(settings.timeout),
             ..ApplyOptions::default()
         };
-        let on_progress = |now: &Progress| *progress.lock().unwrap_or_else(PoisonError::into_inner) = now.detailed();
+        let on_progress = |now: &Progress| *progress.lock().ignore_poison() = now.detailed();
         let report = apply(client, &self.context.env, &self.release.payload, &options, &on_progress).await;
         report.map(|report| report.profile.value.to_string()).map_err(|error| error.to_string())
     }
@@ -188,7 +187,7 @@ impl Worker {
     fn report_profile(&self, found: Option<&str>) {
         // Tenants can edit the record, so only a valid name reaches the Cluster.
         let found = found.filter(|name| name.parse::<ClusterProfile>().is_ok());
-        let mut profile = self.profile.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut profile = self.profile.lock().ignore_poison();
         if profile.as_deref() != found {
             *profile = found.map(str::to_owned);
             self.context.cache.queues.fleets.add(self.fleet.clone());
@@ -197,7 +196,7 @@ impl Worker {
 
     /// Publishes a new state. A failure stands until an attempt succeeds.
     fn report(&self, new: Attempt) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock().ignore_poison();
         if *state != new && !matches!((&*state, &new), (Attempt::Failed(_), Attempt::Running(_))) {
             *state = new;
             self.context.cache.queues.fleets.add(self.fleet.clone());

@@ -1,11 +1,12 @@
 //! Loads each payload once, and keeps it in memory while a fleet refers to it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use allotment_api::requests::FleetRelease;
 use allotment_core::fleet::{Desired, Settings};
 use allotment_core::releases::{ObjectId, Payload};
+use allotment_machinery::sync::IgnorePoison;
 use tokio::sync::OnceCell;
 
 use super::FleetOptions;
@@ -60,7 +61,7 @@ impl PayloadCache {
     }
 
     fn slot(&self, reference: &str) -> Arc<Slot> {
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock().ignore_poison();
         slots.retain(|_, slot| slot.strong_count() > 0);
         let slot = slots.get(reference).and_then(Weak::upgrade).unwrap_or_default();
         slots.insert(reference.to_owned(), Arc::downgrade(&slot));

@@ -5,11 +5,12 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::reasons::EventReason;
 use allotment_core::decisions::Decision;
+use allotment_machinery::sync::IgnorePoison;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Client, Resource};
@@ -78,7 +79,7 @@ impl DecisionLog {
         let Some(before) = change.before.as_deref() else { return };
         let after = change.after.as_deref().filter(|after| after.meta().uid == before.meta().uid);
         let Some(decision) = decision_of(before, after) else { return };
-        let mut deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut deleted = self.deleted.lock().ignore_poison();
         if deleted.contains(&before.meta().uid) {
             return;
         }

@@ -25,10 +25,11 @@
 //! A suspension goes unnoticed if the wall clock is set back during it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::names::DATA_DIR_ID;
+use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, PostParams};
@@ -320,11 +321,11 @@ struct Validity(Arc<Mutex<Moment>>);
 
 impl Validity {
     fn until(&self) -> Moment {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock().ignore_poison()
     }
 
     fn set(&self, until: Moment) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = until;
+        *self.0.lock().ignore_poison() = until;
     }
 }
 

@@ -1,9 +1,10 @@
 //! Rate limiting for repeated log messages, so that a long outage does not fill the disk.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use tokio::time::Instant;
 
 /// Minimum time between two logs of the same message.
@@ -25,7 +26,7 @@ struct Entry {
 impl LogThrottle {
     /// Records an occurrence of `text`. If it should be logged now, returns how many occurrences were suppressed.
     pub fn record(&self, text: &str) -> Option<u64> {
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.lock().ignore_poison();
         let now = Instant::now();
         if let Some(entry) = entries.get_mut(text) {
             if now.duration_since(entry.logged_at) < LOG_INTERVAL {

@@ -8,10 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use allotment_machinery::backoff::exponential;
+use allotment_machinery::sync::IgnorePoison;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -198,7 +199,7 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
 
     fn lock(&self) -> std::sync::MutexGuard<'_, State<K, R>> {
         // Only allocation can panic under this lock, so the state stays consistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

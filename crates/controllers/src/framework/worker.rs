@@ -189,7 +189,9 @@ async fn process_key<R>(
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::sync::{Mutex, PoisonError};
+    use std::sync::Mutex;
+
+    use allotment_machinery::sync::IgnorePoison;
 
     use super::*;
 
@@ -209,7 +211,7 @@ mod tests {
 
         async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
             {
-                let mut calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut calls = self.0.lock().ignore_poison();
                 *calls.entry(key.name.clone()).or_default() += 1;
                 assert_ne!(key.name, "bad", "injected");
             }
@@ -261,7 +263,7 @@ mod tests {
             tokio::time::timeout(Duration::from_secs(100), run_controller(controller.clone(), queue.clone(), 1)).await;
         assert!(result.is_err(), "the worker keeps running");
         assert_eq!(started.elapsed(), Duration::from_secs(100));
-        let calls = controller.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let calls = controller.0.lock().ignore_poison().clone();
         // At 0, 1, 3, 7, 15, 31 and 63 seconds.
         let expected = [("bad", 7), ("good", 1), ("late", 7)].map(|(name, times)| (name.to_owned(), times));
         assert_eq!(calls, BTreeMap::from(expected));

@@ -1,9 +1,10 @@
 //! The connection to a remote cluster: its kubeconfig, a client and the last probe result.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_core::access::redact;
 use allotment_core::providers::{ClusterInfo, ProbeResult, one_line, served_version};
+use allotment_machinery::sync::IgnorePoison;
 use http::Request;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
 use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
@@ -143,7 +144,7 @@ impl ClusterConnection {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

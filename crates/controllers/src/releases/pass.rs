@@ -1,7 +1,7 @@
 //! Runs the tasks of a plan: writes the objects that have changed, and waits for them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_core::releases::ObjectId;
@@ -9,6 +9,7 @@ use allotment_core::releases::apply::{
     ApplyError, Entry, Inventory, Plan, Progress, Readiness, ReadinessCheck, Task, Wait,
 };
 use allotment_core::releases::graph::Mode;
+use allotment_machinery::sync::IgnorePoison;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use kube::Client;
@@ -84,7 +85,7 @@ impl<'a> Pass<'a> {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, PassState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     pub(super) fn progress(&self) -> Progress {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use allotment_api::names::ACCESS_NAMESPACE;
@@ -16,6 +16,7 @@ use allotment_api::reasons::AccessReason;
 use allotment_core::access::prefix_policy::{
     CapacityError, Isolation, POLICY_NAME, Policy, Table, enforced_stamp, probe, stamp_of, table,
 };
+use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use jiff::Timestamp;
 use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
@@ -250,7 +251,7 @@ impl PrefixPolicies {
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock().ignore_poison()
 }
 
 fn due(checked_at: Timestamp) -> Timestamp {

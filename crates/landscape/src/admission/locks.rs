@@ -5,11 +5,12 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use allotment_apiserver::server::AdmissionGuard;
 use allotment_apiserver::status::ApiError;
+use allotment_machinery::sync::IgnorePoison;
 use tokio::sync::RwLock;
 
 /// Timeout for acquiring one plugin's locks. A waiting write occupies a request slot.
@@ -33,7 +34,7 @@ impl<K: Eq + Hash> KeyedLocks<K> {
     }
 
     fn get(&self, key: K) -> Arc<RwLock<()>> {
-        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.0.lock().ignore_poison();
         locks.retain(|_, lock| lock.strong_count() > 0);
         if let Some(lock) = locks.get(&key).and_then(Weak::upgrade) {
             return lock;

@@ -4,11 +4,12 @@
 //! children would exceed the admission timeout. Tracking pending writes limits the refresh to those profiles.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_core::catalog::{Catalog, ProfileKey};
 use allotment_core::write::ObjectKey;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::Entry;
 use kube::api::ObjectMeta;
 use tokio::time::Instant;
@@ -31,14 +32,14 @@ struct PendingWrite {
 impl PendingWrites {
     /// Records an admitted write.
     pub(crate) fn record(&self, key: ObjectKey, replaces: Option<String>) {
-        let mut writes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writes = self.0.lock().ignore_poison();
         writes.push_back(PendingWrite { key, replaces, at: Instant::now() });
     }
 
     /// Drops the oldest writes that have expired or reached the cache.
     pub(crate) fn prune(&self, cached: Option<&Catalog>) {
         let now = Instant::now();
-        let mut writes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writes = self.0.lock().ignore_poison();
         while writes
             .front()
             .is_some_and(|first| now - first.at > PENDING_TIMEOUT || cached.is_some_and(|catalog| first.is_in(catalog)))
@@ -50,7 +51,7 @@ impl PendingWrites {
     /// Returns the private profiles that may be stale in the cache.
     pub(crate) fn stale_keys(&self, cached: &Catalog) -> BTreeSet<ObjectKey> {
         let now = Instant::now();
-        let writes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let writes = self.0.lock().ignore_poison();
         let stale = writes.iter().filter(|write| now - write.at <= PENDING_TIMEOUT && !write.is_in(cached));
         stale.map(|write| write.key.clone()).collect()
     }

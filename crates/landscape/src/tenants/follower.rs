@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_apiserver::server::{TenantConfig, TenantSource};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::framework::{LogThrottle, ObjectKey};
 use allotment_controllers::runtimes::logical::{NestedTenants as _, TenantError};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::CertificatePair;
 use allotment_store::{Entry, Revision, Store, StoreError, Template, Tenant, WatchScope, Write};
 use async_trait::async_trait;
@@ -106,7 +107,7 @@ impl Follower {
     }
 
     fn applied(&self) -> MutexGuard<'_, BTreeMap<String, Revision>> {
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+        self.applied.lock().ignore_poison()
     }
 
     async fn apply(&self, id: &str, record: Record) -> Result<(), TenantError> {

@@ -8,13 +8,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_controllers::framework::{ObjectKey, Term};
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::{CertificatePair, PublicKey};
 use allotment_store::{Expect, LockGuard, LockMode, Revision, StoreError, Tenant as StorageTenant, Write};
 use async_trait::async_trait;
@@ -66,7 +67,7 @@ impl SharedTenants {
     pub(crate) fn begin_term(&self, term: &Term) {
         let user = UserInfo::in_process(ADMIN, &[GROUP_MASTERS]);
         let client = term.fenced_client(client_of(&self.local.server, &StorageTenant::platform(), user));
-        *self.fenced_admin.lock().unwrap_or_else(PoisonError::into_inner) = Some(client);
+        *self.fenced_admin.lock().ignore_poison() = Some(client);
         self.staged().clear();
     }
 
@@ -104,7 +105,7 @@ impl SharedTenants {
     }
 
     fn staged(&self) -> MutexGuard<'_, BTreeMap<String, Patch>> {
-        self.staged.lock().unwrap_or_else(PoisonError::into_inner)
+        self.staged.lock().ignore_poison()
     }
 
     fn stage(&self, id: &str, change: impl FnOnce(&mut Patch)) {
@@ -246,7 +247,7 @@ impl Tenants for SharedTenants {
     }
 
     fn admin(&self, id: &str) -> Client {
-        let fenced = self.fenced_admin.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let fenced = self.fenced_admin.lock().ignore_poison().clone();
         fenced.map_or_else(|| self.local.admin(id), |client| client_through(client, &StorageTenant::logical(id)))
     }
 

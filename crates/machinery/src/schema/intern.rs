@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use super::node::Schema;
+use crate::sync::IgnorePoison;
 
 /// Weak references to the schemas in use, indexed by content hash.
 #[derive(Debug, Default)]
@@ -24,7 +25,7 @@ impl Interner {
         let mut hasher = DefaultHasher::new();
         schema.hash(&mut hasher);
         let hash = hasher.finish();
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock().ignore_poison();
         let same_hash = known.entry(hash).or_default();
         if let Some(found) = same_hash.iter().filter_map(Weak::upgrade).find(|found| **found == schema) {
             return found;
@@ -40,7 +41,7 @@ impl Interner {
 
     /// Returns the number of distinct schemas in use.
     pub fn len(&self) -> usize {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock().ignore_poison();
         known.values().flatten().filter(|schema| schema.strong_count() > 0).count()
     }
 

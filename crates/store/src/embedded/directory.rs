@@ -4,8 +4,9 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 
 use super::files::{Capacity, FileWriter, Files};
@@ -68,7 +69,7 @@ impl Files for Directory {
         let file = Self::options().write(true).create(true).truncate(false).open(self.path.join(LOCK))?;
         match file.try_lock() {
             Ok(()) => {
-                *self.lock.lock().unwrap_or_else(PoisonError::into_inner) = Some(file);
+                *self.lock.lock().ignore_poison() = Some(file);
                 Ok(true)
             }
             Err(TryLockError::WouldBlock) => Ok(false),

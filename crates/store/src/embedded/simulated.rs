@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 
 use super::files::{Capacity, FileWriter, Files};
@@ -208,7 +209,7 @@ impl Inner {
 
 impl Disk {
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 
     /// Creates an empty directory.

@@ -1,9 +1,10 @@
 //! The state that the store's handle and its background tasks share, and waiting for it to change.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -68,7 +69,7 @@ impl Engine {
     }
 
     pub(super) fn mirror(&self) -> MutexGuard<'_, Mirror> {
-        self.mirror.lock().unwrap_or_else(PoisonError::into_inner)
+        self.mirror.lock().ignore_poison()
     }
 
     /// Waits until `check` returns a value.
@@ -85,7 +86,7 @@ impl Engine {
 
     /// Replaces the link and returns the previous one.
     pub(super) fn set_link(&self, link: Option<Arc<Link>>) -> Option<Arc<Link>> {
-        let previous = std::mem::replace(&mut *self.link.lock().unwrap_or_else(PoisonError::into_inner), link);
+        let previous = std::mem::replace(&mut *self.link.lock().ignore_poison(), link);
         previous.iter().for_each(|previous| previous.retired.cancel());
         self.changed.notify_waiters();
         previous
@@ -97,7 +98,7 @@ impl Engine {
             if self.closed.load(Ordering::Relaxed) {
                 return Some(Err(unavailable("it is closed")));
             }
-            self.link.lock().unwrap_or_else(PoisonError::into_inner).clone().map(Ok)
+            self.link.lock().ignore_poison().clone().map(Ok)
         });
         timeout(self.options.request_timeout, current).await.map_err(|_| unavailable("no etcd member is usable"))?
     }

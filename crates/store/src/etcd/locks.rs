@@ -8,9 +8,10 @@
 //! write that was validated under a lost lock therefore fails.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use bytes::Bytes;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -194,7 +195,7 @@ impl Engine {
     }
 
     fn session(&self) -> MutexGuard<'_, Option<Session>> {
-        self.locks.session.lock().unwrap_or_else(PoisonError::into_inner)
+        self.locks.session.lock().ignore_poison()
     }
 
     fn end_session(&self, lease: i64) {

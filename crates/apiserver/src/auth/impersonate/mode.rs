@@ -4,9 +4,10 @@
 //! legacy `impersonate` verb has no such limits.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::sync::IgnorePoison;
 
 use crate::auth::UserInfo;
 use crate::auth::authenticate::EXTRA_NODE_NAME;
@@ -91,11 +92,11 @@ pub(crate) struct ModeCache(Mutex<BTreeMap<String, Mode>>);
 
 impl ModeCache {
     pub(super) fn get(&self, user: &str) -> Option<Mode> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(user).copied()
+        self.0.lock().ignore_poison().get(user).copied()
     }
 
     pub(super) fn set(&self, user: &str, mode: Mode) {
-        let mut modes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut modes = self.0.lock().ignore_poison();
         if modes.len() >= MAX_CACHED_USERS && !modes.contains_key(user) {
             modes.clear();
         }

@@ -1,10 +1,11 @@
 //! The issuer's signing keys, and the task that refreshes them.
 
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use allotment_machinery::env::Clock;
 use allotment_machinery::json::Value;
+use allotment_machinery::sync::IgnorePoison;
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use jsonwebtoken::{Algorithm, DecodingKey};
@@ -89,7 +90,7 @@ impl KeySet {
 
     /// Stores the result of a fetch, and logs it if it is news. Returns whether the keys have changed.
     fn update(&self, result: Result<Vec<Key>, String>, now: Timestamp) -> bool {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write().ignore_poison();
         let mut changed = false;
         let result = result.map(|keys| {
             changed = !keys.iter().map(|key| &key.jwk).eq(state.keys.iter().map(|key| &key.jwk));
@@ -107,7 +108,7 @@ impl KeySet {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, State> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read().ignore_poison()
     }
 }
 

@@ -5,13 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::{Encoded, metadata_mut};
 use allotment_machinery::selector::LabelSelector;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Expect, ListQuery, Resource, Scope, StoreError, Tenant, Write};
 use futures::FutureExt as _;
 use jiff::Timestamp;
@@ -117,12 +118,12 @@ pub(crate) struct Aggregation {
 impl Aggregation {
     /// Enqueues a tenant after one of its ClusterRoles has changed.
     pub(crate) fn enqueue(&self, tenant: &Tenant) {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner).insert(tenant.clone());
+        self.pending.lock().ignore_poison().insert(tenant.clone());
         self.notify.notify_one();
     }
 
     fn take(&self) -> Option<Tenant> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner).pop_first()
+        self.pending.lock().ignore_poison().pop_first()
     }
 }
 

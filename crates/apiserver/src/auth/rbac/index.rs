@@ -4,9 +4,10 @@
 //! to a write only after its event has been applied, so a client's next request sees its RBAC change.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use allotment_machinery::json;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Scope, Store, StoreError, Tenant};
 
 use super::RBAC_GROUP;
@@ -58,7 +59,7 @@ impl RbacIndex {
         if !self.is_loaded() {
             self.load(store, tenant).await?;
         }
-        match &*self.state.read().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.state.read().ignore_poison() {
             State::Loaded(policy) => Ok(query(policy)),
             // The index was reset after the load. An empty policy denies everything.
             State::Idle | State::Loading(_) => Ok(query(&Policy::default())),
@@ -74,7 +75,7 @@ impl RbacIndex {
             entry: Arc::clone(&event.entry),
             deleted: event.kind == EventKind::Deleted,
         };
-        match &mut *self.state.write().unwrap_or_else(PoisonError::into_inner) {
+        match &mut *self.state.write().ignore_poison() {
             State::Idle => {}
             State::Loading(changes) => changes.push(change()),
             State::Loaded(policy) => apply_change(policy, change()),
@@ -82,12 +83,12 @@ impl RbacIndex {
     }
 
     fn is_loaded(&self) -> bool {
-        matches!(&*self.state.read().unwrap_or_else(PoisonError::into_inner), State::Loaded(_))
+        matches!(&*self.state.read().ignore_poison(), State::Loaded(_))
     }
 
     /// Drops the policy after missed events. The next query reloads it.
     pub(crate) fn reset(&self) {
-        *self.state.write().unwrap_or_else(PoisonError::into_inner) = State::Idle;
+        *self.state.write().ignore_poison() = State::Idle;
     }
 
     /// Returns whether the policy has been loaded since the previous call.
@@ -98,9 +99,9 @@ impl RbacIndex {
     async fn load(&self, store: &Arc<dyn Store>, tenant: &Tenant) -> Result<(), StoreError> {
         let _guard = self.loading.lock().await;
         while !self.is_loaded() {
-            *self.state.write().unwrap_or_else(PoisonError::into_inner) = State::Loading(Vec::new());
+            *self.state.write().ignore_poison() = State::Loading(Vec::new());
             let mut policy = read(store, tenant).await?;
-            let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.write().ignore_poison();
             // A reset during the list means that the result may be stale, so list again.
             let State::Loading(changes) = &mut *state else { continue };
             for change in std::mem::take(changes) {

@@ -3,10 +3,11 @@
 //! A schema is built when a kind is first patched or described. All kinds that contain a type share its schema.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex};
 
 use allotment_machinery::json::Value;
 use allotment_machinery::schema::{ListType, MapType, NamedSchema, Patch, Schema, SchemaRef, Shape};
+use allotment_machinery::sync::IgnorePoison;
 
 use crate::builtin::types::{self, Field, List, Message, Type};
 
@@ -15,7 +16,7 @@ static CACHE: LazyLock<Mutex<BTreeMap<&'static str, NamedSchema>>> = LazyLock::n
 
 /// Returns the schema of a message. The schema of an unknown message accepts any value.
 pub(crate) fn schema(name: &'static str) -> NamedSchema {
-    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut cache = CACHE.lock().ignore_poison();
     message_schema(name, &mut cache)
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{ListQuery, Resource, Revision, Scope};
 
 use super::policy::{Binding, BoundPolicy, Policy};
@@ -73,7 +74,7 @@ impl ConfigurationCache {
     }
 
     fn loaded(&self) -> Option<Loaded> {
-        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.loaded.read().ignore_poison().clone()
     }
 
     async fn reload(&self, cx: &Context, required: u64) -> Result<Option<Arc<Configuration>>, ApiError> {
@@ -87,7 +88,7 @@ impl ConfigurationCache {
         let configuration = Configuration::load(cx, &previous).await?;
         let configuration = (!configuration.is_empty()).then(|| Arc::new(configuration));
         let loaded = Loaded { generation, configuration: configuration.clone() };
-        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = Some(loaded);
+        *self.loaded.write().ignore_poison() = Some(loaded);
         Ok(configuration)
     }
 }

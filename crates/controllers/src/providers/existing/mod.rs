@@ -18,7 +18,7 @@ mod claim;
 mod record;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
@@ -29,6 +29,7 @@ use allotment_core::providers::{
     Claim, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult, decide_existing,
     decide_existing_removal,
 };
+use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::text::join_truncated;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
@@ -81,7 +82,7 @@ impl Existing {
     }
 
     fn connection(&self, config: &str) -> Arc<ClusterConnection> {
-        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.connections.lock().ignore_poison();
         connections.entry(config.to_owned()).or_default().clone()
     }
 
@@ -239,7 +240,7 @@ impl Provider for Existing {
     }
 
     fn forget(&self, config: &str) {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).remove(config);
+        self.connections.lock().ignore_poison().remove(config);
     }
 
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {

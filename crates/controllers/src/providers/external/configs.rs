@@ -1,10 +1,11 @@
 //! Watches the ProviderConfigs of external providers, only to learn which Secrets they reference.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_core::providers::named_secrets;
+use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
@@ -59,7 +60,7 @@ impl ConfigWatches {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 
     /// Returns the Secrets that a provider's ProviderConfigs reference, starting a watch if needed. Returns `None`
@@ -111,7 +112,7 @@ impl State {
 }
 
 fn lock(group: &Mutex<Group>) -> MutexGuard<'_, Group> {
-    group.lock().unwrap_or_else(PoisonError::into_inner)
+    group.lock().ignore_poison()
 }
 
 /// Runs the watch and restarts it after a panic. One provider's objects must not affect other groups.

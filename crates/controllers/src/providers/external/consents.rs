@@ -3,10 +3,11 @@
 //! A reference from a ProviderConfig is not enough to grant access, because the provider itself defines that kind.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
+use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::PartialObjectMeta;
@@ -73,7 +74,7 @@ impl Consents {
 }
 
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
+    state.lock().ignore_poison()
 }
 
 async fn watch(secrets: Api<PartialObjectMeta<Secret>>, state: Arc<Mutex<State>>, providers: Arc<Queue<ObjectKey>>) {

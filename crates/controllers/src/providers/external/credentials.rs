@@ -11,11 +11,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::{ADMIN_CREDENTIALS, ADMIN_PREFIX, PLANES_NAMESPACE, admin_credentials_secret};
 use allotment_core::providers::{CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, decide_credentials};
+use allotment_machinery::sync::IgnorePoison;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams};
@@ -104,7 +105,7 @@ impl CredentialExchange {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<String, Entry>>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().ignore_poison()
     }
 
     fn secrets(&self) -> Api<Secret> {
@@ -112,7 +113,7 @@ impl CredentialExchange {
     }
 
     fn to_clear(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<String>>> {
-        self.to_clear.lock().unwrap_or_else(PoisonError::into_inner)
+        self.to_clear.lock().ignore_poison()
     }
 
     /// Schedules the removal of a Cluster's request and response from the Secret.

@@ -1,9 +1,10 @@
 //! Runs provider images as Deployments on a Kubernetes cluster, with the same startup contract as executables.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use kube::Client;
 use serde_json::Value;
@@ -31,7 +32,7 @@ impl Deployments {
     }
 
     fn applied(&self) -> std::sync::MutexGuard<'_, std::collections::BTreeMap<String, Vec<Value>>> {
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+        self.applied.lock().ignore_poison()
     }
 }
 

@@ -14,12 +14,13 @@ pub(crate) mod objects;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessBy, Cluster, ClusterProvider};
 use allotment_core::providers::{ExternalIdentity, Heartbeat, PackageRef, Refusal, Removal, Run, external_group};
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
@@ -142,7 +143,7 @@ impl ExternalProviders {
     }
 
     fn applied(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Value>>> {
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+        self.applied.lock().ignore_poison()
     }
 
     /// Checks that a package can run as an external provider, and returns its API group.
@@ -207,7 +208,7 @@ impl ExternalProviders {
     async fn report_denied_secrets(&self, provider: &ClusterProvider, denied: BTreeSet<String>) {
         let name = provider.name_any();
         let before = {
-            let mut reported = self.denied.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut reported = self.denied.lock().ignore_poison();
             if denied.is_empty() { reported.remove(&name) } else { reported.insert(name.clone(), denied.clone()) }
         };
         let before = before.unwrap_or_default();
@@ -253,7 +254,7 @@ impl ExternalProviders {
             return Ok(Removal::Going);
         }
         self.applied().remove(provider);
-        self.denied.lock().unwrap_or_else(PoisonError::into_inner).remove(provider);
+        self.denied.lock().ignore_poison().remove(provider);
         Ok(Removal::Gone)
     }
 

@@ -6,10 +6,11 @@ use std::time::Duration;
 use allotment_api::gardener::{GardenerConfig, GardenerConfigSpec, PACKAGE};
 use allotment_api::requests::SupportedVersion;
 use allotment_core::providers::gardener::{CloudProfileSource, offered_versions};
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 
+use super::Gardener;
 use super::garden::{Address, Garden};
-use super::{Gardener, lock};
 use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError, is_not_found, redacted_error};
 
 /// Interval for the platform's own API, and after a failure.
@@ -40,12 +41,12 @@ impl Reconcile for GardenerConfigController {
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Gardener { cache, offers, .. } = self.0.as_ref();
         let Some(config) = self.served_config(key) else {
-            lock(offers).remove(&key.name);
+            offers.lock().ignore_poison().remove(&key.name);
             return Ok(Next::Change);
         };
-        let mut offer = lock(offers).get(&key.name).cloned().unwrap_or_default();
+        let mut offer = offers.lock().ignore_poison().get(&key.name).cloned().unwrap_or_default();
         offer.problem = self.probe(&config.spec, &mut offer).await.err();
-        let old = lock(offers).insert(key.name.clone(), offer.clone());
+        let old = offers.lock().ignore_poison().insert(key.name.clone(), offer.clone());
         if old.is_none_or(|old| old.versions != offer.versions || old.problem != offer.problem) {
             cache.queues.providers.add(ObjectKey::cluster_wide(&config.spec.provider_ref));
         }

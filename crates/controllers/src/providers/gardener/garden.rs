@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GardenKubeconfigRef, GardenerConfigSpec};
 use allotment_api::names::CLUSTER_UID;
+use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::ByteString;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::PartialObjectMeta;
@@ -14,7 +15,7 @@ use kube::{Api, Client, ResourceExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{FIELD_MANAGER, lock};
+use super::FIELD_MANAGER;
 use crate::contract::records::CLUSTER;
 use crate::framework::{ObjectKey, Queue, Synced, Tasks, Writer, run_watch, with_timeout};
 use crate::providers::{KubeconfigSecret, RemoteClient};
@@ -57,7 +58,7 @@ impl Gardens {
     /// Returns a connection with the current kubeconfig. The inner error is a message for users.
     pub(super) async fn connect(&self, address: &Address) -> kube::Result<Result<Arc<Garden>, String>> {
         let id = json!(address).to_string();
-        let known = lock(&self.open).get(&id).and_then(Weak::upgrade);
+        let known = self.open.lock().ignore_poison().get(&id).and_then(Weak::upgrade);
         let mut remote = None;
         if let Some(GardenKubeconfigRef { namespace, name, key, .. }) = &address.kubeconfig {
             let secret = KubeconfigSecret { namespace: namespace.as_deref(), name, key: key.as_deref() };
@@ -67,7 +68,7 @@ impl Gardens {
             }
         }
         let hash = |remote: &Option<RemoteClient>| remote.as_ref().map(|remote| remote.kubeconfig_hash);
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock().ignore_poison();
         let known = open.get(&id).and_then(Weak::upgrade).filter(|known| hash(&known.remote) == hash(&remote));
         let garden = known.unwrap_or_else(|| Arc::new(self.start(remote, &address.namespace)));
         open.retain(|_, garden| garden.strong_count() > 0);

@@ -6,7 +6,7 @@ mod shoots;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
@@ -14,6 +14,7 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::providers::gardener::{profiles, shoot_health};
 use allotment_core::requests::is_provisioned;
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::DynamicObject;
@@ -94,7 +95,9 @@ impl Gardener {
             .gardener_configs
             .iter()
             .filter(|(_, config)| config.spec.provider_ref == provider && config.metadata.deletion_timestamp.is_none());
-        active.map(|(key, config)| (config.clone(), lock(&self.offers).get(&key.name).cloned())).collect()
+        active
+            .map(|(key, config)| (config.clone(), self.offers.lock().ignore_poison().get(&key.name).cloned()))
+            .collect()
     }
 
     fn cluster(&self, context: &ClusterContext) -> Result<Arc<Cluster>, ProviderError> {
@@ -106,10 +109,10 @@ impl Gardener {
     fn track(&self, context: &ClusterContext, garden: &Arc<Garden>, shoot: &DynamicObject) {
         let status = &shoot.data["status"];
         let fingerprint = json!([status["seedName"], status["advertisedAddresses"], status["credentials"]]);
-        let old = lock(&self.tracked).get(&context.uid).cloned();
+        let old = self.tracked.lock().ignore_poison().get(&context.uid).cloned();
         if old.is_none_or(|old| old.fingerprint != fingerprint || !Arc::ptr_eq(&old.garden, garden)) {
             let tracked = Tracked { garden: garden.clone(), fingerprint, admin: Mutex::default() };
-            lock(&self.tracked).insert(context.uid.clone(), Arc::new(tracked));
+            self.tracked.lock().ignore_poison().insert(context.uid.clone(), Arc::new(tracked));
             self.cache.recheck_access(&ObjectKey::new(&context.namespace, &context.name));
         }
     }
@@ -207,19 +210,19 @@ impl Provider for Gardener {
             return Ok(removal);
         }
         self.delete_record(context).await?;
-        lock(&self.tracked).remove(&context.uid);
+        self.tracked.lock().ignore_poison().remove(&context.uid);
         Ok(Removal::Gone)
     }
 
     async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
-        let tracked = lock(&self.tracked).get(&context.uid).cloned();
-        let cached = tracked.as_ref().and_then(|tracked| lock(&tracked.admin).clone());
+        let tracked = self.tracked.lock().ignore_poison().get(&context.uid).cloned();
+        let cached = tracked.as_ref().and_then(|tracked| tracked.admin.lock().ignore_poison().clone());
         let (issued, remote) = match cached.filter(|(issued, _)| issued.elapsed() < CREDENTIAL_REFRESH_INTERVAL) {
             Some(cached) => cached,
             None => (Instant::now(), self.request_credentials(context).await?),
         };
         if let Some(tracked) = tracked {
-            *lock(&tracked.admin) = Some((issued, remote.clone()));
+            *tracked.admin.lock().ignore_poison() = Some((issued, remote.clone()));
         }
         Ok(AdminAccess::foreign(remote.client, remote.endpoint))
     }
@@ -227,8 +230,4 @@ impl Provider for Gardener {
 
 fn absent(context: &ClusterContext) -> ProviderError {
     ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

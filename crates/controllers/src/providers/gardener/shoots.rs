@@ -15,6 +15,7 @@ use allotment_core::providers::gardener::{
 use allotment_core::providers::one_line;
 use allotment_core::requests::{SupportedVersions, Version, is_provisioned};
 use allotment_core::write::merge_diff;
+use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::DynamicObject;
 use kube::{Resource, ResourceExt};
@@ -22,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::garden::{Address, Garden};
-use super::{FIELD_MANAGER, Gardener, lock};
+use super::{FIELD_MANAGER, Gardener};
 use crate::contract::records;
 use crate::framework::{ObjectKey, Writer, emit, new_event, redacted_error, with_timeout};
 use crate::providers::{ClusterContext, Health, ProviderError, Removal};
@@ -187,7 +188,8 @@ impl Gardener {
         }
         let config =
             self.cache.read().gardener_config(&context.provider, &context.profile).map(|config| config.name_any());
-        let offer = config.and_then(|config| lock(&self.offers).get(&config).cloned()).unwrap_or_default();
+        let offer =
+            config.and_then(|config| self.offers.lock().ignore_poison().get(&config).cloned()).unwrap_or_default();
         SupportedVersions::of(&offer.versions).choose(requested.as_ref()).map(|chosen| chosen.text).map_err(|_| {
             let message =
                 format!("spec.kubernetes.version: {:?} is not offered; see the cloud profile", context.version);

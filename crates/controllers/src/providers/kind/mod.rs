@@ -18,7 +18,7 @@ mod programs;
 mod record;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
@@ -29,6 +29,7 @@ use allotment_core::providers::{
     kind_versions, max_kind_clusters,
 };
 use allotment_core::requests::{SupportedVersions, Version};
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -122,11 +123,11 @@ impl Kind {
     }
 
     fn jobs(&self) -> MutexGuard<'_, Jobs> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.jobs.lock().ignore_poison()
     }
 
     fn clusters(&self) -> MutexGuard<'_, BTreeMap<String, TrackedCluster>> {
-        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clusters.lock().ignore_poison()
     }
 
     fn connection(&self, context: &ClusterContext) -> Arc<ClusterConnection> {
@@ -153,7 +154,7 @@ impl Kind {
     }
 
     fn is_listed(&self, name: &str) -> Option<bool> {
-        let listed = self.listed.lock().unwrap_or_else(PoisonError::into_inner);
+        let listed = self.listed.lock().ignore_poison();
         listed.as_ref().map(|names| names.contains(name))
     }
 
@@ -313,7 +314,7 @@ impl Provider for Kind {
         tool.readiness = readiness_from(&result);
         let ttl = if tool.readiness == Readiness::Ready { READY_TTL } else { NOT_READY_TTL };
         tool.due = Some(Instant::now() + ttl);
-        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = result.ok();
+        *self.listed.lock().ignore_poison() = result.ok();
         (tool.readiness.clone(), Some(ttl))
     }
 

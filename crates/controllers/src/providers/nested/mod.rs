@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::controlplanes::{NestedConfig, NestedControlPlane, RuntimeKind};
@@ -10,6 +10,7 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::Profile;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::providers::nested::{Inventory, Plan, decide};
+use allotment_machinery::sync::IgnorePoison;
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -89,7 +90,7 @@ impl Nested {
     }
 
     fn connections(&self) -> MutexGuard<'_, BTreeMap<String, RemoteClient>> {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+        self.connections.lock().ignore_poison()
     }
 }
 

@@ -1,7 +1,9 @@
 //! The requests that wait for the scheduling lock. The lock holder schedules all of them as one batch.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
+
+use allotment_machinery::sync::IgnorePoison;
 
 use crate::framework::ObjectKey;
 
@@ -37,7 +39,7 @@ impl Batch {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ObjectKey, bool>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

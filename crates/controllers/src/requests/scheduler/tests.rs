@@ -1,12 +1,13 @@
 //! Tests of batching and write failures. Scheduling decisions are tested in `allotment-core`.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::write::merge_apply;
 use allotment_machinery::env::{Clock, Entropy};
+use allotment_machinery::sync::IgnorePoison;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use jiff::Timestamp;
@@ -52,11 +53,11 @@ impl Server {
         let body = body.collect().await?.to_bytes();
         let body: Value = serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?;
         let mut path = parts.uri.path().trim_end_matches("/status").to_owned();
-        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut objects = self.objects.lock().ignore_poison();
         let mut object = json!({"metadata": {"uid": format!("uid-{path}")}});
         if parts.method == Method::POST {
             if path.contains("/namespaces/terminating/") {
-                *self.rejected.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+                *self.rejected.lock().ignore_poison() += 1;
                 let cause = json!({"reason": "NamespaceTerminating", "field": "metadata.namespace", "message": ""});
                 let status = json!({"kind": "Status", "status": "Failure", "code": 403, "reason": "Forbidden",
                     "message": "it is being terminated", "details": {"causes": [cause]}});
@@ -66,7 +67,7 @@ impl Server {
         } else {
             object = objects.get(&path).cloned().expect("the object exists");
         }
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).push(path.clone());
+        self.written.lock().ignore_poison().push(path.clone());
         merge_apply(&mut object, &body);
         object["metadata"]["resourceVersion"] = json!((objects.len() + 1000 + version(&object)).to_string());
         objects.insert(path, object.clone());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::reasons::ControlPlaneReason;
@@ -13,6 +13,7 @@ use allotment_core::controlplanes::membership::{Health, MAX_MEMBERS, Member, Mem
 use allotment_core::controlplanes::{
     ControlPlane, ETCD_CLIENT_PORT, Problem, Readiness, Secrets, Workload, WorkloadState,
 };
+use allotment_machinery::sync::IgnorePoison;
 use futures::future::{join_all, select_ok};
 use k8s_openapi::api::core::v1::Pod;
 use tokio::time::{Instant, timeout};
@@ -114,7 +115,7 @@ impl EtcdChecks {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Check>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, RuntimeKind};
@@ -14,6 +14,7 @@ use allotment_core::controlplanes::{
     ControlPlane, LogicalSettings, Network, Problem, Readiness, SecretKind, Secrets, WorkloadState,
 };
 use allotment_core::quota::FULL_PERCENT;
+use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::{CaBundle, CertificatePair, PkiError, PrivateKey, PublicKey, ServiceAccountKeys};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Service;
@@ -136,7 +137,7 @@ impl NestedLogicalRuntime {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Applied>> {
-        self.planes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.planes.lock().ignore_poison()
     }
 }
 

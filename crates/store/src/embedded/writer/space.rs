@@ -4,9 +4,10 @@
 //! objects. The store therefore reports low space while that copy and a margin still fit. If another program fills the
 //! disk, the log's preallocated space remains for small writes.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison;
 use tokio::time::Instant;
 
 use super::Writer;
@@ -61,7 +62,7 @@ impl SpaceGauge {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Measurement>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 
