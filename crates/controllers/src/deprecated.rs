@@ -238,10 +238,10 @@ pub(crate) mod framework {
 pub(crate) mod providers {
     use allotment_api::requests::Cluster;
 
-    use crate::cache::RequestsCache;
     #[doc(hidden)]
     pub use crate::providers::NoopRunner as Nowhere;
     use crate::providers::*;
+    use crate::requests::cache::RequestsCache;
 
     #[deprecated(note = "use `ProviderRegistry`")]
     pub type Directory = ProviderRegistry;

@@ -5,7 +5,6 @@
 
 mod access;
 mod agent;
-mod cache;
 mod catalog;
 pub mod client;
 mod clusters;
@@ -27,7 +26,6 @@ mod setup;
 mod tenancy;
 
 pub use agent::{AdminKubeconfig, AdminKubeconfigError};
-pub use cache::kubeconfig_fault;
 #[expect(deprecated, reason = "keeps the former name available")]
 pub use deprecated::take_prefixes_out;
 pub use fleet::FleetOptions;
@@ -36,5 +34,6 @@ pub use framework as frame;
 pub use framework::Controllers;
 pub use moved::MOVED_FROM;
 pub use remote::remove_prefix_policy;
+pub use requests::cache::kubeconfig_fault;
 pub use settings::Settings;
 pub use setup::{ControllersBuilder, observe, start};

@@ -21,7 +21,6 @@ use kube::{Client, ResourceExt};
 use tracing::debug;
 
 use super::secret;
-use crate::cache::{AccessSecret, RequestsCache, State};
 use crate::framework::{
     ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
     redacted_error,
@@ -30,6 +29,7 @@ use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
 use crate::remote::rbac::{self, MANAGER};
 use crate::remote::{PrefixConflict, PrefixPolicies, find_prefix_conflict};
+use crate::requests::cache::{AccessSecret, RequestsCache, State};
 
 /// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
 const MAX_STEPS: usize = 16;

@@ -14,8 +14,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
-use crate::cache::OPAQUE;
 use crate::contract::Endpoint;
+use crate::requests::cache::OPAQUE;
 
 /// Returns a digest of an endpoint's address and TLS settings.
 pub(super) fn digest(endpoint: &Endpoint) -> String {

@@ -16,11 +16,11 @@ use kube::{Client, ResourceExt};
 
 use super::cache::{AgentCache, State};
 use super::host::{Host, HostContext};
-use crate::cache::RequestsCache;
 use crate::framework::{
     ConcurrencyKey, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, redacted_error,
 };
 use crate::providers::{AdminAccess, KubeconfigSecret, ProviderRegistry, probe_cluster};
+use crate::requests::cache::RequestsCache;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(20);

@@ -19,13 +19,13 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use tracing::{debug, info};
 
-use crate::cache::{RequestsCache, State};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 use crate::moved::awaiting_reissue;
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
 use crate::remote::{rbac, released};
+use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-insides";
 /// Timeout for reading and sweeping one cluster.

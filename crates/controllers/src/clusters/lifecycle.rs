@@ -10,8 +10,8 @@ use allotment_core::requests::{ClusterPlan, ConfirmAbsent, decide_cluster};
 use async_trait::async_trait;
 use kube::{Api, Client, ResourceExt};
 
-use crate::cache::{RequestsCache, State};
 use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit_warning, run_steps};
+use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-clusters";
 /// Maximum steps per reconcile.

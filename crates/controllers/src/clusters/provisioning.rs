@@ -7,9 +7,9 @@ use allotment_core::providers::{ProviderResponse, ProvisioningObserved, Provisio
 use async_trait::async_trait;
 use kube::Client;
 
-use crate::cache::{RequestsCache, State};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
 use crate::providers::ProviderRegistry;
+use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-planes";
 /// Maximum steps per reconcile. A new Cluster needs three.

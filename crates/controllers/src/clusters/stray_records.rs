@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use kube::ResourceExt;
 
-use crate::cache::RequestsCache;
 use crate::framework::ObjectKey;
 use crate::providers::ProviderRegistry;
+use crate::requests::cache::RequestsCache;
 
 /// A stray record does no harm, so a retry is not urgent.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);

@@ -9,8 +9,8 @@ use allotment_core::metadata::is_forced;
 use allotment_core::write::ObjectKey;
 use kube::{Resource, ResourceExt};
 
-use crate::cache::Config;
 use crate::moved::cluster_id;
+use crate::requests::cache::Config;
 
 /// A test of whether the Cluster with this key and UID has the provider's finalizer, according to the cache.
 pub type IsManaged<'a> = dyn Fn(&ObjectKey, &str) -> bool + Sync + 'a;

@@ -16,12 +16,12 @@ use tokio::time::Instant;
 
 use super::job::{Job, JobContext};
 use super::payloads::{LoadedRelease, PayloadCache};
-use crate::cache::{RequestsCache, State};
 use crate::framework::{
     Env, Executor, MAX_CONCURRENCY, Next, ObjectKey, Reconcile, ReconcileError, Registry, emit, is_conflict,
     is_not_found, new_event, with_timeout,
 };
 use crate::providers::ProviderRegistry;
+use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-fleet";
 /// Maximum number of a fleet's clusters that get a release at the same time.

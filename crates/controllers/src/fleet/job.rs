@@ -17,10 +17,10 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::payloads::LoadedRelease;
-use crate::cache::RequestsCache;
 use crate::framework::{Env, ObjectKey, Tasks, error_chain};
 use crate::providers::ProviderRegistry;
 use crate::releases::{ApplyOptions, Progress, apply, observe_record};
+use crate::requests::cache::RequestsCache;
 
 /// Minimum interval between progress reports, each of which causes status writes.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::ProviderRegistry;
-use crate::cache::RequestsCache;
 use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError};
+use crate::requests::cache::RequestsCache;
 
 /// The controller for ProviderConfigs. A key's namespace holds the provider package.
 pub(crate) struct ConfigController {

@@ -22,11 +22,11 @@ use allotment_api::requests::{OidcIssuer, Profile};
 pub use allotment_core::providers::{Health, Readiness, Removal};
 use async_trait::async_trait;
 
-pub use crate::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 pub use crate::contract::{AdminAccess, ClusterContext, Endpoint, IsManaged};
 pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
 use crate::framework::ObjectKey;
+pub use crate::requests::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};

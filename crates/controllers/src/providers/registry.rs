@@ -9,10 +9,10 @@ use kube::ResourceExt;
 use super::gardener::Gardener;
 use super::nested::Nested;
 use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
-use crate::cache::RequestsCache;
 use crate::controlplanes::ControlPlaneOptions;
 use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
+use crate::requests::cache::RequestsCache;
 
 /// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
@@ -154,7 +154,8 @@ impl ProviderRegistry {
     pub(crate) fn may_be_proxied(&self, cache: &RequestsCache, key: &ObjectKey) -> bool {
         let cluster = cache.read().clusters.get(key).cloned();
         cluster.is_some_and(|cluster| {
-            self.of_cluster(cache, &cluster).is_none_or(|provider| provider.package() == crate::cache::EXISTING)
+            self.of_cluster(cache, &cluster)
+                .is_none_or(|provider| provider.package() == crate::requests::cache::EXISTING)
         })
     }
 

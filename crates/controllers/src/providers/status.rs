@@ -14,8 +14,8 @@ use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 
 use super::{Config, OfferedProfile, ProviderRegistry};
-use crate::cache::{LOCAL, RequestsCache, State};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
+use crate::requests::cache::{LOCAL, RequestsCache, State};
 
 const MANAGER: &str = "allot-providers";
 /// Maximum steps per reconcile. A new ClusterProvider needs two.

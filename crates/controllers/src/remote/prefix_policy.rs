@@ -29,11 +29,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::policy_watch::{self, Versions};
-use crate::cache::RequestsCache;
 use crate::framework::{
     DesiredObject, EnsureOutcome, Env, ObjectKey, Tasks, catch_panic, error_chain, is_conflict, is_not_found,
     redacted_error,
 };
+use crate::requests::cache::RequestsCache;
 
 const MANAGER: &str = "allot-prefixes";
 /// Interval between drift checks of the policy and its binding.

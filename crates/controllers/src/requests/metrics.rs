@@ -5,7 +5,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
-use crate::cache::State;
+use super::cache::State;
 use crate::framework::{Controllers, Labels};
 
 /// The reason of a request that has no status yet, or whose reason this version does not know.

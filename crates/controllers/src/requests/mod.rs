@@ -1,5 +1,7 @@
-//! Controllers for ClusterRequests and spare Clusters. They apply the plans of `allotment_core::requests`.
+//! The cache of the requests area, and the controllers for ClusterRequests and spare Clusters. They apply the plans of
+//! `allotment_core::requests`.
 
+pub(crate) mod cache;
 pub(crate) mod metrics;
 mod scheduler;
 mod setup;

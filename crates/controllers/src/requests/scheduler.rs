@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use kube::Client;
 
-use crate::cache::{RequestsCache, State};
+use super::cache::{RequestsCache, State};
 use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
 use batch::Batch;
 

@@ -11,10 +11,10 @@ use allotment_core::requests::Snapshot;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 
+use super::cache::{AccessSecret, RequestsCache, State};
 use super::scheduler::{Scheduler, SchedulingLock};
 use super::spares::SparesController;
 use crate::access::AccessController;
-use crate::cache::{AccessSecret, RequestsCache, State};
 use crate::clusters::{CleanupController, LifecycleController, ProvisioningController, remove_stray_records};
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};

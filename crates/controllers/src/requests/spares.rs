@@ -6,8 +6,8 @@ use allotment_core::requests::{PurposePlan, decide_purpose, proposals};
 use async_trait::async_trait;
 use kube::Client;
 
+use super::cache::{RequestsCache, State};
 use super::scheduler::SchedulingLock;
-use crate::cache::{RequestsCache, State};
 use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
 
 const MANAGER: &str = "allot-spares";

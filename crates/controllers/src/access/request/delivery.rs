@@ -9,10 +9,10 @@ use kube::{Api, ResourceExt};
 
 use super::{AccessController, CLUSTER_TIMEOUT};
 use crate::access::secret::{self, Credential};
-use crate::cache::{AccessSecret, is_opaque};
 use crate::framework::{ObjectKey, ReconcileError, Writer, is_conflict, is_not_found};
 use crate::providers::external::objects;
 use crate::remote::rbac::{self, MANAGER};
+use crate::requests::cache::{AccessSecret, is_opaque};
 
 impl AccessController {
     /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret, or as

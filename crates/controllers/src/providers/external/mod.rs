@@ -27,9 +27,9 @@ use serde_json::Value;
 use tracing::debug;
 
 use super::{AdminAccess, ProviderError};
-use crate::cache::RequestsCache;
 use crate::error::RunnerError;
 use crate::framework::{Env, ObjectKey, ReconcileError, Registry, emit_warning, error_chain};
+use crate::requests::cache::RequestsCache;
 use configs::ConfigWatches;
 use consents::{Consents, Readable};
 use credentials::CredentialExchange;

@@ -28,8 +28,8 @@ use self::garden::{Garden, Gardens};
 use self::shoots::{Fault, Located, garden_fault};
 use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
 use crate::agent::{self, AgentCache};
-use crate::cache::RequestsCache;
 use crate::framework::{Env, ObjectKey, Registry, WatchOptions};
+use crate::requests::cache::RequestsCache;
 
 const FIELD_MANAGER: &str = "allot-gardener";
 /// Time after which admin credentials are requested again, so that a rotated CA is noticed.

@@ -18,10 +18,10 @@ use kube::{Api, Client};
 use super::{
     AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, Readiness, RemoteClient, Removal,
 };
-use crate::cache::RequestsCache;
 use crate::contract::records;
 use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
 use crate::framework::{ObjectKey, Registry, WatchOptions, with_timeout};
+use crate::requests::cache::RequestsCache;
 
 /// Interval between checks for newly installed programs.
 const PROGRAM_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,7 +97,7 @@ impl Nested {
 #[async_trait]
 impl Provider for Nested {
     fn package(&self) -> &'static str {
-        crate::cache::NESTED
+        crate::requests::cache::NESTED
     }
 
     fn finalizer(&self) -> &'static str {

@@ -7,8 +7,8 @@ use kube::client::Body;
 use tower::service_fn;
 
 use super::*;
-use crate::cache::State;
 use crate::framework::{FailureSignal, fixed_env};
+use crate::requests::cache::State;
 
 /// Returns a mock server with a fixed response, and the log of its request methods.
 fn server(code: u16, body: Value) -> (Client, Arc<Mutex<Vec<Method>>>) {
