@@ -7,6 +7,7 @@
 #![warn(missing_docs)]
 
 pub mod catalog;
+mod change;
 pub mod controlplanes;
 mod deprecated;
 pub mod lookup;

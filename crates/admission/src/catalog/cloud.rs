@@ -12,14 +12,14 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::Value;
 use k8s_openapi::jiff::Timestamp;
 
+use super::context::{RequestContext, Specs};
 use super::lookups::{Dependents, Lookup, LookupResults};
 use super::messages::{list, list_undecodable, removed_in_use};
-use super::request::{ParsedRequest, Specs};
 use crate::Denial;
 use crate::warnings::bounded;
 
 pub(super) fn required_lookups(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     specs: &Specs<CloudProfileSpec>,
     results: &LookupResults,
 ) -> Vec<Lookup> {
@@ -27,7 +27,7 @@ pub(super) fn required_lookups(
 }
 
 pub(super) fn validate(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     specs: &Specs<CloudProfileSpec>,
     results: &LookupResults,
 ) -> Result<Vec<String>, Denial> {
@@ -209,7 +209,7 @@ fn child<'a>(dependents: &'a Dependents, key: &ObjectKey) -> Option<&'a CachedPr
 
 /// Describes the private profiles that the change invalidates, with the first error of each.
 fn invalidated_children(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     before: &Parent,
     after: &Parent,
     dependents: &Dependents,
@@ -236,7 +236,7 @@ fn invalidated_children(
 }
 
 /// Describes the objects that use the CloudProfile, if there are any.
-pub(super) fn describe_dependents(request: &ParsedRequest<'_>, results: &LookupResults) -> Option<String> {
+pub(super) fn describe_dependents(request: &RequestContext<'_>, results: &LookupResults) -> Option<String> {
     let (name, dependents) = (request.name(), results.dependents(request.name())?);
     let itself = ProfileKey::Cloud(name.to_owned());
     let mut users = Vec::new();

@@ -10,6 +10,7 @@
 
 mod changes;
 mod cloud;
+mod context;
 mod deprecated;
 mod locks;
 mod lookups;

@@ -13,9 +13,9 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
+use super::context::{PrivateSpecs, RequestContext};
 use super::lookups::{Lookup, LookupResults};
 use super::messages::{list_shoots, removed_in_use};
-use super::request::{ParsedRequest, PrivateSpecs};
 use crate::warnings::bounded;
 use crate::{Denial, Operation, Stage};
 
@@ -39,7 +39,7 @@ impl Private {
 
     pub(super) fn required_lookups(
         &self,
-        request: &ParsedRequest<'_>,
+        request: &RequestContext<'_>,
         stage: Stage,
         results: &LookupResults,
     ) -> Vec<Lookup> {
@@ -73,7 +73,7 @@ impl Private {
     /// Calls `read` with the inputs for validation. Returns `None` if the parent is missing.
     fn with_write<T>(
         &self,
-        request: &ParsedRequest<'_>,
+        request: &RequestContext<'_>,
         results: &LookupResults,
         read: impl FnOnce(&PrivateWrite<'_>, &IndexedCloudProfile) -> T,
     ) -> Option<T> {
@@ -83,7 +83,7 @@ impl Private {
     /// Works like [`Self::with_write`], but treats the profile as unused unless `consider_shoots` is set.
     fn with_write_options<T>(
         &self,
-        request: &ParsedRequest<'_>,
+        request: &RequestContext<'_>,
         results: &LookupResults,
         consider_shoots: bool,
         read: impl FnOnce(&PrivateWrite<'_>, &IndexedCloudProfile) -> T,
@@ -105,7 +105,7 @@ impl Private {
     /// Returns the expired versions in the new spec, except those that this write introduces.
     pub(super) fn expired_versions(
         &self,
-        request: &ParsedRequest<'_>,
+        request: &RequestContext<'_>,
         results: &LookupResults,
     ) -> BTreeSet<VersionKey<'_>> {
         self.with_write(request, results, |write, _| expired_entries(&self.specs.new, write)).unwrap_or_default()
@@ -114,7 +114,7 @@ impl Private {
     /// Returns the expired versions that this write removes from the stored object.
     pub(super) fn removals(
         &self,
-        request: &ParsedRequest<'_>,
+        request: &RequestContext<'_>,
         results: &LookupResults,
         consider_shoots: bool,
     ) -> Vec<RemovedVersion> {
@@ -123,11 +123,11 @@ impl Private {
     }
 
     /// Returns the verbs that this change requires. Call it only after the parent and the Shoots were looked up.
-    fn verbs(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> &[Verb] {
+    fn verbs(&self, request: &RequestContext<'_>, results: &LookupResults) -> &[Verb] {
         self.verbs.get_or_init(|| self.required_verbs(request, results))
     }
 
-    fn required_verbs(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Vec<Verb> {
+    fn required_verbs(&self, request: &RequestContext<'_>, results: &LookupResults) -> Vec<Verb> {
         let (new, old) = (&self.specs.new, self.specs.old.as_ref());
         if request.platform {
             return Vec::new();
@@ -139,7 +139,11 @@ impl Private {
         verbs.unwrap_or_else(|| required_verbs(old, new))
     }
 
-    pub(super) fn validate(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Result<Vec<String>, Denial> {
+    pub(super) fn validate(
+        &self,
+        request: &RequestContext<'_>,
+        results: &LookupResults,
+    ) -> Result<Vec<String>, Denial> {
         let needed = self.verbs(request, results).iter().copied();
         let missing: Vec<Verb> = needed.filter(|verb| !results.allows(&Lookup::Allowed(*verb))).collect();
         if !missing.is_empty() {
@@ -173,7 +177,7 @@ impl Private {
 
     /// Checks the size of the rendered profile. Only warns if it was already too large, which a change of the parent
     /// can cause.
-    fn check_size(&self, request: &ParsedRequest<'_>, write: &PrivateWrite<'_>, report: &mut ValidationResult) {
+    fn check_size(&self, request: &RequestContext<'_>, write: &PrivateWrite<'_>, report: &mut ValidationResult) {
         let Some(metadata) = metadata(request.write.object) else { return };
         let Some(error) = size_limit_error(&metadata, &self.specs.new, write.parent) else { return };
         match self.specs.old.as_ref().filter(|old| size_limit_error(&metadata, old, write.parent).is_some()) {
@@ -183,7 +187,7 @@ impl Private {
     }
 
     /// Warns about removed entries that Shoots use.
-    fn removal_warnings(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> Vec<String> {
+    fn removal_warnings(&self, request: &RequestContext<'_>, results: &LookupResults) -> Vec<String> {
         let users = results.users(request.name());
         let profile = results.profile(&self.specs.new.parent.name);
         let (Some(old), Some(profile), false) = (&self.specs.old, profile, users.is_empty()) else { return Vec::new() };
@@ -196,7 +200,7 @@ impl Private {
     /// Returns the status to store with this write.
     pub(super) fn status(
         &self,
-        request: &ParsedRequest<'_>,
+        request: &RequestContext<'_>,
         results: &LookupResults,
     ) -> Option<PrivateCloudProfileStatus> {
         let metadata = metadata(request.write.object)?;
@@ -217,7 +221,7 @@ impl Private {
     }
 
     /// Builds the error for a parent that cannot be resolved.
-    fn parent_error(&self, request: &ParsedRequest<'_>, results: &LookupResults) -> FieldError {
+    fn parent_error(&self, request: &RequestContext<'_>, results: &LookupResults) -> FieldError {
         let reference = &self.specs.new.parent;
         let decode_error = |lookup: Lookup| results.decode_error(&lookup);
         let decode_detail = decode_error(Lookup::Profile(reference.name.clone())).map(|error| {
@@ -249,7 +253,7 @@ fn parent() -> Path {
 }
 
 /// Describes the Shoots that use the profile, if there are any.
-pub(super) fn describe_dependents(request: &ParsedRequest<'_>, results: &LookupResults) -> Option<String> {
+pub(super) fn describe_dependents(request: &RequestContext<'_>, results: &LookupResults) -> Option<String> {
     let (name, users) = (request.name(), results.users(request.name()));
     let shoots = || list_shoots(users);
     (!users.is_empty()).then(|| format!("PrivateCloudProfile {name:?} is used by Shoots {}", shoots()))

@@ -1,17 +1,16 @@
 //! Parsing of catalog writes, and the rules that the three kinds share.
 
 use allotment_api::catalog::{
-    CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileSpec, PrivateCloudProfileStatus, REMOVED_VERSIONS,
-    RemovedVersion, ShootSpec,
+    CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileStatus, REMOVED_VERSIONS, RemovedVersion, ShootSpec,
 };
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::BINDING_SUBRESOURCE;
 use allotment_core::catalog::{reference, reference_fields, removed_versions};
-use allotment_machinery::field::{BadValue, FieldError, Path};
+use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
-use serde::de::DeserializeOwned;
 
 use super::changes::Changes;
+use super::context::{RequestContext, Specs};
 use super::lookups::{Lookup, LookupResults};
 use super::private::{self, Private};
 use super::{cloud, shoot};
@@ -32,9 +31,7 @@ pub fn handles_kind(group: &str, kind: &str) -> bool {
 /// A catalog write with its specs decoded.
 #[derive(Debug)]
 pub struct ParsedRequest<'a> {
-    pub(super) write: &'a Write<'a>,
-    /// Whether the caller is the platform or an administrator, and so exempt from permission checks.
-    pub(super) platform: bool,
+    context: RequestContext<'a>,
     is_terminating: bool,
     subject: Subject,
 }
@@ -50,42 +47,6 @@ enum Subject {
     /// The spec was not decoded, because mutation does not depend on it.
     Skipped,
     Deletion,
-}
-
-/// The new spec and the stored spec.
-#[derive(Debug)]
-pub(super) struct Specs<S> {
-    pub(super) new: S,
-    /// `None` on create, or if the stored spec cannot be decoded.
-    pub(super) old: Option<S>,
-    /// The error from decoding the stored spec.
-    old_error: Option<FieldError>,
-}
-
-impl<S: DeserializeOwned> Specs<S> {
-    fn parse(write: &Write<'_>) -> Result<Self, FieldError> {
-        let new = parse(write.object)?;
-        let (old, old_error) = match (!write.old.is_null()).then(|| parse(write.old)).transpose() {
-            Ok(old) => (old, None),
-            Err(error) => (None, Some(error)),
-        };
-        Ok(Specs { new, old, old_error })
-    }
-
-    /// Decodes only the new spec, for a write that has passed validation.
-    fn parse_new(write: &Write<'_>) -> Result<Self, FieldError> {
-        Ok(Specs { new: parse(write.object)?, old: None, old_error: None })
-    }
-}
-
-fn parse<S: DeserializeOwned>(object: &Value) -> Result<S, FieldError> {
-    let text = object.get("spec").filter(|spec| !spec.is_null()).map_or_else(|| b"{}".to_vec(), Value::to_vec);
-    serde_json::from_slice(&text).map_err(|error| {
-        let detail = error.to_string();
-        // The position refers to re-encoded JSON, which the user never sees.
-        let detail = detail.split(" at line ").next().unwrap_or_default().to_owned();
-        FieldError::invalid(&Path::new("spec"), BadValue::raw("object"), detail)
-    })
 }
 
 impl<'a> ParsedRequest<'a> {
@@ -135,7 +96,7 @@ impl<'a> ParsedRequest<'a> {
             Operation::Update if write.object.get("spec") == write.old.get("spec") => Subject::Unchanged,
             Operation::Create | Operation::Update => parse(write),
         };
-        Ok(Some(ParsedRequest { write, platform, is_terminating, subject }))
+        Ok(Some(ParsedRequest { context: RequestContext { write, platform }, is_terminating, subject }))
     }
 
     /// Parses a validated write by any caller for [`Stage::Complete`]. Returns `None` if there is no status to derive.
@@ -149,8 +110,7 @@ impl<'a> ParsedRequest<'a> {
         let subject =
             || Subject::Private(Specs::parse_new(write).map(|specs| Box::new(Private::new(specs, Vec::new()))));
         (changes && is_stored).then(|| ParsedRequest {
-            write,
-            platform: true,
+            context: RequestContext { write, platform: true },
             is_terminating: false,
             subject: subject(),
         })
@@ -159,7 +119,7 @@ impl<'a> ParsedRequest<'a> {
     /// Returns the status to store with a PrivateCloudProfile in the same write.
     pub fn status(&self, results: &LookupResults) -> Option<PrivateCloudProfileStatus> {
         match &self.subject {
-            Subject::Private(Ok(private)) => private.status(self, results),
+            Subject::Private(Ok(private)) => private.status(&self.context, results),
             _ => None,
         }
     }
@@ -167,13 +127,15 @@ impl<'a> ParsedRequest<'a> {
     /// Returns the lookups that `stage` still needs, given the results so far.
     pub fn required_lookups(&self, stage: Stage, results: &LookupResults) -> Vec<Lookup> {
         let mut required = match &self.subject {
-            Subject::Private(Ok(private)) => private.required_lookups(self, stage, results),
-            Subject::Cloud(Ok(specs)) if stage == Stage::Validate => cloud::required_lookups(self, specs, results),
+            Subject::Private(Ok(private)) => private.required_lookups(&self.context, stage, results),
+            Subject::Cloud(Ok(specs)) if stage == Stage::Validate => {
+                cloud::required_lookups(&self.context, specs, results)
+            }
             Subject::Shoot(Ok(specs)) if stage == Stage::Validate => shoot::required_lookups(specs, results),
             _ => Vec::new(),
         };
         if stage == Stage::Validate && (self.is_deletion() || self.removes_finalizer()) {
-            required.extend(results.missing(match self.write.kind {
+            required.extend(results.missing(match self.context.write.kind {
                 "CloudProfile" => Some(Lookup::Family(self.name().to_owned())),
                 PRIVATE => Some(Lookup::Users(self.name().to_owned())),
                 _ => None,
@@ -190,9 +152,9 @@ impl<'a> ParsedRequest<'a> {
     /// Returns whether the write removes the catalog finalizer from a terminating profile.
     fn removes_finalizer(&self) -> bool {
         self.is_terminating
-            && self.write.kind != "Shoot"
-            && has_finalizer(self.write.old)
-            && !has_finalizer(self.write.object)
+            && self.context.write.kind != "Shoot"
+            && has_finalizer(self.context.write.old)
+            && !has_finalizer(self.context.write.object)
     }
 
     /// Returns the mutations to apply to the object.
@@ -201,11 +163,11 @@ impl<'a> ParsedRequest<'a> {
         if self.is_deletion() {
             return changes;
         }
-        if self.write.kind == PRIVATE {
+        if self.context.write.kind == PRIVATE {
             self.record_removals(results, &mut changes);
         }
         if let Subject::Private(Ok(private)) = &self.subject {
-            changes.remove_versions(&private.expired_versions(self, results));
+            changes.remove_versions(&private.expired_versions(&self.context, results));
         }
         changes
     }
@@ -216,9 +178,9 @@ impl<'a> ParsedRequest<'a> {
         if self.is_deletion() {
             return changes;
         }
-        if self.write.kind != "Shoot" {
+        if self.context.write.kind != "Shoot" {
             // A terminating object must not gain a finalizer.
-            changes.finalizer = !self.is_terminating && !has_finalizer(self.write.object);
+            changes.finalizer = !self.is_terminating && !has_finalizer(self.context.write.object);
         }
         if let Subject::Shoot(Ok(specs)) = &self.subject {
             // Validation reports an invalid reference later.
@@ -246,12 +208,12 @@ impl<'a> ParsedRequest<'a> {
         warnings.extend(self.check_finalizer_removal(results)?);
         // Placement reports those of Shoots.
         if matches!(self.subject, Subject::Cloud(_) | Subject::Private(_)) {
-            warnings.extend(misspelled_fields(self.write));
+            warnings.extend(misspelled_fields(self.context.write));
         }
         warnings.extend(match &self.subject {
-            Subject::Cloud(Ok(specs)) => cloud::validate(self, specs, results)?,
-            Subject::Private(Ok(private)) => private.validate(self, results)?,
-            Subject::Shoot(Ok(specs)) => shoot::validate(self, specs, results)?,
+            Subject::Cloud(Ok(specs)) => cloud::validate(&self.context, specs, results)?,
+            Subject::Private(Ok(private)) => private.validate(&self.context, results)?,
+            Subject::Shoot(Ok(specs)) => shoot::validate(&self.context, specs, results)?,
             _ => Vec::new(),
         });
         Ok(warnings)
@@ -273,7 +235,7 @@ impl<'a> ParsedRequest<'a> {
         };
         let Some(error) = old_error else { return Ok(None) };
         let problem = format!("cannot compare with the stored spec, which cannot be decoded ({})", error.detail);
-        if self.platform {
+        if self.context.platform {
             return Ok(Some(format!("spec: {problem}; validated as a new object")));
         }
         let detail = format!("{problem}; ask a platform operator to repair it");
@@ -285,7 +247,7 @@ impl<'a> ParsedRequest<'a> {
         let Some(usage) = self.removes_finalizer().then(|| self.describe_dependents(results)).flatten() else {
             return Ok(None);
         };
-        if self.platform {
+        if self.context.platform {
             return Ok(Some(format!("{usage}, but will be deleted anyway without finalizer {FINALIZER}")));
         }
         Err(Denial::Forbidden(format!(
@@ -296,25 +258,21 @@ impl<'a> ParsedRequest<'a> {
 
     /// Describes the objects that use this profile, if there are any.
     fn describe_dependents(&self, results: &LookupResults) -> Option<String> {
-        match self.write.kind {
-            "CloudProfile" => cloud::describe_dependents(self, results),
-            PRIVATE => private::describe_dependents(self, results),
+        match self.context.write.kind {
+            "CloudProfile" => cloud::describe_dependents(&self.context, results),
+            PRIVATE => private::describe_dependents(&self.context, results),
             _ => None,
         }
     }
 
     /// Returns the object's name. For `deletecollection` and `generateName`, only the object's metadata has it.
     pub fn name(&self) -> &str {
-        let name_of = |object: &'a Value| object.at(&["metadata", "name"]).and_then(Value::as_str);
-        match self.write.name {
-            "" => name_of(self.write.old).or_else(|| name_of(self.write.object)).unwrap_or_default(),
-            name => name,
-        }
+        self.context.name()
     }
 
     /// Sets the removed-versions annotation to its stored value plus the expired versions that this write removes.
     fn record_removals(&self, results: &LookupResults, changes: &mut Changes) {
-        let (new, old) = (removal_annotation(self.write.object), removal_annotation(self.write.old));
+        let (new, old) = (removal_annotation(self.context.write.object), removal_annotation(self.context.write.old));
         let removals = self.removals(results, true);
         let desired = match removals.is_empty() {
             true => old.map(str::to_owned),
@@ -336,8 +294,8 @@ impl<'a> ParsedRequest<'a> {
     ///
     /// Ignores removal times and dependent Shoots, because both can change between mutation and validation.
     fn is_removal_record_valid(&self, results: &LookupResults) -> bool {
-        let (new, old) = (removal_annotation(self.write.object), removal_annotation(self.write.old));
-        if new == old || self.write.kind != PRIVATE {
+        let (new, old) = (removal_annotation(self.context.write.object), removal_annotation(self.context.write.old));
+        if new == old || self.context.write.kind != PRIVATE {
             return true;
         }
         let removals = self.removals(results, false);
@@ -354,7 +312,7 @@ impl<'a> ParsedRequest<'a> {
     /// Returns the expired versions that this write removes from the stored object.
     fn removals(&self, results: &LookupResults, consider_shoots: bool) -> Vec<RemovedVersion> {
         match &self.subject {
-            Subject::Private(Ok(private)) => private.removals(self, results, consider_shoots),
+            Subject::Private(Ok(private)) => private.removals(&self.context, results, consider_shoots),
             _ => Vec::new(),
         }
     }
@@ -372,8 +330,6 @@ impl Subject {
         }
     }
 }
-
-pub(super) type PrivateSpecs = Specs<PrivateCloudProfileSpec>;
 
 fn removal_annotation(object: &Value) -> Option<&str> {
     object.at(&["metadata", "annotations", REMOVED_VERSIONS]).and_then(Value::as_str)

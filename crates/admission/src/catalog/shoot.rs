@@ -10,8 +10,8 @@ use allotment_core::catalog::{
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 
+use super::context::{RequestContext, Specs};
 use super::lookups::{Lookup, LookupResults};
-use super::request::{ParsedRequest, Specs};
 use crate::warnings::bounded;
 use crate::{Denial, Operation};
 
@@ -53,7 +53,7 @@ struct Target<'a> {
 
 /// Resolves and renders the referenced profile. The error is a message for the user.
 fn target<'a>(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     reference: &Reference,
     results: &'a LookupResults,
 ) -> Result<Target<'a>, String> {
@@ -84,7 +84,7 @@ fn target<'a>(
 }
 
 pub(super) fn validate(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     specs: &Specs<ShootSpec>,
     results: &LookupResults,
 ) -> Result<Vec<String>, Denial> {
@@ -107,7 +107,7 @@ pub(super) fn validate(
 }
 
 /// Warns if a new Shoot still has the finalizer of the Gardener that it was exported from.
-fn finalizer_warning(request: &ParsedRequest<'_>) -> Option<String> {
+fn finalizer_warning(request: &RequestContext<'_>) -> Option<String> {
     let finalizers = request.write.object.at(&["metadata", "finalizers"])?.as_array()?;
     let is_exported = finalizers.iter().any(|finalizer| finalizer.as_str() == Some(GARDENER_FINALIZER));
     (request.write.operation == Operation::Create && is_exported).then(|| {
@@ -121,7 +121,7 @@ fn path() -> Path {
 
 /// Validates the changed fields of a Shoot that keeps its profile.
 fn check_same_profile(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     specs: &Specs<ShootSpec>,
     desired: &Reference,
     target: Result<&Target<'_>, &String>,
@@ -141,7 +141,7 @@ fn check_same_profile(
 
 /// Validates a Shoot that is new or switches to another profile.
 fn check_new_profile(
-    request: &ParsedRequest<'_>,
+    request: &RequestContext<'_>,
     specs: &Specs<ShootSpec>,
     previous: Option<&Reference>,
     desired: &Reference,

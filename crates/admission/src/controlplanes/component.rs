@@ -9,7 +9,8 @@ use allotment_core::metadata::controller_of;
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
-use super::request::{Change, LookupResults};
+use super::lookups::LookupResults;
+use crate::change::Change;
 
 pub(super) fn validate(change: &Change<Component>, channels: &Channels, results: &LookupResults) -> Vec<FieldError> {
     let (Component { kind, spec, .. }, at) = (&change.new, Path::new("spec"));

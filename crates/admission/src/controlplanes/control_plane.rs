@@ -7,7 +7,7 @@ use allotment_core::controlplanes::{MAX_CLUSTER_NAME_LENGTH, is_valid_cluster_na
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::dns1123_subdomain;
 
-use super::request::Change;
+use crate::change::Change;
 
 pub(super) fn validate(change: &Change<NestedControlPlane>) -> Vec<FieldError> {
     let mut errors = Vec::new();

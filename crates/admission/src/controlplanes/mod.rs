@@ -5,9 +5,11 @@
 
 mod component;
 mod control_plane;
+mod lookups;
 mod provider_config;
 mod request;
 #[cfg(test)]
 mod tests;
 
-pub use request::{LookupResults, ParsedRequest};
+pub use lookups::LookupResults;
+pub use request::ParsedRequest;

@@ -2,16 +2,12 @@
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedConfig, NestedControlPlane};
 use allotment_core::controlplanes::Channels;
-use allotment_machinery::field::{FieldError, Path};
-use allotment_machinery::json::Value;
 use serde::de::DeserializeOwned;
 
+use super::lookups::LookupResults;
 use super::{component, control_plane, provider_config};
-use crate::lookup::Results;
+use crate::change::{Change, decode};
 use crate::{Denial, Operation, Write};
-
-/// The NestedControlPlanes that were looked up in the namespace of the write, by name.
-pub type LookupResults = Results<String, Option<NestedControlPlane>>;
 
 /// A decoded create or update.
 #[derive(Debug)]
@@ -24,13 +20,6 @@ enum Subject {
     ProviderConfig(Box<Change<NestedConfig>>),
 }
 
-/// An object before and after a write.
-#[derive(Debug)]
-pub(super) struct Change<K> {
-    pub(super) new: K,
-    pub(super) old: Option<K>,
-}
-
 impl ParsedRequest {
     /// Decodes a write. Returns `None` if no rule applies to it.
     ///
@@ -39,10 +28,10 @@ impl ParsedRequest {
     pub fn parse(write: &Write<'_>) -> Result<Option<Self>, Denial> {
         let subject = match write.kind {
             _ if write.operation == Operation::Delete || !write.subresource.is_empty() => return Ok(None),
-            "NestedControlPlane" => Subject::ControlPlane(Change::decode(write)?),
-            "ProviderConfig" => Subject::ProviderConfig(Change::decode(write)?),
+            "NestedControlPlane" => Subject::ControlPlane(decode_change(write)?),
+            "ProviderConfig" => Subject::ProviderConfig(decode_change(write)?),
             kind if ComponentKind::ALL.map(ComponentKind::kind).contains(&kind) => {
-                Subject::Component(Change::decode(write)?)
+                Subject::Component(decode_change(write)?)
             }
             _ => return Ok(None),
         };
@@ -74,16 +63,7 @@ impl ParsedRequest {
     }
 }
 
-impl<K: DeserializeOwned> Change<K> {
-    fn decode(write: &Write<'_>) -> Result<Box<Self>, Denial> {
-        let decode = |object: &Value| serde_json::from_slice(&object.to_vec());
-        let new =
-            decode(write.object).map_err(|error| FieldError::invalid_omitted(&Path::new("spec"), error.to_string()));
-        Ok(Box::new(Change { new: new.map_err(|error| Denial::Invalid(vec![error]))?, old: decode(write.old).ok() }))
-    }
-
-    /// Returns whether the write creates the object or changes the selected part of it.
-    pub(super) fn alters<'a, T: PartialEq>(&'a self, part: impl Fn(&'a K) -> T) -> bool {
-        self.old.as_ref().is_none_or(|old| part(old) != part(&self.new))
-    }
+/// Decodes both objects of a write. A stored object that does not decode counts as absent.
+fn decode_change<K: DeserializeOwned>(write: &Write<'_>) -> Result<Box<Change<K>>, Denial> {
+    Ok(Box::new(Change { new: decode(write.object)?, old: decode(write.old).ok() }))
 }

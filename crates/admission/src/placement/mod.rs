@@ -8,8 +8,6 @@ pub mod shoot;
 
 use allotment_api::tenancy::names::GROUP_NAMESPACE_PREFIX;
 use allotment_machinery::field::{FieldError, Path};
-use allotment_machinery::json::Value;
-use serde::de::DeserializeOwned;
 
 use crate::{Denial, Operation, Write};
 
@@ -28,11 +26,6 @@ pub fn check_namespace(write: &Write<'_>, results: &LookupResults) -> Result<(),
         return Err(Denial::Forbidden(message).into());
     }
     Ok(())
-}
-
-fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, Denial> {
-    serde_json::from_slice(&object.to_vec())
-        .map_err(|error| Denial::Invalid(vec![FieldError::invalid_omitted(&Path::new("spec"), error.to_string())]))
 }
 
 /// Turns the messages of a name check into field errors.

@@ -11,7 +11,8 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Halt, Lookup, LookupResults, decode, deny_if_any, invalid};
+use super::{Halt, Lookup, LookupResults, deny_if_any, invalid};
+use crate::change::decode;
 use crate::{Config, Denial, Operation, Write};
 
 /// Returns the metadata to store for a client's write: derived labels, the finalizer and the stored usage record.

@@ -11,7 +11,8 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_machinery::names;
 
-use super::{Halt, Lookup, LookupResults, check_namespace, decode, deny_if_any, invalid};
+use super::{Halt, Lookup, LookupResults, check_namespace, deny_if_any, invalid};
+use crate::change::decode;
 use crate::{Denial, Operation, Write};
 
 /// Maximum length of a Shoot's name, which becomes a label value.

@@ -13,9 +13,9 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::config_map_key;
 use serde_json::Value;
 
-use super::review::{Report, Request};
+use super::report::{Report, name, spec, with_spec};
+use super::request::Request;
 use super::traits;
-use super::validate::{name, spec, with_spec};
 
 /// The prefix that Kubernetes reserves for its own user names.
 const SYSTEM_PREFIX: &str = "system:";

@@ -5,6 +5,8 @@ mod ownership;
 mod provider_crds;
 mod provider_status;
 mod providers;
+mod report;
+mod request;
 mod requested_by;
 mod review;
 mod selectors;
@@ -12,4 +14,5 @@ mod traits;
 mod validate;
 
 pub use providers::is_provider_restricted;
-pub use review::{Request, RequiredStages, Reviewed, mutate, required_stages, review};
+pub use request::Request;
+pub use review::{RequiredStages, Reviewed, mutate, required_stages, review};

@@ -7,7 +7,7 @@ use allotment_api::names;
 use allotment_api::reasons::ConditionType;
 use serde_json::Value;
 
-use super::review::Request;
+use super::request::Request;
 use crate::{Denial, Operation};
 
 /// Fields of a Cluster's spec that the platform writes.

@@ -12,7 +12,7 @@ use allotment_core::providers::PackageRef;
 use allotment_core::requests::Snapshot;
 use serde_json::Value;
 
-use super::review::Request;
+use super::request::Request;
 use crate::{Denial, Operation};
 
 pub(crate) const GROUP: &str = "apiextensions.k8s.io";

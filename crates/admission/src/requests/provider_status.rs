@@ -7,9 +7,8 @@ use allotment_core::requests::Version;
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use serde_json::Value;
 
-use super::review::Report;
+use super::report::{Report, name};
 use super::traits;
-use super::validate::name;
 use crate::Denial;
 
 /// Maximum JSON size of a Cluster's `providerStatus`. It holds only recoverable data, and every update of the Cluster

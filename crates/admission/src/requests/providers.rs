@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::provider_crds;
 use super::provider_status;
-use super::review::Request;
+use super::request::Request;
 use crate::{Denial, Operation};
 
 /// Cluster status fields that a provider may write, in addition to its condition.

@@ -8,7 +8,7 @@ use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 use serde_json::{Value, json};
 
-use super::review::Request;
+use super::request::Request;
 use crate::{Denial, Operation};
 
 /// Sets `spec.requestedBy` on create and preserves it on update. Only the platform may supply its own value, to copy an

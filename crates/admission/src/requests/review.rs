@@ -2,42 +2,13 @@
 
 use allotment_api::names;
 use allotment_core::requests::Snapshot;
-use allotment_machinery::field::FieldError;
-use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
+use super::report::Report;
+use super::request::Request;
 use super::{ownership, provider_crds, providers, validate};
 use crate::warnings::bounded;
 use crate::{Caller, Config, Denial, Operation};
-
-/// A write under review.
-#[derive(Clone, Debug)]
-pub struct Request<'a> {
-    /// The operation.
-    pub operation: Operation,
-    /// API group of the object.
-    pub group: &'a str,
-    /// Kind of the object.
-    pub kind: &'a str,
-    /// Plural resource name. In third-party groups it can be unrelated to the kind.
-    pub resource: &'a str,
-    /// The subresource, such as `status`; empty for the object itself.
-    pub subresource: &'a str,
-    /// Namespace; empty for cluster-scoped objects.
-    pub namespace: &'a str,
-    /// Name; empty on a create with `generateName`.
-    pub name: &'a str,
-    /// The object as it would be stored; null on delete.
-    pub object: &'a Value,
-    /// The object as it is stored; null on create.
-    pub old_object: &'a Value,
-    /// The authenticated user.
-    pub caller: &'a Caller,
-    /// Whether this is a dry run. The warnings for a ClusterRequest then predict the scheduling decision.
-    pub dry_run: bool,
-    /// The time of the review.
-    pub now: Timestamp,
-}
 
 /// The result of admitting a write.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -143,13 +114,6 @@ fn stores_platform_kind(request: &Request<'_>) -> bool {
 /// removed. Only the stored `deletionTimestamp` counts: the API server drops one that a client sends.
 fn validates_spec(request: &Request<'_>) -> bool {
     request.subresource.is_empty() && request.old_object["metadata"].get("deletionTimestamp").is_none()
-}
-
-/// The errors and warnings collected during validation.
-#[derive(Debug, Default)]
-pub(crate) struct Report {
-    pub(crate) errors: Vec<FieldError>,
-    pub(crate) warnings: Vec<String>,
 }
 
 impl Config {

@@ -4,7 +4,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use super::review::Report;
+use super::report::Report;
 
 const OPERATORS: [&str; 4] = ["DoesNotExist", "Exists", "In", "NotIn"];
 

@@ -6,7 +6,7 @@ use allotment_api::traits::{MAX_DEPTH, MAX_ENTRIES, MAX_LEAVES, MAX_TRAIT_BYTES,
 use allotment_core::requests::{Constancy, Equivalences, Expression, Snapshot};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 
-use super::review::Report;
+use super::report::Report;
 use serde_json::Value;
 
 /// Checks a list of entries; only requests may have expressions.

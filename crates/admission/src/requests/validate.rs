@@ -13,10 +13,10 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
 use allotment_machinery::quantity::Quantity;
 use serde::Deserialize as _;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::review::{Report, Request};
+use super::report::{Report, name, spec, with_spec};
+use super::request::Request;
 use super::{configs, selectors, traits};
 use crate::Operation;
 
@@ -57,20 +57,6 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
     }
 }
 
-pub(crate) fn spec() -> Path {
-    Path::new("spec")
-}
-
-pub(crate) fn with_spec<T: DeserializeOwned>(object: &Value, report: &mut Report, check: impl FnOnce(&T, &mut Report)) {
-    match serde_json::from_value::<T>(object["spec"].clone()) {
-        Ok(spec) => check(&spec, report),
-        Err(error) => {
-            let shown = allotment_machinery::field::BadValue::raw("object");
-            report.errors.push(FieldError::invalid(&spec(), shown, error.to_string()));
-        }
-    }
-}
-
 fn provider(provider: &ClusterProviderSpec, published: &[Profile], report: &mut Report) {
     let path = spec().child("package");
     if provider.package.trim().is_empty() {
@@ -93,16 +79,6 @@ fn provider(provider: &ClusterProviderSpec, published: &[Profile], report: &mut 
             ));
         }
     }
-}
-
-/// Validates the name of a referenced object.
-pub(crate) fn name(text: &str, path: &Path, report: &mut Report) {
-    if text.is_empty() {
-        report.errors.push(FieldError::required(path, ""));
-        return;
-    }
-    let errors = names::dns1123_subdomain(text);
-    report.errors.extend(errors.into_iter().map(|error| FieldError::invalid(path, text, error.to_string())));
 }
 
 /// Validates a list of unique object names.

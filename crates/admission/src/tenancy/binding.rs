@@ -10,10 +10,10 @@ use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 
 use super::lookups::{Review, forbid, reject_any};
-use super::request::Change;
 use super::team::label_errors;
 use super::{BindingScope, Found, Lookup, Stop};
 use crate::Denial;
+use crate::change::Change;
 
 /// Maximum number of original bindings in a namespace. Any user can create a group, and bindings in it.
 const MAX_BINDINGS: usize = 100;

@@ -10,9 +10,9 @@ use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use serde_json::json;
 
-use super::lookups::{Review, forbid, reject_any};
-use super::request::{Change, require_mutated};
+use super::lookups::{Review, forbid, reject_any, require_mutated};
 use super::{BindingScope, Found, Lookup, Permission, Stop, team};
+use crate::change::Change;
 
 /// Name prefix of the ServiceAccounts that `allot share cluster` gives to people outside the platform.
 pub const SHARE_ACCOUNT_PREFIX: &str = "allot-share-";

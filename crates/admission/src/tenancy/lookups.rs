@@ -97,6 +97,11 @@ pub(super) fn forbid<T>(message: String) -> Result<T, Stop> {
     Err(Stop::Denied(Denial::Forbidden(message)))
 }
 
+/// Rejects an object whose `field` is not what mutation would have written.
+pub(super) fn require_mutated(is_mutated: bool, field: &str) -> Result<(), Stop> {
+    if is_mutated { Ok(()) } else { forbid(format!("the platform maintains {field}; retry without changing it")) }
+}
+
 pub(super) fn reject_any(errors: Vec<FieldError>) -> Result<(), Stop> {
     if errors.is_empty() { Ok(()) } else { Err(Stop::Denied(Denial::Invalid(errors))) }
 }

@@ -7,9 +7,9 @@ use allotment_core::tenancy::{Team, TeamKind, is_binding_key, with_binding_toler
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{label_value, qualified_name};
 
-use super::lookups::{Review, forbid, reject_any};
-use super::request::{Change, require_mutated};
+use super::lookups::{Review, forbid, reject_any, require_mutated};
 use super::{Permission, Stop, team};
+use crate::change::Change;
 
 pub(super) fn mutate(review: &Review<'_>, change: &Change<Project>) -> Project {
     let old = change.old.as_ref().map(Team::from);

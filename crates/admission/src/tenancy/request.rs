@@ -2,14 +2,13 @@
 
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::write::merge_diff;
-use allotment_machinery::field::{FieldError, Path};
-use allotment_machinery::json::Value;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::lookups::{Review, forbid};
+use super::lookups::Review;
 use super::{LookupResults, Stop, binding, group, project};
+use crate::change::{Change, decode};
 use crate::{Config, Denial, Operation, Stage, Write, warnings};
 
 /// A decoded write in one stage of admission.
@@ -39,13 +38,6 @@ enum Subject {
     BindingDeletion(Box<SeedBinding>),
 }
 
-/// An object before and after a write.
-#[derive(Debug)]
-pub(super) struct Change<K> {
-    pub(super) new: K,
-    pub(super) old: Option<K>,
-}
-
 impl<'a> ParsedRequest<'a> {
     /// Decodes a write. Returns `None` if no rule applies to it in this stage.
     ///
@@ -64,9 +56,9 @@ impl<'a> ParsedRequest<'a> {
             ("Project", Operation::Delete) => return Ok(None),
             ("ProjectGroup", Operation::Delete) => decode(write.old).map(Subject::GroupDeletion),
             ("SeedBinding", Operation::Delete) => decode(write.old).map(Subject::BindingDeletion),
-            ("Project", _) => Change::decode(write).map(Subject::Project),
-            ("ProjectGroup", _) => Change::decode(write).map(Subject::Group),
-            ("SeedBinding", _) => Change::decode(write).map(Subject::Binding),
+            ("Project", _) => decode_change(write).map(Subject::Project),
+            ("ProjectGroup", _) => decode_change(write).map(Subject::Group),
+            ("SeedBinding", _) => decode_change(write).map(Subject::Binding),
             _ => return Ok(None),
         };
         match subject {
@@ -84,9 +76,9 @@ impl<'a> ParsedRequest<'a> {
         let review = &Review { write: self.write, results, is_privileged: self.is_privileged };
         let (mut patch, mut warnings) = (None, Vec::new());
         match (&self.subject, self.stage) {
-            (Subject::Project(change), Stage::Mutate) => patch = change.patch_to(&project::mutate(review, change)),
+            (Subject::Project(change), Stage::Mutate) => patch = patch_to(change, &project::mutate(review, change)),
             (Subject::Group(change), Stage::Mutate) => {
-                patch = change.patch_to(&group::mutate(review, change, &mut warnings)?);
+                patch = patch_to(change, &group::mutate(review, change, &mut warnings)?);
             }
             (Subject::Project(change), _) => project::validate(review, change, &mut warnings)?,
             (Subject::Group(change), _) => group::validate(review, change, &mut warnings)?,
@@ -98,23 +90,11 @@ impl<'a> ParsedRequest<'a> {
     }
 }
 
-impl<K: DeserializeOwned + Serialize> Change<K> {
-    fn decode(write: &Write<'_>) -> Result<Box<Self>, Denial> {
-        let old = (write.operation == Operation::Update).then(|| decode(write.old)).transpose()?;
-        Ok(Box::new(Change { new: decode(write.object)?, old }))
-    }
-
-    fn patch_to(&self, mutated: &K) -> Option<serde_json::Value> {
-        merge_diff(&json!(self.new), &json!(mutated))
-    }
+fn decode_change<K: DeserializeOwned>(write: &Write<'_>) -> Result<Box<Change<K>>, Denial> {
+    let old = (write.operation == Operation::Update).then(|| decode(write.old)).transpose()?;
+    Ok(Box::new(Change { new: decode(write.object)?, old }))
 }
 
-/// Rejects an object whose `field` is not what mutation would have written.
-pub(super) fn require_mutated(is_mutated: bool, field: &str) -> Result<(), Stop> {
-    if is_mutated { Ok(()) } else { forbid(format!("the platform maintains {field}; retry without changing it")) }
-}
-
-fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, Denial> {
-    serde_json::from_slice(&object.to_vec())
-        .map_err(|error| Denial::Invalid(vec![FieldError::invalid_omitted(&Path::new("spec"), error.to_string())]))
+fn patch_to<K: Serialize>(change: &Change<K>, mutated: &K) -> Option<serde_json::Value> {
+    merge_diff(&json!(change.new), &json!(mutated))
 }

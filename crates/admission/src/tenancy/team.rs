@@ -7,8 +7,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::lookups::{Review, forbid, reject_any};
-use super::request::require_mutated;
+use super::lookups::{Review, forbid, reject_any, require_mutated};
 use super::{Permission, Stop};
 use crate::Caller;
 
