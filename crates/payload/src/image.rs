@@ -39,13 +39,13 @@ pub(super) struct ImageManifest {
 pub(super) struct Descriptor {
     digest: Digest,
     size: u64,
-    platform: Option<Platform>,
+    platform: Option<ImagePlatform>,
     #[serde(default)]
     annotations: BTreeMap<String, String>,
 }
 
 #[derive(PartialEq, Deserialize)]
-struct Platform {
+struct ImagePlatform {
     os: String,
     architecture: String,
 }

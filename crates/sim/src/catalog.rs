@@ -18,7 +18,7 @@ use kube::Api;
 use serde_json::{Value, json};
 
 use crate::model::{Change, change};
-use crate::platform::Platform;
+use crate::platform::SimulatedPlatform;
 use crate::rng::Rng;
 use crate::simulation::{converge, has_violations};
 use crate::workload::{api, create, delete, delete_cluster_scoped, patch, wipe_status};
@@ -219,7 +219,7 @@ fn versions<'a>(
 }
 
 /// Runs the scenario and returns its steady-state violations.
-pub(crate) async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<String> {
+pub(crate) async fn run_scenario(platform: &mut SimulatedPlatform, mut rng: Rng) -> Vec<String> {
     prepare(platform, &mut rng).await;
     platform.enable_faults(true);
     for _ in 0..STEPS {
@@ -251,11 +251,11 @@ pub(crate) async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<S
     violations
 }
 
-async fn check_converged(platform: &mut Platform, phase: &str) -> Vec<String> {
+async fn check_converged(platform: &mut SimulatedPlatform, phase: &str) -> Vec<String> {
     converge(platform, phase, |model, _, now| model.catalog.check_steady_state(now)).await
 }
 
-async fn prepare(platform: &Platform, rng: &mut Rng) {
+async fn prepare(platform: &SimulatedPlatform, rng: &mut Rng) {
     let client = platform.admin();
     for name in NAMESPACES {
         create::<Namespace>(Api::all(client.clone()), json!({ "metadata": { "name": name } })).await;
@@ -271,7 +271,7 @@ async fn prepare(platform: &Platform, rng: &mut Rng) {
     }
 }
 
-fn future_date(platform: &Platform, rng: &mut Rng) -> String {
+fn future_date(platform: &SimulatedPlatform, rng: &mut Rng) -> String {
     let seconds = 60 + rng.below(MAX_EXPIRY_SECS - 60);
     Date::of(platform.now() + SignedDuration::from_secs(seconds as i64)).text().to_owned()
 }
@@ -296,12 +296,16 @@ fn keys<T>(objects: &BTreeMap<ObjectKey, T>) -> Vec<ObjectKey> {
 }
 
 /// Picks an existing object, or a nonexistent one if there are none.
-fn pick_key(platform: &Platform, rng: &mut Rng, candidates: impl Fn(&CatalogModel) -> Vec<ObjectKey>) -> ObjectKey {
+fn pick_key(
+    platform: &SimulatedPlatform,
+    rng: &mut Rng,
+    candidates: impl Fn(&CatalogModel) -> Vec<ObjectKey>,
+) -> ObjectKey {
     let keys = candidates(&platform.checker.report().model.catalog);
     if keys.is_empty() { ObjectKey::new(NAMESPACES[0], "none") } else { rng.pick(&keys).clone() }
 }
 
-async fn act(platform: &mut Platform, rng: &mut Rng) {
+async fn act(platform: &mut SimulatedPlatform, rng: &mut Rng) {
     let client = platform.admin();
     let target = ObjectKey::new(*rng.pick(&NAMESPACES), format!("p{}", rng.below(NAMES)));
     match rng.below(100) {
@@ -369,7 +373,7 @@ async fn act(platform: &mut Platform, rng: &mut Rng) {
     }
 }
 
-async fn wipe_all(platform: &mut Platform) {
+async fn wipe_all(platform: &mut SimulatedPlatform) {
     let client = platform.admin();
     let (private, profiles) = {
         let report = platform.checker.report();
@@ -385,7 +389,7 @@ async fn wipe_all(platform: &mut Platform) {
 }
 
 /// Deletes all objects. Profiles are deleted first, so that they must wait for their dependents.
-async fn clean_up(platform: &Platform) {
+async fn clean_up(platform: &SimulatedPlatform) {
     let client = platform.admin();
     let (private, profiles, shoots) = {
         let report = platform.checker.report();

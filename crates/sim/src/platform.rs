@@ -81,7 +81,7 @@ struct Process {
     instances: Vec<Instance>,
 }
 
-pub(crate) struct Platform {
+pub(crate) struct SimulatedPlatform {
     memory: Memory,
     pub(crate) checker: Arc<InvariantChecker>,
     seams: Env,
@@ -96,9 +96,9 @@ pub(crate) struct Platform {
     process: Option<Process>,
 }
 
-impl Platform {
+impl SimulatedPlatform {
     /// Starts a new platform with faults disabled.
-    pub(crate) async fn start(seed: u64, bug: Option<Bug>, scenario: Scenario) -> Platform {
+    pub(crate) async fn start(seed: u64, bug: Option<Bug>, scenario: Scenario) -> SimulatedPlatform {
         let clock = Arc::new(SimulatedClock::new());
         let checker = Arc::new(InvariantChecker::new(clock.clone()));
         let mut store_seed = Rng::new(seed, stream::STORE);
@@ -111,7 +111,7 @@ impl Platform {
         let authority = CertificateAuthority::new("allotment", key(), created.as_second(), CA_LIFETIME_SECS);
         let (authority, service_account_key) = (authority.expect("a key can sign"), key());
         let entropy = Arc::new(SeededEntropy::new(Rng::new(seed, stream::NAMES)));
-        let mut platform = Platform {
+        let mut platform = SimulatedPlatform {
             memory,
             checker,
             seams: Env { clock, entropy },

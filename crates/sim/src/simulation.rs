@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::bugs::Bug;
 use crate::model::Model;
-use crate::platform::{Platform, Scenario};
+use crate::platform::{Scenario, SimulatedPlatform};
 use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::{catalog, placement, steady_state, thread, workload};
@@ -46,7 +46,7 @@ pub struct Outcome {
 /// Runs one seed to its end, or to the first violation.
 pub fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut platform = Platform::start(seed, bug, Scenario::Requests).await;
+        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Requests).await;
         let violations = run_scenario(&mut platform, Rng::new(seed, WORKLOAD_STREAM)).await;
         outcome(platform, violations)
     })
@@ -55,7 +55,7 @@ pub fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
 /// Runs the catalog scenario for one seed. It is separate from [`simulate`], so neither affects the other's traces.
 pub fn simulate_catalog(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut platform = Platform::start(seed, bug, Scenario::Catalog).await;
+        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Catalog).await;
         let violations = catalog::run_scenario(&mut platform, Rng::new(seed, CATALOG_STREAM)).await;
         outcome(platform, violations)
     })
@@ -64,13 +64,13 @@ pub fn simulate_catalog(seed: u64, bug: Option<Bug>) -> Outcome {
 /// Runs the placement scenario for one seed.
 pub fn simulate_placement(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
-        let mut platform = Platform::start(seed, bug, Scenario::Placement).await;
+        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Placement).await;
         let violations = placement::run_scenario(&mut platform, Rng::new(seed, PLACEMENT_STREAM)).await;
         outcome(platform, violations)
     })
 }
 
-fn outcome(mut platform: Platform, steady_state_violations: Vec<String>) -> Outcome {
+fn outcome(mut platform: SimulatedPlatform, steady_state_violations: Vec<String>) -> Outcome {
     platform.kill();
     let mut report = platform.checker.report();
     let mut violations = std::mem::take(&mut report.violations);
@@ -79,7 +79,7 @@ fn outcome(mut platform: Platform, steady_state_violations: Vec<String>) -> Outc
 }
 
 /// Runs the scenario and returns its steady-state violations.
-async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<String> {
+async fn run_scenario(platform: &mut SimulatedPlatform, mut rng: Rng) -> Vec<String> {
     workload::prepare(platform).await;
     platform.enable_faults(true);
     for _ in 0..STEPS {
@@ -129,18 +129,18 @@ async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<String> {
     violations
 }
 
-pub(crate) fn has_violations(platform: &Platform) -> bool {
+pub(crate) fn has_violations(platform: &SimulatedPlatform) -> bool {
     !platform.checker.report().violations.is_empty()
 }
 
-async fn check_converged(platform: &mut Platform, phase: &str, grace_elapsed: bool) -> Vec<String> {
+async fn check_converged(platform: &mut SimulatedPlatform, phase: &str, grace_elapsed: bool) -> Vec<String> {
     converge(platform, phase, |model, storage_tenants, _| steady_state::check(model, storage_tenants, grace_elapsed))
         .await
 }
 
 /// Waits until the platform converges, then runs `check`.
 pub(crate) async fn converge(
-    platform: &mut Platform,
+    platform: &mut SimulatedPlatform,
     phase: &str,
     check: impl Fn(&Model, &[String], Timestamp) -> Vec<String>,
 ) -> Vec<String> {
@@ -161,7 +161,7 @@ pub(crate) async fn converge(
 }
 
 /// Watches a converged platform and reports every write that `is_expected` does not accept.
-async fn check_no_writes(platform: &Platform, phase: &str, is_expected: impl Fn(&str) -> bool) -> Vec<String> {
+async fn check_no_writes(platform: &SimulatedPlatform, phase: &str, is_expected: impl Fn(&str) -> bool) -> Vec<String> {
     let before = platform.checker.report().trace.lines.len();
     tokio::time::sleep(OBSERVATION_PERIOD).await;
     let report = platform.checker.report();
@@ -179,7 +179,7 @@ fn is_renewal(line: &str) -> bool {
 }
 
 /// Returns the Cluster UID of each Grant.
-fn grants(platform: &Platform) -> BTreeMap<ObjectKey, String> {
+fn grants(platform: &SimulatedPlatform) -> BTreeMap<ObjectKey, String> {
     let report = platform.checker.report();
     report.model.grants.iter().map(|(key, grant)| (key.clone(), grant.spec.cluster_ref.uid.clone())).collect()
 }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::invariants::FORGED;
 use crate::model::Model;
-use crate::platform::{Platform, TOKEN_LIFETIME};
+use crate::platform::{SimulatedPlatform, TOKEN_LIFETIME};
 use crate::rng::Rng;
 
 const NAMESPACES: [&str; 3] = ["team-a", "team-b", "team-c"];
@@ -32,7 +32,7 @@ pub(crate) const GRACE_WAIT: Duration = Duration::from_secs(150);
 const MAX_CRASH_STEPS: usize = 60;
 
 /// Creates the namespaces and tightens the Purposes so that requests compete.
-pub(crate) async fn prepare(platform: &Platform) {
+pub(crate) async fn prepare(platform: &SimulatedPlatform) {
     let client = platform.admin();
     for name in NAMESPACES {
         create::<Namespace>(Api::all(client.clone()), json!({ "metadata": { "name": name } })).await;
@@ -48,7 +48,7 @@ pub(crate) async fn prepare(platform: &Platform) {
 }
 
 /// Performs one random action, then waits for a random time.
-pub(crate) async fn step(platform: &mut Platform, rng: &mut Rng) {
+pub(crate) async fn step(platform: &mut SimulatedPlatform, rng: &mut Rng) {
     act(platform, rng).await;
     let wait = match rng.below(10) {
         0..4 => 0,
@@ -60,7 +60,7 @@ pub(crate) async fn step(platform: &mut Platform, rng: &mut Rng) {
     platform.ensure_running().await;
 }
 
-async fn act(platform: &mut Platform, rng: &mut Rng) {
+async fn act(platform: &mut SimulatedPlatform, rng: &mut Rng) {
     let client = platform.admin();
     let target = ObjectKey::new(*rng.pick(&NAMESPACES), format!("r{}", rng.below(NAMES)));
     match rng.below(100) {
@@ -114,7 +114,7 @@ async fn act(platform: &mut Platform, rng: &mut Rng) {
 }
 
 /// Deletes all requests and forged Grants, and turns off spares.
-pub(crate) async fn clean_up(platform: &Platform) {
+pub(crate) async fn clean_up(platform: &SimulatedPlatform) {
     let client = platform.admin();
     let (requests, access, forged) = {
         let report = platform.checker.report();
@@ -140,7 +140,7 @@ pub(crate) async fn clean_up(platform: &Platform) {
 }
 
 /// Clears the status of all requests, Grants and Clusters.
-pub(crate) async fn wipe_all(platform: &Platform) {
+pub(crate) async fn wipe_all(platform: &SimulatedPlatform) {
     let client = platform.admin();
     let (requests, grants, access, clusters) = {
         let report = platform.checker.report();
@@ -201,7 +201,7 @@ fn permissions(rng: &mut Rng) -> Value {
     if rng.per_mille(400) { json!([namespaced, { "rules": cluster_wide }]) } else { json!([namespaced]) }
 }
 
-async fn access(platform: &Platform, rng: &mut Rng, client: &Client) {
+async fn access(platform: &SimulatedPlatform, rng: &mut Rng, client: &Client) {
     let (field, target) = if rng.per_mille(850) {
         ("requestRef", pick_key(platform, rng, |model| keys(&model.requests)))
     } else {
@@ -236,7 +236,7 @@ async fn edit_purpose(client: &Client, rng: &mut Rng) {
     patch::<Purpose>(Api::all(client.clone()), "workload", json!({ "spec": spec })).await;
 }
 
-async fn toggle_purpose(platform: &Platform, rng: &mut Rng, client: &Client) {
+async fn toggle_purpose(platform: &SimulatedPlatform, rng: &mut Rng, client: &Client) {
     let name = *rng.pick(&["workload", "onboarding"]);
     let exists = platform.checker.report().model.purposes.contains_key(&ObjectKey::cluster_wide(name));
     let purposes = Api::<Purpose>::all(client.clone());
@@ -251,7 +251,7 @@ async fn toggle_purpose(platform: &Platform, rng: &mut Rng, client: &Client) {
     }
 }
 
-async fn wipe(platform: &Platform, rng: &mut Rng, client: &Client) {
+async fn wipe(platform: &SimulatedPlatform, rng: &mut Rng, client: &Client) {
     match rng.below(4) {
         0 => wipe_one::<ClusterRequest>(client, &pick_key(platform, rng, |model| keys(&model.requests))).await,
         1 => wipe_one::<ClusterRequestGrant>(client, &pick_key(platform, rng, |model| keys(&model.grants))).await,
@@ -279,7 +279,7 @@ where
 }
 
 /// Forges a Grant that binds a request without one to an arbitrary Cluster.
-async fn forge(platform: &Platform, rng: &mut Rng, client: &Client) {
+async fn forge(platform: &SimulatedPlatform, rng: &mut Rng, client: &Client) {
     let request = pick_key(platform, rng, |model| {
         let ungranted = model.requests.keys().filter(|key| !model.grants.contains_key(*key));
         ungranted.cloned().collect()
@@ -309,7 +309,11 @@ fn keys<T>(objects: &BTreeMap<ObjectKey, T>) -> Vec<ObjectKey> {
 }
 
 /// Picks one of the candidates, or returns an empty key if there are none.
-fn pick_key(platform: &Platform, rng: &mut Rng, candidates: impl FnOnce(&Model) -> Vec<ObjectKey>) -> ObjectKey {
+fn pick_key(
+    platform: &SimulatedPlatform,
+    rng: &mut Rng,
+    candidates: impl FnOnce(&Model) -> Vec<ObjectKey>,
+) -> ObjectKey {
     let found = candidates(&platform.checker.report().model);
     if found.is_empty() { ObjectKey::default() } else { rng.pick(&found).clone() }
 }

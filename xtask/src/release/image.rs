@@ -134,15 +134,15 @@ fn qualify(name: &str) -> Result<(String, &str)> {
     Ok((format!("{registry}{name}"), tag))
 }
 
-struct Platform {
+struct BuildPlatform {
     architecture: &'static str,
     loader: &'static str,
 }
 
-fn platform() -> Result<Platform> {
+fn platform() -> Result<BuildPlatform> {
     match (std::env::consts::OS, std::env::consts::ARCH) {
-        ("linux", "x86_64") => Ok(Platform { architecture: "amd64", loader: "/lib64/ld-linux-x86-64.so.2" }),
-        ("linux", "aarch64") => Ok(Platform { architecture: "arm64", loader: "/lib/ld-linux-aarch64.so.1" }),
+        ("linux", "x86_64") => Ok(BuildPlatform { architecture: "amd64", loader: "/lib64/ld-linux-x86-64.so.2" }),
+        ("linux", "aarch64") => Ok(BuildPlatform { architecture: "arm64", loader: "/lib/ld-linux-aarch64.so.1" }),
         (os, arch) => bail!("cannot build an image on {os}/{arch}; use Linux on x86-64 or ARM64"),
     }
 }

@@ -16,7 +16,7 @@ use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::platform::Platform;
+use crate::platform::SimulatedPlatform;
 use crate::rng::Rng;
 use crate::simulation::{converge, has_violations};
 use crate::workload::{api, best_effort, create, delete, delete_cluster_scoped, patch, wipe_status};
@@ -45,7 +45,7 @@ enum Action {
 }
 
 /// Runs the scenario and returns its steady-state violations.
-pub(crate) async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<String> {
+pub(crate) async fn run_scenario(platform: &mut SimulatedPlatform, mut rng: Rng) -> Vec<String> {
     prepare(&platform.admin()).await;
     platform.enable_faults(true);
     for step in 0..STEPS {
@@ -80,7 +80,7 @@ pub(crate) async fn run_scenario(platform: &mut Platform, mut rng: Rng) -> Vec<S
     violations
 }
 
-async fn check_converged(platform: &mut Platform, phase: &str) -> Vec<String> {
+async fn check_converged(platform: &mut SimulatedPlatform, phase: &str) -> Vec<String> {
     converge(platform, phase, |model, _, _| model.placement.check_steady_state()).await
 }
 
@@ -105,7 +105,7 @@ async fn prepare(client: &Client) {
 }
 
 /// Changes the policy or schedules a crash.
-async fn disturb(platform: &Platform, rng: &mut Rng) {
+async fn disturb(platform: &SimulatedPlatform, rng: &mut Rng) {
     let (client, owner) = (platform.admin(), rng.below(BINDING_NAMESPACES.len()));
     let key = ObjectKey::new(BINDING_NAMESPACES[owner], format!("binding-{owner}-{}", rng.below(2)));
     let labels = json!({"tier": rng.pick(&TIERS)});
@@ -130,7 +130,7 @@ async fn disturb(platform: &Platform, rng: &mut Rng) {
 }
 
 /// Picks a write. Deletions become likelier as the Seeds fill up, which keeps them close to their capacity.
-fn choose(platform: &Platform, rng: &mut Rng, name: String) -> Action {
+fn choose(platform: &SimulatedPlatform, rng: &mut Rng, name: String) -> Action {
     let (existing, seed) = (shoots(platform), *rng.pick(&SEEDS));
     match existing.get(rng.below(2 * CAPACITY * SEEDS.len())).cloned() {
         Some(key) if rng.per_mille(300) => Action::Migrate(key, seed),
@@ -154,6 +154,6 @@ async fn perform(client: &Client, action: Action) {
     }
 }
 
-fn shoots(platform: &Platform) -> Vec<ObjectKey> {
+fn shoots(platform: &SimulatedPlatform) -> Vec<ObjectKey> {
     platform.checker.report().model.placement.shoots.keys().cloned().collect()
 }

@@ -12,7 +12,7 @@ use super::files::Files;
 use super::frame::{self, Header};
 use super::record::{BUMP, put_number};
 use super::recover::{self, Damage, Losses, Recovered};
-use super::snapshot::Snapshot;
+use super::snapshot::StoreSnapshot;
 use super::writer::{empty_frame, write_format};
 use super::{FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
 use crate::history::HistoryLimits;
@@ -113,7 +113,7 @@ async fn quarantine_and_bump(
     if snapshot.is_some() {
         // The rename atomically replaces or supersedes the corrupt snapshot. The new snapshot includes the replayed
         // log, so the existing segments become obsolete.
-        let rebuilt = Snapshot::capture(&recovered.state);
+        let rebuilt = StoreSnapshot::capture(&recovered.state);
         rebuilt.write(files, SNAPSHOT_TMP, &AtomicBool::new(false)).await?;
         files.rename(SNAPSHOT_TMP, &snapshot_name(rebuilt.revision)).await?;
         files.sync_folder().await?;

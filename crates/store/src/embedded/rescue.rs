@@ -222,7 +222,7 @@ mod tests {
 
     use super::super::frame::HEADER_LEN;
     use super::super::simulated::Disk;
-    use super::super::snapshot::Snapshot;
+    use super::super::snapshot::StoreSnapshot;
     use super::*;
     use crate::conformance::{body, create_tenant, noise};
     use crate::{Embedded, Expect, Key, Options, Store, Write};
@@ -251,7 +251,7 @@ mod tests {
                 store.commit(write).await.expect("creates");
             }
         }
-        let snapshot = Snapshot::capture(&store.shared.read());
+        let snapshot = StoreSnapshot::capture(&store.shared.read());
         snapshot.write(&disk, NAME, &AtomicBool::new(false)).await.expect("writes").expect("is not stopped");
         store.close().await;
         let bytes = disk.bytes(NAME).expect("exists");

@@ -21,7 +21,7 @@ const FRAME_BYTES: usize = 256 << 10;
 
 /// The full state at one revision. It is cheap to capture because collections are copy-on-write.
 #[derive(Debug)]
-pub(super) struct Snapshot {
+pub(super) struct StoreSnapshot {
     pub(super) revision: u64,
     compact_revision: u64,
     templates: Vec<Arc<SharedTemplate>>,
@@ -29,14 +29,14 @@ pub(super) struct Snapshot {
     history: Vec<Option<Change>>,
 }
 
-impl Snapshot {
+impl StoreSnapshot {
     pub(super) fn capture(state: &State) -> Self {
         let spaces = state.spaces.iter().map(|(tenant, space)| {
             let non_empty = space.collections.iter().filter(|(_, collection)| !collection.objects.is_empty());
             let non_empty = non_empty.map(|(resource, collection)| (resource.clone(), collection.objects.clone()));
             (tenant.clone(), non_empty.collect())
         });
-        Snapshot {
+        StoreSnapshot {
             revision: state.revision,
             compact_revision: state.history.compact_revision(),
             templates: state.templates.values().cloned().collect(),
@@ -47,7 +47,7 @@ impl Snapshot {
 
     /// Drops the history to save space. After a restart, watches from earlier revisions must relist.
     pub(super) fn without_history(self) -> Self {
-        Snapshot { compact_revision: self.revision, history: Vec::new(), ..self }
+        StoreSnapshot { compact_revision: self.revision, history: Vec::new(), ..self }
     }
 
     /// Writes and syncs the new file `name`. Returns its length, or `None` if `stop` cancelled the write.

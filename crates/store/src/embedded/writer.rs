@@ -22,7 +22,7 @@ use super::files::{FileWriter, Files};
 use super::frame;
 use super::record::{put_change, put_template};
 use super::recover::{self, Recovered};
-use super::snapshot::Snapshot;
+use super::snapshot::StoreSnapshot;
 use super::{
     FORMAT, FORMAT_PREFIX, FORMAT_TMP, OpenError, Options, Report, SNAPSHOT_TMP, format_version, lock, log_name,
     snapshot_name, spawn,
@@ -470,7 +470,7 @@ impl Writer {
     }
 
     /// Rotates the log and starts writing a snapshot of the current state in the background.
-    async fn start_snapshot(&mut self, snapshot: Snapshot) {
+    async fn start_snapshot(&mut self, snapshot: StoreSnapshot) {
         // Recovery accepts a torn seal only in the last segment. This also frees the preallocated space.
         if let Err(error) = self.trim_log().await {
             self.fail("closing a segment", &error);
@@ -520,7 +520,7 @@ impl Writer {
 }
 
 /// Writes a snapshot and, once it is durable, removes the files that it supersedes.
-async fn write_snapshot(files: &dyn Files, snapshot: &Snapshot, stop: &AtomicBool) -> io::Result<Option<u64>> {
+async fn write_snapshot(files: &dyn Files, snapshot: &StoreSnapshot, stop: &AtomicBool) -> io::Result<Option<u64>> {
     let Some(len) = snapshot.write(files, SNAPSHOT_TMP, stop).await? else { return Ok(None) };
     let name = snapshot_name(snapshot.revision);
     files.rename(SNAPSHOT_TMP, &name).await?;

@@ -10,7 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use super::{Opened, create_segment, write_snapshot};
 use crate::embedded::repair::QUARANTINE_PREFIX;
-use crate::embedded::snapshot::Snapshot;
+use crate::embedded::snapshot::StoreSnapshot;
 use crate::embedded::{Files, OpenError, Options, SNAPSHOT_TMP, frame, log_name};
 use crate::state::State;
 
@@ -44,7 +44,7 @@ impl Opened {
 
     /// Replaces the log and the snapshot with a snapshot of `state` and an empty segment.
     async fn rewrite(&mut self, state: &State) -> io::Result<()> {
-        let snapshot = Snapshot::capture(state);
+        let snapshot = StoreSnapshot::capture(state);
         let name = log_name(snapshot.revision + 1);
         if name != self.name {
             // Recovery accepts a torn seal only in the last segment.

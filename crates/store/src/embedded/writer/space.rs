@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::Writer;
 use crate::DiskSpace;
-use crate::embedded::snapshot::Snapshot;
+use crate::embedded::snapshot::StoreSnapshot;
 use crate::embedded::{SNAPSHOT_TMP, frame, log_revision, snapshot_revision};
 use crate::shared::Shared;
 
@@ -102,7 +102,7 @@ impl Writer {
             && available >= live + MIN_RECLAIM_BYTES
             && self.written_bytes().await >= live + MIN_RECLAIM_BYTES.max(live / 16)
         {
-            let snapshot = Snapshot::capture(&self.shared.read()).without_history();
+            let snapshot = StoreSnapshot::capture(&self.shared.read()).without_history();
             self.start_snapshot(snapshot).await;
         } else if self.reserved == self.len {
             self.reserve(self.len).await;
@@ -110,8 +110,8 @@ impl Writer {
     }
 
     /// Captures a regular snapshot. Omits the history if the disk may have no room for it.
-    pub(super) fn capture_snapshot(&self) -> Snapshot {
-        let snapshot = Snapshot::capture(&self.shared.read());
+    pub(super) fn capture_snapshot(&self) -> StoreSnapshot {
+        let snapshot = StoreSnapshot::capture(&self.shared.read());
         let history = self.options.history.bytes as u64;
         match self.space.get(&self.shared) {
             Some(space) if space.available < space.reserved.saturating_add(history) => snapshot.without_history(),
