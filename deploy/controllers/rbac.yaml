@@ -1,4 +1,7 @@
 # The ServiceAccount and permissions that `allot controllers` needs on an external API server.
+#
+# The rules for the catalog are required unless --without-catalog is set. Without the rules of another feature, the
+# controllers start with that feature disabled. Projects include Shoot placement.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -15,23 +18,32 @@ kind: ClusterRole
 metadata:
   name: allot-controllers
 rules:
+# BEGIN rules generated from crates/landscape/src/areas by `cargo xtask fix`
+#
+# Always required in allot-system:
+# Store the initialization marker, the usage report and the providers' connection details.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, create, patch, delete]
+# Run leader election and watch provider heartbeats.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, list, watch, create, update, patch, delete]
+# Run provider images.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, create, patch, delete]
+# Give each provider an identity.
+- apiGroups: [""]
+  resources: [serviceaccounts]
+  verbs: [get, create, patch, delete]
+#
+# Always required:
 # Manage Allotment's own kinds.
 - apiGroups: [cluster.openmcp.cloud, existing.cluster.openmcp.cloud, kind.cluster.openmcp.cloud, local.cluster.openmcp.cloud]
   resources: ["*"]
   verbs: ["*"]
-# Without this rule, the controllers start with the provider builtin:gardener disabled.
-- apiGroups: [gardener.cluster.openmcp.cloud]
-  resources: ["*"]
-  verbs: ["*"]
-# Manage the catalog, unless --without-catalog is set. SubjectAccessReviews check whether a user may change the
-# expiration dates and images in a private profile.
-- apiGroups: [core.gardener.cloud]
-  resources: ["*"]
-  verbs: ["*"]
-- apiGroups: [authorization.k8s.io]
-  resources: [subjectaccessreviews]
-  verbs: [create]
-# Create the platform's namespaces, and read the namespace labels that AccessPolicies and Purposes select.
+# Create the platform's namespaces, and read the labels that AccessPolicies and Purposes select.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch, create]
@@ -39,25 +51,12 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, update, patch, delete]
-# Store the initialization marker, the usage report and the providers' connection details in allot-system.
-- apiGroups: [""]
-  resources: [configmaps]
-  verbs: [get, create, patch, delete]
+# Record Events.
 - apiGroups: [""]
   resources: [events]
   verbs: [get, create, patch]
-# Run leader election and watch provider heartbeats.
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  verbs: [get, list, watch, create, update, patch, delete]
-# Run provider images as Deployments in allot-system, and create the provider and catalog roles. Providers get
-# permissions that the platform lacks, such as full access to their API group, which requires bind and escalate.
-- apiGroups: [apps]
-  resources: [deployments]
-  verbs: [get, create, patch, delete]
-- apiGroups: [""]
-  resources: [serviceaccounts]
-  verbs: [get, create, patch, delete]
+# Create the provider and catalog roles. Providers get permissions that the platform lacks, such as
+# full access to their API group, which requires bind and escalate.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings, clusterroles, clusterrolebindings]
   verbs: [get, create, patch, delete, bind, escalate]
@@ -77,15 +76,35 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   verbs: [get, list, watch, create, patch]
-# Manage the namespaces and roles of projects. Without these two rules, the controllers start with projects and Shoot
-# placement disabled.
+#
+# Required for the provider builtin:gardener:
+# Manage the provider's ProviderConfigs and ClusterConfigs.
+- apiGroups: [gardener.cluster.openmcp.cloud]
+  resources: ["*"]
+  verbs: ["*"]
+#
+# Required for projects:
+# Delete the namespaces of projects.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [delete]
+# Watch the roles of projects.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings, clusterroles, clusterrolebindings]
   verbs: [list, watch]
-# The remaining rules are for nested control planes. Without them, the controllers start with that feature disabled.
+#
+# Required for the catalog and projects:
+# Manage the kinds of Gardener's API group.
+- apiGroups: [core.gardener.cloud]
+  resources: ["*"]
+  verbs: ["*"]
+# Check a user's permissions, such as to change the expiration dates and images in a private profile.
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
+#
+# Required for nested control planes:
+# Manage NestedControlPlanes and their components.
 - apiGroups: [controlplane.cluster.x-k8s.io]
   resources:
   - nestedcontrolplanes
@@ -101,6 +120,7 @@ rules:
   - nestedcontrollermanagers/status
   - nestedcontrollermanagers/finalizers
   verbs: [get, list, watch, create, update, patch, delete]
+# Manage the ProviderConfigs of the provider builtin:nested.
 - apiGroups: [nested.cluster.openmcp.cloud]
   resources: ["*"]
   verbs: ["*"]
@@ -112,18 +132,25 @@ rules:
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
-- apiGroups: [""]
-  resources: [services, configmaps]
-  verbs: [get, list, watch, create, patch, delete]
+# Manage the endpoints of the components.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch, create, patch, delete]
+# Limit evictions of the components.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
+# Watch and delete the Pods and volumes of the components.
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, delete]
+#
+# Required for projects and nested control planes:
+# Manage the Services and ConfigMaps of control planes, and watch the configuration of Shoot placement.
+- apiGroups: [""]
+  resources: [services, configmaps]
+  verbs: [get, list, watch, create, patch, delete]
+# END generated rules
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -1,4 +1,4 @@
-{{- /* deploy/controllers/rbac.yaml explains each rule. A test keeps the two files equal. */}}
+{{- /* deploy/controllers/rbac.yaml explains each rule. */}}
 {{- $features := .Values.features }}
 {{- $projects := and $features.catalog $features.projects }}
 apiVersion: v1
@@ -17,6 +17,7 @@ metadata:
   labels:
     {{- include "allotment.labels" . | nindent 4 }}
 rules:
+# BEGIN rules generated from crates/landscape/src/areas by `cargo xtask fix`
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, create, patch, delete]
@@ -29,6 +30,7 @@ rules:
 - apiGroups: [""]
   resources: [serviceaccounts]
   verbs: [get, create, patch, delete]
+# END generated rules
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -37,6 +39,7 @@ metadata:
   labels:
     {{- include "allotment.labels" . | nindent 4 }}
 rules:
+# BEGIN rules generated from crates/landscape/src/areas by `cargo xtask fix`
 - apiGroups: [cluster.openmcp.cloud, existing.cluster.openmcp.cloud, kind.cluster.openmcp.cloud, local.cluster.openmcp.cloud]
   resources: ["*"]
   verbs: ["*"]
@@ -69,14 +72,6 @@ rules:
   resources: ["*"]
   verbs: ["*"]
 {{- end }}
-{{- if $features.catalog }}
-- apiGroups: [core.gardener.cloud]
-  resources: ["*"]
-  verbs: ["*"]
-- apiGroups: [authorization.k8s.io]
-  resources: [subjectaccessreviews]
-  verbs: [create]
-{{- end }}
 {{- if $projects }}
 - apiGroups: [""]
   resources: [namespaces]
@@ -85,19 +80,29 @@ rules:
   resources: [rolebindings, clusterroles, clusterrolebindings]
   verbs: [list, watch]
 {{- end }}
-{{- if or $projects $features.controlPlanes }}
-- apiGroups: [""]
-  resources: [services, configmaps]
-  verbs: [get, list, watch, create, patch, delete]
+{{- if or $features.catalog $projects }}
+- apiGroups: [core.gardener.cloud]
+  resources: ["*"]
+  verbs: ["*"]
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 {{- end }}
 {{- if $features.controlPlanes }}
 - apiGroups: [controlplane.cluster.x-k8s.io]
   resources:
-  {{- range list "nestedcontrolplanes" "nestedetcds" "nestedapiservers" "nestedcontrollermanagers" }}
-  - {{ . }}
-  - {{ . }}/status
-  - {{ . }}/finalizers
-  {{- end }}
+  - nestedcontrolplanes
+  - nestedcontrolplanes/status
+  - nestedcontrolplanes/finalizers
+  - nestedetcds
+  - nestedetcds/status
+  - nestedetcds/finalizers
+  - nestedapiservers
+  - nestedapiservers/status
+  - nestedapiservers/finalizers
+  - nestedcontrollermanagers
+  - nestedcontrollermanagers/status
+  - nestedcontrollermanagers/finalizers
   verbs: [get, list, watch, create, update, patch, delete]
 - apiGroups: [nested.cluster.openmcp.cloud]
   resources: ["*"]
@@ -118,6 +123,12 @@ rules:
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, delete]
 {{- end }}
+{{- if or $projects $features.controlPlanes }}
+- apiGroups: [""]
+  resources: [services, configmaps]
+  verbs: [get, list, watch, create, patch, delete]
+{{- end }}
+# END generated rules
 {{- range $kind := list "Role" "ClusterRole" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -3,6 +3,7 @@
 use allotment_api::catalog::{GROUP, SPECIAL_FIELDS_ROLE};
 use allotment_core::catalog::Verb;
 
+use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Ownership, Roles};
 use crate::admission::catalog::CatalogAdmission;
@@ -15,7 +16,17 @@ const EDIT: &str = "allotment:catalog-edit";
 /// Read access to CloudProfiles, for all authenticated users.
 const PROFILES: &str = "allotment:cloudprofiles-view";
 
+pub(super) const MANAGE_KINDS: RequiredRule =
+    RequiredRule { purpose: "Manage the kinds of Gardener's API group.", groups: &[GROUP], resources: ANY, verbs: ANY };
+pub(super) const REVIEW_ACCESS: RequiredRule = RequiredRule {
+    purpose: "Check a user's permissions, such as to change the expiration dates and images in a private profile.",
+    groups: &["authorization.k8s.io"],
+    resources: &["subjectaccessreviews"],
+    verbs: &["create"],
+};
+
 pub(crate) const AREA: Area = Area {
+    name: "catalog",
     is_enabled: |settings| !settings.without_catalog,
     crds: allotment_api::catalog::crds,
     ownership: Ownership::Resources,
@@ -23,7 +34,7 @@ pub(crate) const AREA: Area = Area {
     namespaces: &[],
     roles,
     defaults: None,
-    permissions: &[(GROUP, "*"), ("authorization.k8s.io", "subjectaccessreviews")],
+    permissions: &[MANAGE_KINDS, REVIEW_ACCESS],
     admission: |context| Box::new(CatalogAdmission::new(context)),
     mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),

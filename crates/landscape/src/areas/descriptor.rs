@@ -14,12 +14,15 @@ use kube::api::{ApiResource, DynamicObject};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::permissions::RequiredRule;
 use crate::admission::Context;
 use crate::error::LandscapeError;
 
 /// Everything that a landscape installs, checks and admits for one feature area.
 #[derive(Clone, Copy)]
 pub(crate) struct Area {
+    /// The name of the area's module, which identifies it.
+    pub(crate) name: &'static str,
     /// Returns whether external mode uses the area. Embedded mode always installs all areas.
     pub(crate) is_enabled: fn(&Settings) -> bool,
     /// Returns the area's CRDs, which also determine its webhook rules and conflict checks.
@@ -31,10 +34,8 @@ pub(crate) struct Area {
     pub(crate) namespaces: &'static [&'static str],
     pub(crate) roles: fn() -> Roles,
     pub(crate) defaults: Option<Defaults>,
-    /// The rules in deploy/controllers/rbac.yaml that the area needs, each identified by an API group and a resource.
-    /// A verb, as in `delete namespaces`, selects one of several rules for the resource.
-    /// A rule is optional if only disabled areas list it.
-    pub(crate) permissions: &'static [(&'static str, &'static str)],
+    /// The cluster-wide rules that the area needs in external mode, in addition to those that are always required.
+    pub(crate) permissions: &'static [RequiredRule],
     /// Creates the area's admission plugin.
     pub(crate) admission: fn(Arc<Context>) -> Box<dyn InProcessAdmission>,
     /// Resources for which the mutating webhook also receives the platform's own writes.

@@ -2,11 +2,13 @@
 
 use allotment_api::gardener::GROUP;
 
+use super::permissions::{ANY, RequiredRule};
 use super::{Area, Ownership, Roles};
 use crate::admission::gardener::GardenerAdmission;
 use crate::error::LandscapeError;
 
 pub(crate) const AREA: Area = Area {
+    name: "gardener",
     // `ExternalLandscape::with_gardener` adds the area if the API server allows it.
     is_enabled: |_| false,
     crds: allotment_api::gardener::crds,
@@ -16,7 +18,12 @@ pub(crate) const AREA: Area = Area {
     // The provider writes Shoots with its own permissions, so only administrators get these kinds.
     roles: Roles::default,
     defaults: None,
-    permissions: &[(GROUP, "*")],
+    permissions: &[RequiredRule {
+        purpose: "Manage the provider's ProviderConfigs and ClusterConfigs.",
+        groups: &[GROUP],
+        resources: ANY,
+        verbs: ANY,
+    }],
     admission: |context| Box::new(GardenerAdmission::new(context)),
     mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),

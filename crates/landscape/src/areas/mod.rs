@@ -1,12 +1,15 @@
 //! The platform's feature areas. Each is described once, for both run modes.
 //!
-//! Installation, admission, webhook rules and startup checks all derive from the enabled areas. See
+//! Installation, admission, webhook rules, startup checks and the published RBAC rules all derive from the areas. See
 //! docs/dev/adding-a-kind.md.
 
 pub(crate) mod catalog;
 pub(crate) mod controlplanes;
 mod descriptor;
 pub(crate) mod gardener;
+#[cfg(test)]
+mod generate;
+mod permissions;
 mod rbac;
 pub(crate) mod releases;
 pub(crate) mod requests;
@@ -18,6 +21,7 @@ use allotment_controllers::Settings;
 
 use crate::admission::{Chain, Context};
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
+pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 
 /// All areas, in the order in which their admission plugins run.
 pub(crate) const ALL: &[Area] =

@@ -8,6 +8,7 @@ use crate::admission::releases::ReleaseAdmission;
 use crate::error::LandscapeError;
 
 pub(crate) const AREA: Area = Area {
+    name: "releases",
     is_enabled: |_| false,
     // The CRD is a default object, so that a restart does not overwrite the CRD of a payload.
     crds: Vec::new,

@@ -1,9 +1,10 @@
 //! The requests area: ClusterRequests, AccessRequests, Clusters, Purposes and providers.
 
-use allotment_api::names::{CLUSTERS_NAMESPACE, GROUP, PROVIDER_USER_PREFIX};
+use allotment_api::names::{CLUSTERS_NAMESPACE, EXISTING_GROUP, GROUP, KIND_GROUP, LOCAL_GROUP, PROVIDER_USER_PREFIX};
 use allotment_api::requests::{ClusterProvider, ProviderConfig, Purpose};
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
+use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
 use crate::admission::requests::RequestsAdmission;
@@ -13,6 +14,7 @@ const PROVIDER: &str = include_str!("../../embedded/provider.yaml");
 const PURPOSES: &str = include_str!("../../embedded/purposes.yaml");
 
 pub(crate) const AREA: Area = Area {
+    name: "requests",
     is_enabled: |_| true,
     crds: allotment_api::requests::crds,
     ownership: Ownership::Groups,
@@ -20,7 +22,12 @@ pub(crate) const AREA: Area = Area {
     namespaces: &[CLUSTERS_NAMESPACE],
     roles,
     defaults: Some(Defaults { marker: INITIALIZED_MARKER, objects: default_objects }),
-    permissions: &[(GROUP, "*")],
+    permissions: &[RequiredRule {
+        purpose: "Manage Allotment's own kinds.",
+        groups: &[GROUP, EXISTING_GROUP, KIND_GROUP, LOCAL_GROUP],
+        resources: ANY,
+        verbs: ANY,
+    }],
     admission: |context| Box::new(RequestsAdmission::new(context)),
     // Every AccessRequest needs `spec.requestedBy`, including those that the platform creates.
     mutates_platform_writes: &["accessrequests"],

@@ -6,8 +6,9 @@ use allotment_api::tenancy::names;
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use kube::api::ObjectMeta;
 
+use super::permissions::{RequiredRule, SERVICES_AND_CONFIG_MAPS};
 use super::rbac::{bind_to_authenticated, cluster_role, policy_rule};
-use super::{Area, Ownership, Roles};
+use super::{Area, Ownership, Roles, catalog};
 use crate::admission::Chain;
 use crate::admission::placement::PlacementAdmission;
 use crate::admission::tenancy::TenancyAdmission;
@@ -24,6 +25,7 @@ const MANAGE: &[&str] = &["get", "list", "watch", "create", "update", "patch", "
 const PROJECT_RESOURCES: &[&str] = &["shoots", "privatecloudprofiles", "seedbindings"];
 
 pub(crate) const AREA: Area = Area {
+    name: "tenancy",
     // `ExternalLandscape::with_tenancy` adds the area if the API server allows it.
     is_enabled: |_| false,
     crds: || [allotment_api::tenancy::crds(), allotment_api::placement::crds()].concat(),
@@ -33,11 +35,21 @@ pub(crate) const AREA: Area = Area {
     roles,
     defaults: None,
     permissions: &[
-        (GROUP, "*"),
-        ("authorization.k8s.io", "subjectaccessreviews"),
-        ("", "delete namespaces"),
-        ("", "watch configmaps"),
-        ("rbac.authorization.k8s.io", "watch rolebindings"),
+        catalog::MANAGE_KINDS,
+        catalog::REVIEW_ACCESS,
+        RequiredRule {
+            purpose: "Delete the namespaces of projects.",
+            groups: &[""],
+            resources: &["namespaces"],
+            verbs: &["delete"],
+        },
+        RequiredRule {
+            purpose: "Watch the roles of projects.",
+            groups: &["rbac.authorization.k8s.io"],
+            resources: &["rolebindings", "clusterroles", "clusterrolebindings"],
+            verbs: &["list", "watch"],
+        },
+        SERVICES_AND_CONFIG_MAPS,
     ],
     admission: |context| {
         let tenancy = Box::new(TenancyAdmission::new(context.clone()));

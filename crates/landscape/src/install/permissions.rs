@@ -2,29 +2,20 @@
 //! missing permissions at once.
 
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_machinery::json::Value;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
-use allotment_machinery::{json, yaml};
 use k8s_openapi::api::authorization::v1::{SelfSubjectRulesReview, SelfSubjectRulesReviewSpec};
 use kube::api::PostParams;
 use kube::{Api, Client};
 
-use crate::areas::{self, Area};
+use crate::areas::{Area, CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 use crate::error::{LandscapeError, call_failed};
-
-/// The published manifest, which is the source of the required rules.
-const RBAC: &str = include_str!("../../embedded/rbac.yaml");
 
 /// An invalid namespace name. It cannot have RoleBindings, so a review for it returns only cluster-wide rules.
 const NO_NAMESPACE: &str = "-";
-/// Resources that the platform uses only in its system namespace, where a RoleBinding is sufficient.
-const SYSTEM_RESOURCES: [&str; 4] = ["configmaps", "deployments", "leases", "serviceaccounts"];
 
 /// Describes the missing permissions. Reports none if the server cannot list all rules.
 pub(crate) async fn missing(client: &Client, enabled: &[Area]) -> Result<Vec<String>, LandscapeError> {
-    let (in_system, cluster_wide): (Vec<PolicyRule>, Vec<PolicyRule>) = required_rules(enabled)?
-        .into_iter()
-        .partition(|rule| rule.resources.iter().all(|resource| SYSTEM_RESOURCES.contains(&resource.as_str())));
+    let (cluster_wide, in_system) = (cluster_rules(enabled), policy_rules(SYSTEM_NAMESPACE_RULES));
     let mut missing = Vec::new();
     for (namespace, required) in [(NO_NAMESPACE, cluster_wide), (SYSTEM_NAMESPACE, in_system)] {
         if let Some(granted) = granted_in(client, namespace).await? {
@@ -61,31 +52,27 @@ async fn granted_in(client: &Client, namespace: &str) -> Result<Option<Vec<Polic
     Ok((!status.incomplete).then_some(granted))
 }
 
-/// Returns the manifest's rules, except those that only disabled areas need.
-fn required_rules(enabled: &[Area]) -> Result<Vec<PolicyRule>, LandscapeError> {
-    let is_listed = |areas: &[Area], rule: &PolicyRule| {
-        areas.iter().flat_map(|area| area.permissions).any(|permission| matches(rule, *permission))
-    };
-    let mut rules = manifest_rules()?;
-    rules.retain(|rule| is_listed(enabled, rule) || !is_listed(areas::ALL, rule));
-    Ok(rules)
-}
-
-fn matches(rule: &PolicyRule, (group, resource): (&str, &str)) -> bool {
-    if let Some((verb, resource)) = resource.split_once(' ') {
-        return rule.verbs.iter().any(|name| name == verb) && matches(rule, (group, resource));
+/// Returns the cluster-wide rules that the platform needs with these areas.
+fn cluster_rules(enabled: &[Area]) -> Vec<PolicyRule> {
+    let mut rules = Vec::new();
+    for rule in enabled.iter().flat_map(|area| area.permissions).chain(CLUSTER_RULES) {
+        // Areas share some rules.
+        if !rules.contains(rule) {
+            rules.push(*rule);
+        }
     }
-    rule.api_groups.iter().any(|name| name == group) && rule.resources.iter().any(|name| name == resource)
+    policy_rules(&rules)
 }
 
-/// Returns the rules of the manifest's ClusterRole.
-fn manifest_rules() -> Result<Vec<PolicyRule>, LandscapeError> {
-    let kind = "ClusterRole";
-    let documents = yaml::parse_stream(RBAC);
-    let documents = documents.map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })?;
-    let is_role = |value: &Value| value.get("kind").and_then(Value::as_str) == Some(kind);
-    let roles = documents.into_iter().map(|document| document.value).filter(is_role);
-    Ok(roles.flat_map(|role: json::Value| PolicyRule::list_from_json(role.get("rules"))).collect())
+fn policy_rules(rules: &[RequiredRule]) -> Vec<PolicyRule> {
+    let owned = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect();
+    let convert = |rule: &RequiredRule| PolicyRule {
+        verbs: owned(rule.verbs),
+        api_groups: owned(rule.groups),
+        resources: owned(rule.resources),
+        ..PolicyRule::default()
+    };
+    rules.iter().map(convert).collect()
 }
 
 /// Formats one entry per resource, such as `list, watch namespaces`.
@@ -107,36 +94,43 @@ fn describe(missing: Vec<PolicyRule>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::areas::{catalog, requests};
+    use crate::areas::{self, catalog, requests};
+
+    fn required_rules(enabled: &[Area]) -> Vec<PolicyRule> {
+        [cluster_rules(enabled), policy_rules(SYSTEM_NAMESPACE_RULES)].concat()
+    }
 
     #[test]
-    fn manifest_covers_every_area() {
-        let rules = manifest_rules().unwrap();
-        let has_rule = |permission: (&str, &str)| rules.iter().any(|rule| matches(rule, permission));
+    fn rules_of_every_area_cover_its_crds() {
         for area in areas::ALL {
-            for permission in area.permissions {
-                assert!(has_rule(*permission), "rbac.yaml has no rule for {permission:?}");
-            }
             for crd in (area.crds)() {
-                let (group, plural) = (&crd.spec.group, &crd.spec.names.plural);
-                assert!(has_rule((group, "*")) || has_rule((group, plural)), "rbac.yaml lacks {plural}.{group}");
+                let (group, plural) = (crd.spec.group.as_str(), crd.spec.names.plural.as_str());
+                let covers = |rule: &RequiredRule| {
+                    rule.groups.contains(&group) && (rule.resources.contains(&"*") || rule.resources.contains(&plural))
+                };
+                assert!(area.permissions.iter().any(covers), "the area {} lacks {plural}.{group}", area.name);
             }
         }
     }
 
     #[test]
+    fn lists_shared_rules_once() {
+        assert_eq!(cluster_rules(&[catalog::AREA, catalog::AREA]), cluster_rules(&[catalog::AREA]));
+    }
+
+    #[test]
     fn rules_of_disabled_areas_are_optional() {
-        let all = required_rules(&[requests::AREA, catalog::AREA]).unwrap();
-        let optional = |enabled: &[Area]| describe(uncovered(&required_rules(enabled).unwrap(), &all));
+        let all = required_rules(&[requests::AREA, catalog::AREA]);
+        let optional = |enabled: &[Area]| describe(uncovered(&required_rules(enabled), &all));
         let (group, reviews) = ("* *.core.gardener.cloud", "create subjectaccessreviews.authorization.k8s.io");
         assert_eq!(optional(&[requests::AREA]), [group, reviews]);
-        let same_group = Area { permissions: &[("core.gardener.cloud", "*")], ..catalog::AREA };
+        let same_group = Area { permissions: &catalog::AREA.permissions[..1], ..catalog::AREA };
         assert_eq!(optional(&[requests::AREA, same_group]), [reviews]);
     }
 
     #[test]
     fn groups_missing_verbs_by_resource() {
-        let required = required_rules(&[requests::AREA, catalog::AREA]).expect("the manifest is valid");
+        let required = required_rules(&[requests::AREA, catalog::AREA]);
         assert!(required.len() > 5, "{required:?}");
         assert!(describe(uncovered(&required, &required)).is_empty());
         let all = PolicyRule {

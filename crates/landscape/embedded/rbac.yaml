@@ -1,1 +1,0 @@
-../../../deploy/controllers/rbac.yaml
