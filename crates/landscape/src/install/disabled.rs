@@ -18,11 +18,10 @@ pub(crate) async fn leftover_rules(
     enabled: &[Area],
 ) -> Result<Vec<RuleWithOperations>, LandscapeError> {
     let crds = Api::<CustomResourceDefinition>::all(client.clone());
-    let enabled: Vec<_> = enabled.iter().flat_map(Area::resources).collect();
     let mut rules = Vec::new();
-    for area in areas::ALL {
+    for area in areas::ALL.iter().filter(|area| enabled.iter().all(|other| other.name != area.name)) {
         let mut leftovers = Vec::new();
-        for (group, plurals) in area.resources().into_iter().filter(|resources| !enabled.contains(resources)) {
+        for (group, plurals) in area.resources() {
             for plural in plurals {
                 let name = format!("{plural}.{group}");
                 let crd = crds.get_metadata_opt(&name).await;

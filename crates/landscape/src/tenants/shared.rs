@@ -231,7 +231,7 @@ impl Tenants for SharedTenants {
     }
 
     async fn is_absent(&self, id: &str) -> Result<bool, TenantError> {
-        Ok(!self.has_storage(id).await?)
+        self.local.is_absent(id).await
     }
 
     fn served_clusters(&self) -> Vec<ObjectKey> {
