@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 
@@ -66,7 +65,6 @@ pub(crate) struct Cursor {
 impl Cursor {
     pub(crate) fn new(shared: Arc<Shared>, scope: WatchScope, from: Revision) -> Result<Self, StoreError> {
         let notifier = shared.write().register(&scope, from.0)?;
-        notifier.watches.fetch_add(1, Ordering::Relaxed);
         Ok(Cursor {
             shared,
             scope,
@@ -134,13 +132,12 @@ impl Watch for Cursor {
     }
 
     fn fan_out(&self) -> usize {
-        self.notifier.watches.load(Ordering::Relaxed)
+        self.notifier.watches()
     }
 }
 
 impl Drop for Cursor {
     fn drop(&mut self) {
-        self.notifier.watches.fetch_sub(1, Ordering::Relaxed);
         self.shared.write().unregister(&self.scope);
     }
 }

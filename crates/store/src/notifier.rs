@@ -17,13 +17,17 @@ use crate::{Event, Resource, Tenant, WatchScope};
 pub(crate) struct Notifier {
     /// Fires after events in the scope are published.
     pub(crate) notify: Notify,
-    /// The number of open watches.
-    pub(crate) watches: AtomicUsize,
+    /// The number of open watches. It changes only under the state's write lock.
+    watches: AtomicUsize,
     /// The scope's latest compacted revision. A watcher that has not reached it has missed an event.
     compact_revision: AtomicU64,
 }
 
 impl Notifier {
+    pub(crate) fn watches(&self) -> usize {
+        self.watches.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn compact_revision(&self) -> u64 {
         // Relaxed ordering is enough because every access holds the state lock.
         self.compact_revision.load(Ordering::Relaxed)
@@ -57,7 +61,7 @@ pub(crate) struct Notifiers {
 }
 
 impl Notifiers {
-    /// Returns the notifier for `scope`, creating it with the given compact revision if necessary.
+    /// Counts a new watch of `scope` and returns its notifier, which is created with `compact_revision` if necessary.
     pub(crate) fn register(&mut self, scope: &WatchScope, compact_revision: u64) -> Arc<Notifier> {
         let notifier = match scope {
             WatchScope::All => self.all.get_or_insert_default(),
@@ -72,20 +76,20 @@ impl Notifiers {
             }
         };
         // An existing notifier already tracks a more precise compact revision.
-        if Arc::strong_count(notifier) == 1 {
+        if notifier.watches.fetch_add(1, Ordering::Relaxed) == 0 {
             notifier.mark_compacted(compact_revision);
         }
         notifier.clone()
     }
 
-    /// Removes the notifier for `scope` if the calling watcher is its last user.
+    /// Counts the end of a watch of `scope`, and removes the notifier after the last one.
     pub(crate) fn unregister(&mut self, scope: &WatchScope) {
-        let unused = |notifier: &mut Arc<Notifier>| Arc::strong_count(notifier) <= 2;
+        let release = |notifier: &mut Arc<Notifier>| notifier.watches.fetch_sub(1, Ordering::Relaxed) == 1;
         match scope {
-            WatchScope::All => drop(self.all.take_if(unused)),
+            WatchScope::All => drop(self.all.take_if(release)),
             WatchScope::Tenant(tenant) => {
                 if let Some(notifiers) = self.tenants.get_mut(tenant) {
-                    notifiers.all.take_if(unused);
+                    notifiers.all.take_if(release);
                     self.remove_if_unwatched(tenant);
                 }
             }
@@ -93,9 +97,9 @@ impl Notifiers {
                 let Some(notifiers) = self.tenants.get_mut(&scope.tenant) else { return };
                 let Some(collection) = notifiers.collections.get_mut(&scope.resource) else { return };
                 match &scope.namespace {
-                    None => drop(collection.all.take_if(unused)),
+                    None => drop(collection.all.take_if(release)),
                     Some(namespace) => {
-                        if collection.namespaces.get_mut(namespace).is_some_and(unused) {
+                        if collection.namespaces.get_mut(namespace).is_some_and(release) {
                             collection.namespaces.remove(namespace);
                         }
                     }
@@ -187,5 +191,22 @@ impl Notifiers {
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.all.is_none() && self.tenants.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two cursors that are dropped at the same time both unregister before either drops its notifier.
+    #[test]
+    fn last_watch_removes_the_notifier_while_references_remain() {
+        let (mut notifiers, scope) = (Notifiers::default(), WatchScope::Tenant(Tenant::logical("t")));
+        let held = [notifiers.register(&scope, 1), notifiers.register(&scope, 5)];
+        assert_eq!((held[1].watches(), held[1].compact_revision()), (2, 1));
+        notifiers.unregister(&scope);
+        assert!(!notifiers.is_empty());
+        notifiers.unregister(&scope);
+        assert!(notifiers.is_empty());
     }
 }

@@ -357,7 +357,7 @@ impl State {
         Ok(notifier)
     }
 
-    /// Unregisters a watch. The caller must still hold its notifier.
+    /// Unregisters a watch. Call it once for each successful [`Self::register`].
     pub(crate) fn unregister(&mut self, scope: &WatchScope) {
         self.notifiers.unregister(scope);
     }
