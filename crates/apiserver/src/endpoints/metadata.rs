@@ -52,7 +52,7 @@ pub(super) fn decode(object: &mut Map, unknown: &mut Vec<String>) -> Result<(), 
     if value.is_null() {
         *value = Value::Object(Map::new());
     }
-    let found = type_name(value);
+    let found = value.go_kind();
     let Some(metadata) = value.as_object_mut() else { return Err(mismatch(found, "metadata", "v1.ObjectMeta")) };
     metadata.retain(|name, _| {
         let known = FIELDS.iter().any(|(field, _)| *field == name);
@@ -88,7 +88,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 fn decode_field(name: &str, kind: Type, value: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
-    let found = type_name(value);
+    let found = value.go_kind();
     let type_error = |expected: &str| mismatch(found, &format!("metadata.{name}"), expected);
     match (kind, value) {
         (_, Value::Null) => Ok(()),
@@ -123,7 +123,7 @@ fn decode_string(value: &mut Value, field: &str) -> Result<(), DecodeError> {
             *value = Value::from("");
             Ok(())
         }
-        other => Err(mismatch(type_name(other), &format!("metadata.{field}"), "string")),
+        other => Err(mismatch(other.go_kind(), &format!("metadata.{field}"), "string")),
     }
 }
 
@@ -153,7 +153,7 @@ pub(crate) fn format_time(time: jiff::Timestamp) -> String {
 
 fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
     let path = format!("metadata.ownerReferences[{index}]");
-    let found = type_name(owner);
+    let found = owner.go_kind();
     let Some(map) = owner.as_object_mut() else { return Err(mismatch(found, &path, "v1.OwnerReference")) };
     map.retain(|name, value| {
         let known = OWNER_STRING_FIELDS.contains(&name) || OWNER_BOOL_FIELDS.contains(&name);
@@ -165,12 +165,12 @@ fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> R
     for name in OWNER_STRING_FIELDS {
         let value = map.get_or_insert_with(name, || Value::from(""));
         if value.as_str().is_none() {
-            return Err(mismatch(type_name(value), &format!("{path}.{name}"), "string"));
+            return Err(mismatch(value.go_kind(), &format!("{path}.{name}"), "string"));
         }
     }
     for name in OWNER_BOOL_FIELDS {
         if let Some(value) = map.get(name).filter(|value| value.as_bool().is_none()) {
-            return Err(mismatch(type_name(value), &format!("{path}.{name}"), "bool"));
+            return Err(mismatch(value.go_kind(), &format!("{path}.{name}"), "bool"));
         }
     }
     Ok(())
@@ -184,7 +184,7 @@ fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> R
     if entry.is_null() {
         *entry = Value::Object(Map::new());
     }
-    let found = type_name(entry);
+    let found = entry.go_kind();
     let Some(map) = entry.as_object_mut() else { return Err(mismatch(found, &path, "v1.ManagedFieldsEntry")) };
     map.retain(|name, value| {
         let known = ENTRY_STRING_FIELDS.contains(&name) || matches!(name, "fieldsV1" | "time");
@@ -197,24 +197,12 @@ fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> R
         match (name, value) {
             ("fieldsV1", _) => {}
             ("time", Value::String(text)) => decode_time(text)?,
-            ("time", other) => return Err(mismatch(type_name(other), &format!("{path}.time"), "v1.Time")),
+            ("time", other) => return Err(mismatch(other.go_kind(), &format!("{path}.time"), "v1.Time")),
             (_, Value::String(_)) => {}
-            (name, other) => return Err(mismatch(type_name(other), &format!("{path}.{name}"), "string")),
+            (name, other) => return Err(mismatch(other.go_kind(), &format!("{path}.{name}"), "string")),
         }
     }
     Ok(())
-}
-
-/// Returns the name that Go's JSON decoder uses for the value's type.
-fn type_name(value: &Value) -> &'static str {
-    match value {
-        Value::Null => "null",
-        Value::Bool(_) => "bool",
-        Value::Number(_) => "number",
-        Value::String(_) => "string",
-        Value::Array(_) => "array",
-        Value::Object(_) => "object",
-    }
 }
 
 fn mismatch(found: &str, path: &str, expected: &str) -> DecodeError {
