@@ -1,16 +1,24 @@
 """Runs what the documents show: every `$ command` of their console blocks, in order, in one shell's working
-folder, and checks that each line that a document shows begins as one that was printed begins.
+folder, and compares the output with the page, as transcript.py describes.
 
-Wants ALLOT, KUBECTL, KUBECONFIG and the path of the checkout as its argument; with `beside` behind it the document
-about `allot controllers` and that about the catalog, and a KUBECONFIG of the API server that they stand beside.
+Usage: documents.py CHECKOUT [GROUP | PAGE]...
+
+A PAGE is a file name without `.md`. The default is DEFAULT_GROUPS. Runs in different empty directories can overlap.
+Wants ALLOT, KUBECTL and KUBEBUILDER_ASSETS. The groups `beside` and `bootstrap` each want the KUBECONFIG of a new
+kube-apiserver.
 """
+import fcntl
 import os
 import pathlib
-import re
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
+import time
+
+import terminal
+import transcript
 
 root = pathlib.Path(sys.argv[1])
 here = pathlib.Path.cwd()
@@ -18,59 +26,98 @@ tools = here / "bin"
 tools.mkdir()
 (tools / "allot").symlink_to(os.environ["ALLOT"])
 (tools / "kubectl").symlink_to(os.environ["KUBECTL"])
-for folder in ("examples", "deploy"):
-    (here / folder).symlink_to(root / folder)
-(here / "platform.kubeconfig").symlink_to(os.environ["KUBECONFIG"])
-env = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}", "KUBECONFIG": str(here / "platform.kubeconfig")}
+env = {}
 
-DOCUMENTS = {"docs/tasks/use-the-gardener-provider.md": 7,
-             "docs/operations/apply-releases.md": 7, "docs/operations/high-availability.md": 11,
-             "README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/tasks/use-manifests.md": 12,
-             "docs/concepts/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3,
-             "docs/tasks/omit-control-plane-operators.md": 12, "docs/tasks/run-operators-on-workers.md": 8,
-             "docs/tasks/request-a-cluster.md": 20, "docs/tasks/use-private-profiles.md": 25,
-             "docs/tasks/run-a-control-plane.md": 20}
-# These documents start their own platform, each in an empty home directory.
-STANDALONE = {"docs/tasks/use-the-gardener-provider.md",
-              "docs/operations/apply-releases.md",
-              "docs/tasks/omit-control-plane-operators.md", "docs/tasks/run-operators-on-workers.md",
-              "README.md", "docs/tasks/create-a-cluster.md", "docs/tasks/run-a-control-plane.md"}
-# What has to run already where a document begins.
+# Each group's pages, with the least number of commands that each must have.
+GROUPS = {
+    # These pages start their own platform on a free port.
+    "standalone": {"README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/operations/apply-releases.md": 7},
+    # These pages start their own platform on the default address, so they take turns, also between runs.
+    "default-address": {"docs/tasks/use-the-gardener-provider.md": 7, "docs/tasks/omit-control-plane-operators.md": 12,
+                        "docs/tasks/run-operators-on-workers.md": 8, "docs/tasks/run-a-control-plane.md": 20,
+                        "docs/operations/backup-and-restore.md": 13, "docs/operations/encryption.md": 10},
+    # These pages get a new platform on a free port.
+    "platform": {"docs/tasks/use-manifests.md": 12, "docs/tasks/request-a-cluster.md": 20,
+                 "docs/tasks/use-private-profiles.md": 25, "docs/tasks/restrict-to-a-region.md": 14,
+                 "docs/tasks/reserve-a-seed.md": 15},
+    "replicas": {"docs/operations/high-availability.md": 11},
+    "offline": {"docs/concepts/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3},
+    # The end-to-end suite runs this page, because it needs an OIDC issuer.
+    "login": {"docs/operations/authentication.md": 11},
+    "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},
+    # These pages share one kube-apiserver and one directory, and each builds on those before it.
+    "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25,
+               "docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15},
+}
+DEFAULT_GROUPS = ["standalone", "default-address", "platform", "replicas", "offline"]
+# What has to run already where a document of the group `beside` begins.
 BEFORE = {}
-if sys.argv[2:] == ["beside"]:
-    # Bootstrap comes first, because it refuses a cluster on which controllers have run.
-    DOCUMENTS = {"docs/tasks/bootstrap-a-landscape.md": 3,
-                 "docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25}
-    # By an identity of its own: what its own identity writes is held to no rules, and the document shows rules.
-    BEFORE["docs/tasks/use-private-profiles.md"] = """
-        set -e
-        kubectl config view --raw --flatten > own.kubeconfig
-        token=$(kubectl create token allot-controllers -n allot-system)
-        kubectl --kubeconfig own.kubeconfig config set-credentials own --token "$token" > /dev/null
-        kubectl --kubeconfig own.kubeconfig config set-context --current --user own > /dev/null
-        KUBECONFIG=own.kubeconfig allot controllers --data-dir clusters --listen 127.0.0.1:0 --pid-file again.pid > again.log 2>&1 &
-        until grep -q '^acting; ' again.log; do sleep 0.1; done
-    """
-DOCUMENTS.update({"docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15})
-STANDALONE |= {"docs/operations/authentication.md", "docs/operations/backup-and-restore.md", "docs/operations/encryption.md"}
-if not sys.argv[2:]:
-    DOCUMENTS.update({"docs/operations/backup-and-restore.md": 13, "docs/operations/encryption.md": 10})
-# The end-to-end suite runs this page, because it needs an OIDC issuer.
-if sys.argv[2:] == ["login"]:
-    DOCUMENTS = {"docs/operations/authentication.md": 11}
+# By an identity of its own: what its own identity writes is held to no rules, and the document shows rules.
+BEFORE["docs/tasks/use-private-profiles.md"] = """
+    set -e
+    kubectl config view --raw --flatten > own.kubeconfig
+    token=$(kubectl create token allot-controllers -n allot-system)
+    kubectl --kubeconfig own.kubeconfig config set-credentials own --token "$token" > /dev/null
+    kubectl --kubeconfig own.kubeconfig config set-context --current --user own > /dev/null
+    KUBECONFIG=own.kubeconfig allot controllers --data-dir clusters --listen 127.0.0.1:0 --pid-file again.pid > again.log 2>&1 &
+    until grep -q '^acting; ' again.log; do sleep 0.1; done
+"""
+# On a new platform, the key needs the first block of the value.
+PREREQUISITES = {"docs/tasks/reserve-a-seed.md": "docs/tasks/restrict-to-a-region.md"}
+COMMAND_TIMEOUT = 120
+
+
+class Failure(Exception):
+    pass
+
+
+def enter(name):
+    """Changes to the working and home directories of this name, and resets the environment."""
+    work, home = here / f"work-{name}", here / f"home-{name}"
+    if not work.exists():
+        work.mkdir()
+        home.mkdir()
+        for folder in ("examples", "deploy"):
+            (work / folder).symlink_to(root / folder)
+    os.chdir(work)
+    env.clear()
+    env.update(os.environ, PATH=f"{tools}:{os.environ['PATH']}", HOME=str(home), XDG_DATA_HOME="", KUBECONFIG="")
 
 
 def run_standalone(document):
-    shared = dict(env)
-    home = here / f"home-{pathlib.Path(document).stem}"
-    home.mkdir()
-    env.update(HOME=str(home), XDG_DATA_HOME="", KUBECONFIG="")
     try:
         return run(document)
     finally:
         subprocess.run(["allot", "down"], env=env, capture_output=True, timeout=120)
-        env.clear()
-        env.update(shared)
+
+
+def run_on_default_address(document):
+    with open(pathlib.Path(tempfile.gettempdir()) / f"allot-guides-{os.getuid()}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return run_standalone(document)
+
+
+def run_on_platform(document):
+    env.update(KUBECONFIG=os.path.abspath("platform.kubeconfig"))
+    # The counters of the default Purposes can appear after the platform is ready.
+    start = ("allot up --detach --listen 127.0.0.1:0 --kubeconfig platform.kubeconfig"
+             " && kubectl wait purposes --all --for 'jsonpath={.status.clusters}=0'")
+    try:
+        run_block([transcript.Step(document, 1, start, (transcript.OMITTED_LINES,))])
+        if document in PREREQUISITES:
+            run_block(blocks(PREREQUISITES[document])[0])
+        return run(document)
+    finally:
+        subprocess.run(["allot", "down"], env=env, capture_output=True, timeout=120)
+
+
+def run_beside(document):
+    env.update(KUBECONFIG=os.path.abspath("platform.kubeconfig"))
+    if not os.path.exists(env["KUBECONFIG"]):
+        os.symlink(os.environ["KUBECONFIG"], env["KUBECONFIG"])
+    if document in BEFORE:
+        subprocess.run(["bash", "-c", BEFORE[document]], env=env, check=True, timeout=COMMAND_TIMEOUT)
+    return run(document)
 
 
 def run_on_etcd(document):
@@ -93,50 +140,64 @@ def run_on_etcd(document):
         etcd.wait()
 
 
+def blocks(document):
+    return transcript.parse(document, (root / document).read_text())
+
+
 def run(document):
     """Runs one document; how many commands that were."""
+    return sum(run_block(block) for block in blocks(document))
+
+
+def run_block(block):
     ran = 0
-    for block in re.findall(r"```console\n(.*?)```", (root / document).read_text(), re.S):
-        ran += run_block(document, block)
-    return ran
-
-
-def run_block(document, block):
-    ran = 0
-    for step in re.split(r"^\$ ", block.replace("\\\n", ""), flags=re.M)[1:]:
-        command, *shown = step.rstrip("\n").split("\n")
-        if command.startswith("export "):
-            if document in STANDALONE:
-                name, value = command.removeprefix("export ").split("=", 1)
-                env[name] = value.replace("~", env["HOME"])
-            continue
-        done = subprocess.run(["bash", "-c", command], env=env, capture_output=True, text=True, timeout=60)
-        printed = (done.stdout + done.stderr).splitlines()
-        if done.returncode != 0 and not any(re.match(r"(?i)error", text) for text in shown):
-            sys.exit(f"{document}: $ {command}\nended with {done.returncode}, and no error is shown:\n" + "\n".join(printed))
-        # Dots stand for what is left out.
-        for line in (line for line in shown if line.strip() not in ("", "...")):
-            # What is generated (names, times, ages) stands behind the first word or two.
-            words = re.split(r"\s+", line.strip())[: 1 if "-" in line.split()[0] else 2]
-            start = re.escape(words[0]) + "".join(r"\s+" + (re.escape(w) if not re.search(r"\d", w) else r"\S+") for w in words[1:])
-            start = re.sub(r"(workload|mcp|preview)\\-[a-z0-9]{8}", r"\1-[a-z0-9]{8}", start)
-            if not any(re.match(start, text.strip()) for text in printed):
-                sys.exit(f"{document}: $ {command}\nshows:   {line}\nprinted: " + "\n         ".join(printed))
-        ran += 1
-    return ran
-
-
-try:
-    for document, least in DOCUMENTS.items():
-        if document in BEFORE:
-            subprocess.run(["bash", "-c", BEFORE[document]], env=env, check=True, timeout=60)
-        if document == "docs/operations/high-availability.md":
-            ran = run_on_etcd(document)
+    for step in block:
+        if step.command.startswith("export "):
+            name, value = step.command.removeprefix("export ").split("=", 1)
+            env[name] = value.replace("~", env["HOME"])
+            problem = step.check("", 0)
         else:
-            ran = run_standalone(document) if document in STANDALONE else run(document)
-        assert ran >= least, f"{document}: only {ran} commands were found"
-        print(f"{document}: all checks passed ({ran} commands)")
+            problem = step.check(*terminal.run(step.command, env, COMMAND_TIMEOUT))
+            ran += 1
+        if problem:
+            raise Failure(problem)
+    return ran
+
+
+def select(name):
+    """Returns the group and path of each page that an argument names."""
+    if name in GROUPS:
+        return [(name, document) for document in GROUPS[name]]
+    pages = [(group, document) for group in GROUPS if group != "beside" for document in GROUPS[group]]
+    return [page for page in pages if pathlib.Path(page[1]).stem == name] or sys.exit(
+        f"{name}: choose one of the groups {', '.join(GROUPS)}, "
+        f"or one of the pages {', '.join(pathlib.Path(document).stem for _, document in pages)}")
+
+
+RUNNERS = {"standalone": run_standalone, "default-address": run_on_default_address, "platform": run_on_platform,
+           "replicas": run_on_etcd, "offline": run, "login": run_standalone, "bootstrap": run_beside, "beside": run_beside}
+
+selected = dict.fromkeys(page for name in sys.argv[2:] or DEFAULT_GROUPS for page in select(name))
+failures = []
+for page in (str(file.relative_to(root)) for file in [*root.glob("*.md"), *root.glob("docs/**/*.md")]):
+    if blocks(page) and not any(page in documents for documents in GROUPS.values()):
+        failures.append(f"{page} has console blocks; add it to GROUPS in documents.py")
+try:
+    for group, document in selected:
+        started = time.monotonic()
+        enter(group if group == "beside" else pathlib.Path(document).stem)
+        try:
+            ran = RUNNERS[group](document)
+            if ran < GROUPS[group][document]:
+                raise Failure(f"{document}: only {ran} commands were found")
+            print(f"{document}: all checks passed ({ran} commands, {time.monotonic() - started:.0f} s)", flush=True)
+        except Failure as failure:
+            failures.append(str(failure))
+            if group == "beside":
+                break
 finally:
     # What a document leaves running.
-    for file in here.glob("*.pid"):
+    for file in here.glob("work-*/*.pid"):
         os.kill(int(file.read_text()), signal.SIGKILL)
+if failures:
+    sys.exit("\n\n".join(failures))

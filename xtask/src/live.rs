@@ -16,6 +16,10 @@ const SOAK: [&str; 4] = ["--seed", "2", "--count", "10000"];
 
 /// Runs the commands in the external mode and catalog guides against kube-apiserver.
 pub(crate) fn check_guides() -> Result<()> {
+    ["bootstrap", "beside"].into_iter().try_for_each(check_guide_group)
+}
+
+fn check_guide_group(group: &str) -> Result<()> {
     let (assets, binary) = (assets::install()?, build()?);
     let kubectl = &assets.kubectl.last().context("no kubectl is installed")?.1;
     let (mut live, dir) = live("document")?;
@@ -31,7 +35,7 @@ pub(crate) fn check_guides() -> Result<()> {
     let work_dir = server.dir.path().join("document");
     std::fs::create_dir_all(&work_dir)?;
     let mut command = Command::new(&assets.python);
-    command.arg(root().join("tests/clients/documents.py")).arg(root()).arg("beside").current_dir(&work_dir);
+    command.arg(root().join("tests/clients/documents.py")).arg(root()).arg(group).current_dir(&work_dir);
     command.env("ALLOT", binary).env("KUBECTL", kubectl).env("HOME", &work_dir);
     run(command.env("KUBECONFIG", server.dir.path().join("kubeconfig")))
 }
