@@ -3,18 +3,21 @@
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use allotment_http::basic_auth;
 use anyhow::{Context as _, Result, anyhow, bail};
 use docker_credential::{CredentialRetrievalError, DockerCredential};
-use oci_client::Reference;
-use oci_client::secrets::RegistryAuth;
+use http::HeaderValue;
 use serde_json::Value;
+
+use super::reference::{DOCKER_HUB, Reference};
 
 /// The key under which Docker stores the credentials for `docker.io`.
 const DOCKER_HUB_KEY: &str = "https://index.docker.io/v1/";
 
 /// The credentials for one repository.
 pub(super) struct Credentials {
-    pub(super) auth: RegistryAuth,
+    /// The `Authorization` header with the password, or `None` for anonymous access.
+    pub(super) basic_auth: Option<HeaderValue>,
     /// The explanation to show if the registry denies access.
     pub(super) origin: String,
 }
@@ -24,14 +27,14 @@ pub(super) fn find(image: &Reference) -> Credentials {
     let mut origin = "no credentials were found".to_owned();
     for file in files() {
         match read(&file, image) {
-            Ok(Some(auth)) => {
-                return Credentials { auth, origin: format!("the credentials are from {}", file.display()) };
+            Ok(basic_auth @ Some(_)) => {
+                return Credentials { basic_auth, origin: format!("the credentials are from {}", file.display()) };
             }
             Ok(None) => {}
             Err(error) => origin = format!("cannot use {}: {error:#}", file.display()),
         }
     }
-    Credentials { auth: RegistryAuth::Anonymous, origin }
+    Credentials { basic_auth: None, origin }
 }
 
 fn files() -> Vec<PathBuf> {
@@ -45,14 +48,14 @@ fn files() -> Vec<PathBuf> {
     containers.into_iter().flatten().map(|directory| directory.join("containers/auth.json")).chain(docker).collect()
 }
 
-fn read(file: &Path, image: &Reference) -> Result<Option<RegistryAuth>> {
+fn read(file: &Path, image: &Reference) -> Result<Option<HeaderValue>> {
     let bytes = match std::fs::read(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         bytes => bytes?,
     };
     let config: Value = serde_json::from_slice(&bytes).context("invalid JSON")?;
     match docker_credential::get_credential_from_reader(bytes.as_slice(), &key(&config, image)) {
-        Ok(DockerCredential::UsernamePassword(user, password)) => Ok(Some(RegistryAuth::Basic(user, password))),
+        Ok(DockerCredential::UsernamePassword(user, password)) => Ok(Some(basic_auth(&user, &password))),
         Ok(DockerCredential::IdentityToken(_)) => bail!("identity tokens are not supported, only passwords"),
         Err(CredentialRetrievalError::NoCredentialConfigured) => Ok(None),
         // The program's output may contain secrets.
@@ -63,8 +66,8 @@ fn read(file: &Path, image: &Reference) -> Result<Option<RegistryAuth>> {
 
 /// Returns the most specific key in `auths`, which may name a repository or one of its parents, or else the registry.
 fn key(config: &Value, image: &Reference) -> String {
-    let repository = format!("{}/{}", image.registry(), image.repository());
+    let repository = format!("{}/{}", image.registry, image.repository);
     let scopes = std::iter::successors(Some(repository.as_str()), |scope| Some(scope.rsplit_once('/')?.0));
-    let mut keys = scopes.chain((image.registry() == "docker.io").then_some(DOCKER_HUB_KEY));
-    keys.find(|key| config["auths"].get(key).is_some()).unwrap_or(image.registry()).to_owned()
+    let mut keys = scopes.chain((image.registry == DOCKER_HUB).then_some(DOCKER_HUB_KEY));
+    keys.find(|key| config["auths"].get(key).is_some()).unwrap_or(&image.registry).to_owned()
 }

@@ -23,6 +23,12 @@ pub(super) struct Verifier<'a, R> {
     size: u64,
 }
 
+impl Digest {
+    pub(super) fn sha256(bytes: &[u8]) -> Self {
+        Digest { text: format!("sha256:{}", hex(&allotment_pki::sha256(bytes))), algorithm: &SHA256 }
+    }
+}
+
 impl TryFrom<String> for Digest {
     type Error = String;
 

@@ -11,7 +11,7 @@ use allotment_machinery::yaml;
 use allotment_pki::sha256;
 use anyhow::{Context as _, Result, ensure};
 
-use super::digest::hex;
+use super::digest::{Digest, hex};
 
 const MAX_FILE_BYTES: u64 = yaml::MAX_LENGTH as u64;
 const MAX_PAYLOAD_BYTES: u64 = 512 << 20;
@@ -58,7 +58,7 @@ pub(super) fn parse(image: &str, files: Files) -> Result<Payload, PayloadError> 
             .unzip()
     });
     checksums.sort();
-    Payload::new(image, &format!("sha256:{}", hex(&sha256(checksums.concat().as_bytes()))), parsed)
+    Payload::new(image, &Digest::sha256(checksums.concat().as_bytes()).to_string(), parsed)
 }
 
 fn checksum_line(path: &str, bytes: &[u8]) -> String {

@@ -86,7 +86,7 @@ pub(super) fn read(store: &dyn BlobStore, mut manifest: ImageManifest) -> Result
     bail!("the image exceeds the limit of {MAX_INDEX_DEPTH} nested indexes")
 }
 
-fn check_manifest_size(size: u64) -> Result<()> {
+pub(super) fn check_manifest_size(size: u64) -> Result<()> {
     ensure!(size <= MAX_MANIFEST_BYTES, "the image manifest exceeds the limit of {} MiB", MAX_MANIFEST_BYTES >> 20);
     Ok(())
 }

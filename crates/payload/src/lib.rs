@@ -2,6 +2,7 @@
 //!
 //! Every source yields the payload's files in memory. No archive entry is ever written to disk.
 
+mod challenge;
 mod credentials;
 mod digest;
 mod directory;
@@ -10,6 +11,7 @@ mod image;
 mod layers;
 mod layout;
 mod loader;
+mod reference;
 mod registry;
 
 pub use loader::{Loader, is_local};

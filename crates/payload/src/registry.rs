@@ -1,72 +1,74 @@
-//! Pulls a payload from an OCI registry. The functions block, and run the client on the current Tokio runtime.
+//! Pulls a payload with the API of the OCI distribution specification. The functions block.
 
+use std::cell::RefCell;
 use std::io::{self, Read};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use allotment_http::{BlockingClient, Client, Reader};
 use anyhow::{Context as _, Result, anyhow};
-use bytes::{Buf as _, Bytes};
-use futures::StreamExt as _;
-use futures::stream::BoxStream;
-use oci_client::client::{ClientConfig, ClientProtocol};
-use oci_client::errors::OciDistributionError;
-use oci_client::manifest::{
-    IMAGE_MANIFEST_LIST_MEDIA_TYPE, IMAGE_MANIFEST_MEDIA_TYPE, OCI_IMAGE_INDEX_MEDIA_TYPE, OCI_IMAGE_MEDIA_TYPE,
-};
-use oci_client::{Client, Reference};
-use tokio::runtime::Handle;
-use tokio::time::{Instant, timeout_at};
+use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use serde_json::Value;
 
+use super::challenge::token_url;
 use super::credentials::{self, Credentials};
-use super::digest::Digest;
+use super::digest::{Digest, Verifier};
 use super::files::Files;
-use super::image::{self, BlobStore, ImageManifest};
+use super::image::{self, BlobStore, ImageManifest, MAX_MANIFEST_BYTES};
+use super::reference::Reference;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const PULL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-const MANIFEST_TYPES: &[&str] =
-    &[OCI_IMAGE_MEDIA_TYPE, OCI_IMAGE_INDEX_MEDIA_TYPE, IMAGE_MANIFEST_MEDIA_TYPE, IMAGE_MANIFEST_LIST_MEDIA_TYPE];
+/// The limit for a token response or an error.
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
+const MANIFEST_TYPES: &str = "application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json, \
+    application/vnd.docker.distribution.manifest.v2+json, application/vnd.docker.distribution.manifest.list.v2+json";
+
+type Reply<'a> = Result<Response<Reader<'a>>, allotment_http::Error>;
 
 /// Returns the image's reference by digest, and its files.
 pub(super) fn pull(reference: &str, plain_http: bool) -> Result<(String, Files)> {
-    let image: Reference = reference.parse().context("expected HOST/REPOSITORY:TAG or HOST/REPOSITORY@DIGEST")?;
-    let (protocol, scheme) = if plain_http { (ClientProtocol::Http, "http://") } else { (ClientProtocol::Https, "") };
-    let (credentials, deadline) = (credentials::find(&image), Instant::now() + PULL_TIMEOUT);
-    let mut repository = Repository { client: client(protocol)?, image, credentials, deadline };
-
-    // The client checks the manifest against the reference's digest and the registry's.
-    let mut response = repository.pull_manifest(&repository.image)?;
-    // Like Docker, allow a registry on this machine to run without TLS.
-    if is_loopback(repository.image.registry()) && response.as_ref().is_err_and(is_wrong_protocol) {
-        repository.client = client(ClientProtocol::Http)?;
-        let retried = repository.pull_manifest(&repository.image)?;
-        if !retried.as_ref().is_err_and(is_wrong_protocol) {
-            response = retried;
-        }
-    }
-    let (bytes, digest) = response.map_err(|error| repository.describe(error))?;
-    let files = image::read(&repository, ImageManifest::parse(&bytes)?)?;
-    Ok((format!("{scheme}{}", repository.image.clone_with_digest(digest).whole()), files))
+    let image = Reference::parse(reference).context("expected HOST/REPOSITORY:TAG or HOST/REPOSITORY@DIGEST")?;
+    pull_as(&image, &credentials::find(&image), plain_http)
 }
 
-fn client(protocol: ClientProtocol) -> Result<Client> {
-    let variable = |name: &str| {
-        [name.to_owned(), name.to_lowercase()]
-            .iter()
-            .find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+fn pull_as(image: &Reference, credentials: &Credentials, plain_http: bool) -> Result<(String, Files)> {
+    // A registry may keep its blobs on a server without TLS. Their digests protect them.
+    let client = BlockingClient::new(Client::from_environment().allow_downgrade(), Some(PULL_TIMEOUT));
+    let client = &client.context("cannot create the registry client")?;
+    let open = |scheme: &str| {
+        let api = format!("{scheme}://{}/v2/", image.host());
+        let repository = Repository { client, image, credentials, api, authorization: RefCell::default() };
+        let reply = repository.get(&format!("manifests/{}", image.version()));
+        (repository, reply)
     };
-    let config = ClientConfig {
-        protocol,
-        connect_timeout: Some(CONNECT_TIMEOUT),
-        read_timeout: Some(READ_TIMEOUT),
-        user_agent: concat!("allot/", env!("CARGO_PKG_VERSION")),
-        https_proxy: variable("HTTPS_PROXY"),
-        http_proxy: variable("HTTP_PROXY"),
-        no_proxy: Some(format!("localhost,127.0.0.0/8,{}", variable("NO_PROXY").unwrap_or_default())),
-        ..ClientConfig::default()
-    };
-    Client::try_from(config).context("cannot create the registry client")
+    let (mut repository, mut reply) = open(if plain_http { "http" } else { "https" });
+    // Like Docker, allow a registry on this machine to run without TLS.
+    if !plain_http && is_loopback(&image.registry) && is_wrong_protocol(&reply) {
+        let retried = open("http");
+        if !is_wrong_protocol(&retried.1) {
+            (repository, reply) = retried;
+        }
+    }
+    let (manifest, digest) = read_manifest(repository.check(reply)?, image.digest.as_ref())?;
+    let files = image::read(&repository, manifest)?;
+    let scheme = if plain_http { "http://" } else { "" };
+    Ok((format!("{scheme}{}/{}@{digest}", image.registry, image.repository), files))
+}
+
+/// Checks a manifest against the reference's digest and the registry's. Returns it with its digest.
+fn read_manifest(response: Response<Reader<'_>>, pinned: Option<&Digest>) -> Result<(ImageManifest, String)> {
+    let header = response.headers().get("docker-content-digest").filter(|header| !header.is_empty());
+    let announced = header.map(|header| Digest::try_from(String::from_utf8_lossy(header.as_bytes()).into_owned()));
+    let announced = announced.transpose().map_err(|message| anyhow!(message))?;
+    let mut bytes = Vec::new();
+    Download(response.into_body()).take(MAX_MANIFEST_BYTES + 1).read_to_end(&mut bytes)?;
+    image::check_manifest_size(bytes.len() as u64)?;
+    for digest in pinned.into_iter().chain(&announced) {
+        Verifier::new(bytes.as_slice(), digest, bytes.len() as u64).finish()?;
+    }
+    let digest = announced.as_ref().or(pinned).map_or_else(|| Digest::sha256(&bytes).to_string(), Digest::to_string);
+    Ok((ImageManifest::parse(&bytes)?, digest))
 }
 
 fn is_loopback(registry: &str) -> bool {
@@ -74,86 +76,113 @@ fn is_loopback(registry: &str) -> bool {
     host == "localhost" || host.parse::<Ipv4Addr>().is_ok_and(|address| address.is_loopback())
 }
 
-fn is_wrong_protocol(error: &OciDistributionError) -> bool {
-    matches!(error, OciDistributionError::RequestError(_) | OciDistributionError::ServerError { code: 400, .. })
+fn is_wrong_protocol(reply: &Reply<'_>) -> bool {
+    reply.as_ref().ok().is_none_or(|response| response.status() == StatusCode::BAD_REQUEST)
 }
 
-struct Repository {
-    client: Client,
-    image: Reference,
-    credentials: Credentials,
-    deadline: Instant,
+struct Repository<'a> {
+    client: &'a BlockingClient,
+    image: &'a Reference,
+    credentials: &'a Credentials,
+    /// The URL of the API's root, with a final slash.
+    api: String,
+    /// The headers from the last login.
+    authorization: RefCell<Option<HeaderMap>>,
 }
 
-impl Repository {
-    fn block_on<T>(&self, request: impl Future<Output = T>) -> io::Result<T> {
-        Handle::current()
-            .block_on(timeout_at(self.deadline, request))
-            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("the pull timed out after {PULL_TIMEOUT:?}")))
+impl<'a> Repository<'a> {
+    /// Requests a path in the repository. Logs in before the first request, and again when the token has expired.
+    fn get(&self, path: &str) -> Reply<'a> {
+        let send = |mut headers: HeaderMap| {
+            headers.insert(ACCEPT, HeaderValue::from_static(MANIFEST_TYPES));
+            self.client.get(&format!("{}{}/{path}", self.api, self.image.repository), headers)
+        };
+        if let Some(headers) = self.authorization.borrow().clone() {
+            let response = send(headers)?;
+            if response.status() != StatusCode::UNAUTHORIZED {
+                return Ok(response);
+            }
+        }
+        // A public image may be readable although the login fails.
+        let headers = authorized(self.log_in());
+        self.authorization.replace(Some(headers.clone()));
+        send(headers)
     }
 
-    fn pull_manifest(&self, image: &Reference) -> io::Result<Result<(Bytes, String), OciDistributionError>> {
-        self.block_on(self.client.pull_manifest_raw(image, &self.credentials.auth, MANIFEST_TYPES))
+    /// Returns the `Authorization` header that the API's root asks for. A server to which a blob redirects therefore
+    /// cannot ask for the credentials.
+    fn log_in(&self) -> Option<HeaderValue> {
+        let (root, _) = self.client.get(&self.api, HeaderMap::new()).ok()?.into_parts();
+        root.headers.get(WWW_AUTHENTICATE)?;
+        let mut challenges = root.headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
+        let password = self.credentials.basic_auth.clone();
+        let Some(url) = challenges.find_map(|header| token_url(header, &self.image.repository)) else {
+            return password;
+        };
+        let response = self.client.get(&url, authorized(password)).ok().filter(|it| it.status() == StatusCode::OK)?;
+        let document = read_json(response)?;
+        let token = document["token"].as_str().or(document["access_token"].as_str())?;
+        format!("Bearer {token}").parse().ok()
     }
 
-    /// Adds the fix to an error and drops its URL, which may be signed after a redirect.
-    fn describe(&self, error: OciDistributionError) -> anyhow::Error {
-        let (registry, origin) = (self.image.registry(), &self.credentials.origin);
-        match error {
-            OciDistributionError::UnauthorizedError { .. } | OciDistributionError::AuthenticationFailure(_) => {
+    /// Turns a failure into an error that names the fix.
+    fn check(&self, reply: Reply<'a>) -> Result<Response<Reader<'a>>> {
+        let (registry, origin) = (&self.image.registry, &self.credentials.origin);
+        let response = reply.map_err(|error| {
+            anyhow!("cannot reach {registry}: {error}; check the address, and set SSL_CERT_FILE for a private CA")
+        })?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        Err(match status.is_client_error().then(|| error_messages(response)).flatten() {
+            _ if status == StatusCode::UNAUTHORIZED => {
                 anyhow!(
                     "{registry} denied access ({origin}); run `docker login {registry}` or `podman login {registry}`"
                 )
             }
-            OciDistributionError::RegistryError { envelope, .. } => {
-                let messages: Vec<_> = envelope.errors.into_iter().map(|error| error.message).collect();
-                anyhow!("{registry} responded with {:?}; check the repository and tag", messages.join(", "))
-            }
-            OciDistributionError::ServerError { code, .. } => anyhow!("{registry} responded with HTTP status {code}"),
-            OciDistributionError::RequestError(error) => anyhow!(
-                "cannot reach {registry}: {}; check the address, and set SSL_CERT_FILE for a private CA",
-                anyhow!(error.without_url()).root_cause()
-            ),
-            other => anyhow!("{other}"),
-        }
+            Some(messages) => anyhow!("{registry} responded with {messages:?}; check the repository and tag"),
+            None => anyhow!("{registry} responded with HTTP status {}", status.as_u16()),
+        })
+    }
+
+    fn download(&self, path: &str) -> Result<Box<dyn Read + '_>> {
+        Ok(Box::new(Download(self.check(self.get(path))?.into_body())))
     }
 }
 
-impl BlobStore for Repository {
+impl BlobStore for Repository<'_> {
     fn blob(&self, digest: &Digest) -> Result<Box<dyn Read + '_>> {
-        let digest = digest.to_string();
-        let response = self.block_on(self.client.pull_blob_stream(&self.image, digest.as_str()))?;
-        let stream = response.map_err(|error| self.describe(error))?.boxed();
-        Ok(Box::new(Download { repository: self, stream: Ok(Some(stream)), chunk: Bytes::new() }))
+        self.download(&format!("blobs/{digest}"))
     }
 
     fn manifest(&self, digest: &Digest) -> Result<Box<dyn Read + '_>> {
-        let response = self.pull_manifest(&self.image.clone_with_digest(digest.to_string()))?;
-        let (bytes, _) = response.map_err(|error| self.describe(error))?;
-        Ok(Box::new(bytes.reader()))
+        self.download(&format!("manifests/{digest}"))
     }
 }
 
-/// A blocking reader for a response body.
-struct Download<'a> {
-    repository: &'a Repository,
-    /// The body, which is `None` after its end. A failure is kept, so that it is never mistaken for the end.
-    stream: Result<Option<BoxStream<'static, io::Result<Bytes>>>, String>,
-    chunk: Bytes,
+fn authorized(authorization: Option<HeaderValue>) -> HeaderMap {
+    authorization.into_iter().map(|value| (AUTHORIZATION, value)).collect()
 }
+
+fn read_json(response: Response<Reader<'_>>) -> Option<Value> {
+    serde_json::from_slice(&response.into_body().into_bytes(MAX_MESSAGE_BYTES).ok()?).ok()
+}
+
+fn error_messages(response: Response<Reader<'_>>) -> Option<String> {
+    let document = read_json(response)?;
+    let errors = document["errors"].as_array()?;
+    Some(errors.iter().filter_map(|error| error["message"].as_str()).collect::<Vec<_>>().join(", "))
+}
+
+/// A response body whose errors say that the download failed.
+struct Download<'a>(Reader<'a>);
 
 impl Read for Download<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.chunk.is_empty() {
-            let Some(stream) = self.stream.as_mut().map_err(|cause| io::Error::other(cause.clone()))? else { break };
-            match self.repository.block_on(stream.next())? {
-                Some(Ok(chunk)) => self.chunk = chunk,
-                Some(Err(error)) => {
-                    self.stream = Err(format!("cannot download a blob: {}", anyhow!(error).root_cause()))
-                }
-                None => self.stream = Ok(None),
-            }
-        }
-        (&mut self.chunk).reader().read(buffer)
+        self.0.read(buffer).map_err(|error| io::Error::new(error.kind(), format!("cannot download a blob: {error}")))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,6 +13,8 @@ mod issuer;
 mod key;
 mod kubeconfig;
 mod request;
+#[doc(hidden)]
+pub mod tls;
 mod token;
 
 pub use authority::{BACKDATE_SECS, CertificateAuthority, Leaf, LeafUsage, SubjectName};

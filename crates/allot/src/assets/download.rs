@@ -4,23 +4,21 @@ use std::env::consts::{ARCH, OS};
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::time::Duration;
 
+use allotment_http::{BlockingClient, Client, Reader};
 use allotment_machinery::version::Version;
 use anyhow::{Context, Result, bail, ensure};
 use aws_lc_rs::digest;
+use http::header::CONTENT_LENGTH;
+use http::{HeaderMap, Response};
 use indicatif::{ProgressBar, ProgressStyle};
-use ureq::tls::{RootCerts, TlsConfig};
-use ureq::{Agent, Proxy};
 
 use super::Project;
-use crate::{client, output};
+use crate::output;
 
 const KUBERNETES_SERVER: &str = "https://dl.k8s.io";
 const ETCD_SERVER: &str = "https://github.com";
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a stalled transfer. A slow one can take any time.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_CHECKSUMS_BYTES: usize = 10 << 20;
 /// Size limit for a download or an unpacked program. The largest has about 100 MB.
 const MAX_FILE_BYTES: u64 = 1 << 30;
 
@@ -35,13 +33,13 @@ pub(super) fn fetch(project: Project, version: &Version, mirror: Option<&str>, s
     match project {
         Project::Kubernetes => {
             let server = mirror.unwrap_or(KUBERNETES_SERVER);
-            let release = Release::new(format!("{server}/release/v{version}/bin/linux/{arch}"));
+            let release = Release::new(format!("{server}/release/v{version}/bin/linux/{arch}"))?;
             let download = |name: &&str| release.download(name, &format!("{name}.sha256"), staging);
             project.programs().iter().try_for_each(download)
         }
         Project::Etcd => {
             let server = mirror.unwrap_or(ETCD_SERVER);
-            let release = Release::new(format!("{server}/etcd-io/etcd/releases/download/v{version}"));
+            let release = Release::new(format!("{server}/etcd-io/etcd/releases/download/v{version}"))?;
             let archive = format!("etcd-v{version}-linux-{arch}.tar.gz");
             release.download(&archive, "SHA256SUMS", staging)?;
             unpack(&staging.join(&archive), &project.programs(), staging)
@@ -63,40 +61,37 @@ pub(super) fn release_arch() -> Result<&'static str, Unavailable> {
 
 /// The directory of one release on a server.
 struct Release {
-    agent: Agent,
+    client: BlockingClient,
     url: String,
 }
 
 impl Release {
-    fn new(url: String) -> Release {
-        let is_local = url.parse().is_ok_and(|url| client::is_loopback(&url));
-        let config = Agent::config_builder()
-            .tls_config(TlsConfig::builder().root_certs(RootCerts::PlatformVerifier).build())
-            // A redirect must not downgrade the connection.
-            .https_only(url.starts_with("https:"))
-            .proxy(Proxy::try_from_env().filter(|_| !is_local))
-            .timeout_resolve(Some(CONNECT_TIMEOUT))
-            .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_per_read(Some(READ_TIMEOUT));
-        Release { agent: config.build().new_agent(), url }
+    fn new(url: String) -> io::Result<Release> {
+        Ok(Release { client: BlockingClient::new(Client::from_environment(), None)?, url })
     }
 
     fn download(&self, name: &str, checksums: &str, staging: &Path) -> Result<()> {
-        let list = self.get(checksums)?.read_to_string().map_err(|error| self.unavailable(checksums, &error))?;
+        let list = self.get(checksums)?.into_body().into_bytes(MAX_CHECKSUMS_BYTES);
+        let list = list.map_err(|error| self.unavailable(checksums, &error))?;
+        let list = String::from_utf8_lossy(&list);
         let expected = checksum_of(name, &list);
         let expected = expected.with_context(|| format!("{}/{checksums} has no checksum for {name}", self.url))?;
 
         output::note(&format!("downloading {}/{name}", self.url));
-        let body = self.get(name)?;
+        let response = self.get(name)?;
+        let size = response.headers().get(CONTENT_LENGTH).and_then(|size| size.to_str().ok()?.parse().ok());
         // The bar hides itself without a terminal, and is cleared when it is dropped.
         let style = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}")?;
-        let bar = body.content_length().map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style);
-        let mut reader = bar.wrap_read(body.into_with_config().limit(MAX_FILE_BYTES).reader());
+        let bar = size.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style);
+        let mut reader = bar.wrap_read(response.into_body()).take(MAX_FILE_BYTES + 1);
         let (mut file, mut hash) = (File::create(staging.join(name))?, digest::Context::new(&digest::SHA256));
         let mut buffer = vec![0; 64 * 1024];
         while let length @ 1.. = reader.read(&mut buffer).map_err(|error| self.unavailable(name, &error))? {
             hash.update(&buffer[..length]);
             file.write_all(&buffer[..length]).with_context(|| format!("cannot write to {}", staging.display()))?;
+        }
+        if reader.limit() == 0 {
+            bail!(self.unavailable(name, &format!("it is larger than {MAX_FILE_BYTES} bytes")));
         }
 
         let actual: String = hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
@@ -109,12 +104,15 @@ impl Release {
         Ok(())
     }
 
-    fn get(&self, name: &str) -> Result<ureq::Body, Unavailable> {
-        let response = self.agent.get(format!("{}/{name}", self.url)).call();
-        Ok(response.map_err(|error| self.unavailable(name, &error))?.into_body())
+    fn get(&self, name: &str) -> Result<Response<Reader<'_>>, Unavailable> {
+        match self.client.get(&format!("{}/{name}", self.url), HeaderMap::new()) {
+            Ok(response) if response.status().is_success() => Ok(response),
+            Ok(response) => Err(self.unavailable(name, &format!("http status: {}", response.status().as_u16()))),
+            Err(error) => Err(self.unavailable(name, &error)),
+        }
     }
 
-    fn unavailable(&self, name: &str, cause: &dyn std::error::Error) -> Unavailable {
+    fn unavailable(&self, name: &str, cause: &dyn std::fmt::Display) -> Unavailable {
         Unavailable(format!("cannot download {}/{name}: {cause}", self.url))
     }
 }

@@ -14,5 +14,5 @@ mod tls;
 pub use address::{AddressRange, AddressRangeError};
 pub(crate) use client::{CallError, call};
 pub(crate) use limits::{RequestSlot, TenantCalls};
-pub(crate) use target::{Target, host};
+pub(crate) use target::Target;
 pub(crate) use tls::client_config;

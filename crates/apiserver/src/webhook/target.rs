@@ -84,7 +84,7 @@ impl Target {
 }
 
 /// Returns the host of a URI, without the brackets of an IPv6 address.
-pub(crate) fn host(uri: &Uri) -> &str {
+pub(super) fn host(uri: &Uri) -> &str {
     uri.host().unwrap_or_default().trim_matches(['[', ']'])
 }
 

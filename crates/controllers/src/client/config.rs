@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use allotment_http::{Proxy, is_https};
 use allotment_pki::Zeroizing;
 use http::Uri;
 use kube::config::AuthInfo;
@@ -10,7 +11,6 @@ use serde_json::{Map, Value};
 use super::error::{ConfigError, invalid};
 use super::exec::Plugin;
 use super::kubeconfig::{Context, Entry};
-use super::proxy::Proxy;
 
 /// The directory in which the kubelet mounts a Pod's ServiceAccount.
 const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -73,7 +73,10 @@ impl ClientConfig {
             Some(url) => Some(Proxy::parse(url).ok_or_else(|| {
                 context.cluster.malformed("proxy-url", "is not an http://, https:// or socks5:// URL")
             })?),
-            None => Proxy::from_environment(&config.server)?,
+            None => Proxy::from_environment(&config.server).map_err(|_| {
+                let name = if is_https(&config.server) { "HTTPS_PROXY" } else { "HTTP_PROXY" };
+                invalid(format!("needs the proxy in {name}, which is not an http, https or socks5 URL"))
+            })?,
         };
         Ok(config)
     }
@@ -231,10 +234,6 @@ pub(super) fn read_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, ConfigError> 
 /// Returns whether the text can be a bearer token in a header (RFC 6750).
 pub(super) fn is_token(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
-}
-
-pub(super) fn is_https(url: &Uri) -> bool {
-    url.scheme() == Some(&http::uri::Scheme::HTTPS)
 }
 
 fn parse_server(text: &str) -> Result<Uri, ConfigError> {

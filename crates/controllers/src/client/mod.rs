@@ -29,7 +29,6 @@ mod connector;
 mod error;
 mod exec;
 mod kubeconfig;
-mod proxy;
 mod session;
 mod tls;
 mod transport;

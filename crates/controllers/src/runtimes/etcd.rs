@@ -1,25 +1,26 @@
-//! A small client for etcd's JSON gateway: membership, status, alarms and snapshots.
-//!
-//! The gateway dials etcd's own gRPC port with the server certificate, so that certificate must also allow client
-//! authentication.
+//! Administers an etcd member: membership, status, alarms and snapshots.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, is_near_quota};
 use allotment_core::controlplanes::{SecretKind, Secrets};
-use allotment_pki::Certificate;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use futures::stream::{BoxStream, try_unfold};
+use allotment_etcd::admin::{
+    AlarmMember, AlarmRequest, DefragmentRequest, MemberAddRequest, MemberListRequest, MemberPromoteRequest,
+    MemberRemoveRequest, MoveLeaderRequest, SnapshotRequest,
+};
+use allotment_etcd::proto::{RangeRequest, StatusRequest, Unary};
+use allotment_etcd::{Connection, Leader, Status, Target};
+use allotment_pki::tls::{ServerVerifier, client_builder};
+use futures::stream::{BoxStream, iter, try_unfold};
 use futures::{StreamExt as _, TryStreamExt as _};
-use http_body_util::{BodyExt as _, Limited};
 use jiff::Timestamp;
-use kube::client::Body;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Deserializer};
-use serde_json::{Value, json};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::framework::error_chain;
@@ -52,7 +53,7 @@ pub enum EtcdError {
     /// The member returned an error. This is normal for a few seconds after a membership change.
     #[error("etcd refused the request: {0}")]
     Refused(String),
-    /// The response is not from an etcd gateway.
+    /// The JSON form of a response is malformed. [`EtcdClient`] uses gRPC, so it never returns this error.
     #[error("cannot decode etcd's response: {0}")]
     Decode(#[from] serde_json::Error),
     /// The snapshot file could not be read or written.
@@ -169,7 +170,9 @@ impl Snapshot {
 /// A client for one etcd member.
 #[derive(Clone)]
 pub struct EtcdClient {
-    http: kube::Client,
+    target: Arc<Target>,
+    /// The connection of the last call, unless that call failed.
+    idle: Arc<Mutex<Option<Connection>>>,
 }
 
 impl EtcdClient {
@@ -179,16 +182,21 @@ impl EtcdClient {
     /// # Errors
     /// Fails if the URL or the credentials are malformed.
     pub fn new(url: &str, credentials: EtcdCredentials<'_>) -> Result<Self, EtcdError> {
-        let mut config = kube::Config::new(url.parse().map_err(|_| EtcdError::Config("URL"))?);
-        let roots = Certificate::all_from_pem(&String::from_utf8_lossy(credentials.ca))
-            .map_err(|_| EtcdError::Config("CA certificate"))?;
-        config.root_cert = Some(roots.iter().map(|root| root.der().to_vec()).collect());
-        config.tls_server_name = Some("localhost".to_owned());
-        config.auth_info.client_certificate_data = Some(STANDARD.encode(credentials.certificate));
-        config.auth_info.client_key_data = Some(STANDARD.encode(credentials.key).into());
-        config.default_retry = false;
-        let http = kube::Client::try_from(config).map_err(|_| EtcdError::Config("client certificate or key"))?;
-        Ok(Self { http })
+        let url: http::Uri = url.parse().map_err(|_| EtcdError::Config("URL"))?;
+        let verifier = ServerVerifier::from_pem(credentials.ca).ok_or(EtcdError::Config("CA certificate"))?;
+        let chain = CertificateDer::pem_slice_iter(credentials.certificate).map_while(Result::ok).collect();
+        let key = PrivateKeyDer::from_pem_slice(credentials.key).ok();
+        let tls = key.and_then(|key| client_builder(Arc::new(verifier)).with_client_auth_cert(chain, key).ok());
+        let tls = tls.ok_or(EtcdError::Config("client certificate or key"))?;
+        let target = Target {
+            tls: (url.scheme_str() != Some("http")).then_some(tls),
+            url,
+            server_name: Some("localhost"),
+            // A forwarded port carries no pings while the reader of a snapshot pauses.
+            ping_interval: None,
+            max_response_bytes: MAX_MESSAGE_BYTES,
+        };
+        Ok(Self { target: Arc::new(target), idle: Arc::default() })
     }
 
     /// Creates a client that authenticates with a control plane's etcd peer certificate. An external etcd has none, so
@@ -215,46 +223,61 @@ impl EtcdClient {
         // A snapshot is local to the member. A linearizable read first makes it apply all acknowledged writes.
         self.members().await?;
         let revision = self.status().await?.header.revision;
-        let body = self.send("maintenance/snapshot", json!({}), STREAM_TIMEOUT).await?.into_body();
-        let chunks = try_unfold((body, Vec::new()), |(mut body, mut pending)| async move {
-            let chunk = next_chunk(&mut body, &mut pending).await?;
-            Ok(chunk.map(|chunk| (chunk, (body, pending))))
+        let start = async {
+            let connection = self.connection().await?;
+            connection.stream(iter([SnapshotRequest {}]), Leader::Optional).await.map_err(failed)
+        };
+        let responses = timeout(STREAM_TIMEOUT, start).await.map_err(unreachable)??;
+        let chunks = try_unfold(responses, |mut responses| async move {
+            let response = timeout(STREAM_TIMEOUT, responses.message()).await.map_err(unreachable)?.map_err(failed)?;
+            Ok(response.map(|response| (response.blob, responses)))
         });
         Ok(Snapshot { revision, chunks: chunks.boxed() })
     }
 
     /// Returns the linearizable member list. Fails on a learner and without a quorum.
     pub async fn members(&self) -> Result<Vec<ListedMember>, EtcdError> {
-        let mut list: Value = self.call("cluster/member/list", json!({"linearizable": true}), REQUEST_TIMEOUT).await?;
-        Ok(serde_json::from_value(list.get_mut("members").map(Value::take).unwrap_or_default())?)
+        let list = self.call(MemberListRequest { linearizable: true }, REQUEST_TIMEOUT).await?;
+        let members = list.members.into_iter().map(|member| ListedMember {
+            id: member.id,
+            name: member.name,
+            peer_urls: member.peer_urls,
+            is_learner: member.is_learner,
+        });
+        Ok(members.collect())
     }
 
     /// Returns the member's status. This works on learners and without a quorum.
     pub async fn status(&self) -> Result<MemberStatus, EtcdError> {
-        self.call("maintenance/status", json!({}), REQUEST_TIMEOUT).await
+        let status = self.call(StatusRequest {}, REQUEST_TIMEOUT).await?;
+        Ok(MemberStatus {
+            leader: status.leader,
+            db_size: status.db_size.unsigned_abs(),
+            db_size_in_use: status.db_size_in_use.unsigned_abs(),
+            errors: status.errors,
+            header: Header { revision: status.header.revision.unsigned_abs() },
+        })
     }
 
     /// Returns whether etcd holds the data of the substitute `allot apiserver`, which kube-apiserver cannot read.
     pub async fn has_substitute_data(&self) -> Result<bool, EtcdError> {
-        let request = json!({"key": STANDARD.encode(SUBSTITUTE_KEY)});
-        let range: Value = self.call("kv/range", request, REQUEST_TIMEOUT).await?;
-        Ok(range["kvs"].as_array().is_some_and(|found| !found.is_empty()))
+        Ok(self.call(RangeRequest::count(SUBSTITUTE_KEY.into()), REQUEST_TIMEOUT).await?.count > 0)
     }
 
     /// Applies a membership step. This client must be connected to the leader.
     pub async fn apply(&self, step: MembershipStep, peer_url: impl Fn(u32) -> String) -> Result<(), EtcdError> {
-        let (path, request) = match step {
-            MembershipStep::Done | MembershipStep::WaitFor(_) => return Ok(()),
+        match step {
+            MembershipStep::Done | MembershipStep::WaitFor(_) => Ok(()),
             MembershipStep::AddLearner(ordinal) => {
-                ("cluster/member/add", json!({"peerURLs": [peer_url(ordinal)], "isLearner": true}))
+                let request = MemberAddRequest { peer_urls: vec![peer_url(ordinal)], is_learner: true };
+                self.call(request, REQUEST_TIMEOUT).await
             }
-            MembershipStep::Promote(member) => ("cluster/member/promote", json!({"ID": member.id.to_string()})),
-            MembershipStep::Remove(member) => ("cluster/member/remove", json!({"ID": member.id.to_string()})),
+            MembershipStep::Promote(member) => self.call(MemberPromoteRequest { id: member.id }, REQUEST_TIMEOUT).await,
+            MembershipStep::Remove(member) => self.call(MemberRemoveRequest { id: member.id }, REQUEST_TIMEOUT).await,
             MembershipStep::MoveLeaderTo(member) => {
-                ("maintenance/transfer-leadership", json!({"targetID": member.id.to_string()}))
+                self.call(MoveLeaderRequest { target_id: member.id }, REQUEST_TIMEOUT).await
             }
-        };
-        self.call::<IgnoredAny>(path, request, REQUEST_TIMEOUT).await.map(drop)
+        }
     }
 
     /// Returns whether the member is at 95 % of `quota` or the NOSPACE alarm is raised.
@@ -264,7 +287,7 @@ impl EtcdClient {
         if is_near_quota(status.db_size, quota) {
             // Defragmentation blocks the member, so it must free at least a tenth of the quota.
             if !is_near_quota(status.db_size_in_use.saturating_add(quota / 10), quota) {
-                self.call::<IgnoredAny>("maintenance/defragment", json!({}), DEFRAGMENT_TIMEOUT).await?;
+                self.call(DefragmentRequest {}, DEFRAGMENT_TIMEOUT).await?;
             }
             return Ok(true);
         }
@@ -272,53 +295,32 @@ impl EtcdClient {
         if status.errors.is_empty() {
             return Ok(false);
         }
-        let list: Value = self.call("maintenance/alarm", json!({"action": "GET"}), REQUEST_TIMEOUT).await?;
-        let mut raised = false;
-        for alarm in list["alarms"].as_array().into_iter().flatten() {
-            if alarm["alarm"] == "NOSPACE" {
-                raised = true;
-                // Etcd raises the alarm for a write that would not fit, which can happen below 95 %.
-                if status.db_size.saturating_add(MAX_WRITE_BYTES) < quota {
-                    let request = json!({"action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"]});
-                    self.call::<IgnoredAny>("maintenance/alarm", request, REQUEST_TIMEOUT).await?;
-                }
+        let mut alarms = self.call(AlarmRequest::default(), REQUEST_TIMEOUT).await?.alarms;
+        alarms.retain(AlarmMember::is_no_space);
+        // Etcd raises the alarm for a write that would not fit, which can happen below 95 %.
+        if status.db_size.saturating_add(MAX_WRITE_BYTES) < quota {
+            for alarm in &alarms {
+                self.call(AlarmRequest::deactivate(alarm), REQUEST_TIMEOUT).await?;
             }
         }
-        Ok(raised)
+        Ok(!alarms.is_empty())
     }
 
-    async fn call<T: DeserializeOwned>(&self, path: &str, request: Value, limit: Duration) -> Result<T, EtcdError> {
-        let (head, body) = self.send(path, request, limit).await?.into_parts();
-        let body = timeout(limit, Limited::new(body, MAX_MESSAGE_BYTES).collect()).await.map_err(unreachable)?;
-        let body = body.map_err(|error| EtcdError::Unreachable(error.to_string()))?.to_bytes();
-        if head.status.is_success() {
-            Ok(serde_json::from_slice(&body)?)
-        } else {
-            Err(refused(&serde_json::from_slice(&body)?))
-        }
+    async fn call<R: Unary>(&self, request: R, limit: Duration) -> Result<R::Response, EtcdError> {
+        let call = async {
+            let connection = self.connection().await?;
+            let response = connection.call(request, Leader::Optional).await.map_err(failed)?;
+            *self.idle.lock().await = Some(connection);
+            Ok(response)
+        };
+        timeout(limit, call).await.map_err(unreachable)?
     }
 
-    async fn send(&self, path: &str, request: Value, limit: Duration) -> Result<http::Response<Body>, EtcdError> {
-        let request = http::Request::post(format!("/v3/{path}")).body(Body::from(request.to_string().into_bytes()));
-        let request = request.map_err(|_| EtcdError::Config("URL"))?;
-        timeout(limit, self.http.send(request)).await.map_err(unreachable)?.map_err(unreachable)
-    }
-}
-
-/// Decodes the next line of a snapshot stream. `pending` holds the bytes that were read ahead.
-async fn next_chunk(body: &mut Body, pending: &mut Vec<u8>) -> Result<Option<Vec<u8>>, EtcdError> {
-    loop {
-        if let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
-            let message: Value = serde_json::from_slice(pending.drain(..=end).as_slice())?;
-            let blob = message["result"]["blob"].as_str().and_then(|blob| STANDARD.decode(blob).ok());
-            return blob.map(Some).ok_or_else(|| refused(&message["error"]));
-        }
-        match timeout(STREAM_TIMEOUT, body.frame()).await.map_err(unreachable)? {
-            Some(frame) if pending.len() <= MAX_MESSAGE_BYTES => {
-                pending.extend_from_slice(&frame.map_err(unreachable)?.into_data().unwrap_or_default());
-            }
-            None if pending.is_empty() => return Ok(None),
-            _ => return Err(refused(&serde_json::from_slice(pending)?)),
+    async fn connection(&self) -> Result<Connection, EtcdError> {
+        let idle = self.idle.lock().await.take();
+        match idle.filter(|connection| !connection.is_closed()) {
+            Some(connection) => Ok(connection),
+            None => Connection::open(Target::clone(&self.target)).await.map_err(unreachable),
         }
     }
 }
@@ -327,8 +329,12 @@ pub(crate) fn unreachable(error: impl std::error::Error + 'static) -> EtcdError 
     EtcdError::Unreachable(error_chain(&error))
 }
 
-fn refused(status: &Value) -> EtcdError {
-    EtcdError::Refused(status["message"].as_str().unwrap_or("no reason given").to_owned())
+/// Only a status that reports a broken connection has a source.
+fn failed(status: Status) -> EtcdError {
+    match std::error::Error::source(&status) {
+        Some(cause) => EtcdError::Unreachable(error_chain(cause)),
+        None => EtcdError::Refused(status.message().to_owned()),
+    }
 }
 
 /// Decodes a 64-bit integer, which protobuf's JSON mapping writes as a string.

@@ -14,7 +14,6 @@ mod maintenance;
 mod mirror;
 mod options;
 mod presence;
-mod proto;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +21,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use allotment_etcd::proto;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex, mpsc};

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{self, Limits, RequestHandler};
+use allotment_http::Client;
 use anyhow::{Result, bail};
-use http::{Method, Request, Response, StatusCode, Uri};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use tokio_util::sync::CancellationToken;
 
@@ -27,6 +28,7 @@ const GRANTED: &str = "granted";
 const TAKEN: &str = "taken";
 /// A local process responds at once, but a test machine may be overloaded.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_RESPONSE_BYTES: usize = 1024;
 
 /// Runs the stand-in until it receives a stop signal.
 pub(in crate::commands) async fn run(arguments: EtcdStandIn) -> Outcome {
@@ -54,14 +56,14 @@ pub(in crate::commands) async fn run(arguments: EtcdStandIn) -> Outcome {
 /// Claims the stand-in at `url`, which permits an in-memory store. Returns `false` for anything else, such as a real etcd.
 pub(super) async fn claim(url: &str) -> Result<bool> {
     let Some(address) = loopback_address(url) else { return Ok(false) };
-    let post = move || {
-        let config = ureq::Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
-        let agent = config.timeout_global(Some(CLAIM_TIMEOUT)).build().new_agent();
-        agent.post(format!("http://{address}{CLAIM_PATH}")).send_empty()?.body_mut().read_to_string()
+    let post = async {
+        let (client, url) = (Client::insecure(), format!("http://{address}{CLAIM_PATH}"));
+        let response = client.send(Method::POST, &url, HeaderMap::new()).await.ok()?;
+        String::from_utf8(response.into_body().bytes(MAX_RESPONSE_BYTES).await.ok()?).ok()
     };
-    match tokio::task::spawn_blocking(post).await?.as_deref() {
-        Ok(GRANTED) => Ok(true),
-        Ok(TAKEN) => bail!(
+    match tokio::time::timeout(CLAIM_TIMEOUT, post).await.ok().flatten().as_deref() {
+        Some(GRANTED) => Ok(true),
+        Some(TAKEN) => bail!(
             "--etcd-servers: another API server has used the stand-in at {address} and kept its objects in memory; \
              restart both programs, or use a real kube-apiserver and etcd for this test"
         ),

@@ -4,8 +4,9 @@ use std::future::pending;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use allotment_http::Client;
+use http::{HeaderMap, HeaderName, Method};
 use k8s_openapi::api::core::v1;
-use kube::client::Body;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
@@ -75,28 +76,19 @@ impl Probe {
     fn failure_threshold(&self) -> u32 {
         or_default(self.spec.failure_threshold, 3)
     }
-
-    fn client(&self) -> Option<kube::Client> {
-        let scheme = if self.spec.http_get.as_ref()?.scheme.as_deref() == Some("HTTPS") { "https" } else { "http" };
-        let mut config = kube::Config::new(format!("{scheme}://127.0.0.1:{}", self.port).parse().ok()?);
-        // Like the kubelet, a probe sends no client certificate and does not verify the server.
-        config.accept_invalid_certs = true;
-        config.root_cert = Some(Vec::new());
-        config.default_retry = false;
-        config.try_into().ok()
-    }
 }
 
-/// A probe with its connection.
+/// A probe with its client.
 struct Prober<'a> {
     probe: &'a Probe,
-    client: Option<kube::Client>,
+    client: Client,
 }
 
 impl<'a> Prober<'a> {
     async fn start(probe: &'a Probe) -> Self {
         sleep(seconds(probe.spec.initial_delay_seconds, 0)).await;
-        Prober { probe, client: probe.client() }
+        // Like the kubelet, a probe sends no client certificate and does not verify the server.
+        Prober { probe, client: Client::insecure() }
     }
 
     /// Waits for a success. The interval grows with the wait, so that polling adds about 1 % to the start-up time.
@@ -124,13 +116,15 @@ impl<'a> Prober<'a> {
         let Some(get) = &self.probe.spec.http_get else {
             return Some(TcpStream::connect((Ipv4Addr::LOCALHOST, self.probe.port)).await.is_ok());
         };
-        let mut request = http::Request::get(format!("/{}", get.path.as_deref().unwrap_or("").trim_start_matches('/')));
+        let scheme = if get.scheme.as_deref() == Some("HTTPS") { "https" } else { "http" };
+        let path = get.path.as_deref().unwrap_or("").trim_start_matches('/');
+        let mut headers = HeaderMap::new();
         for header in get.http_headers.iter().flatten() {
-            request = request.header(&header.name, &header.value);
+            headers.append(HeaderName::try_from(&header.name).ok()?, header.value.parse().ok()?);
         }
-        let (head, body) = self.client.as_ref()?.send(request.body(Body::empty()).ok()?).await.ok()?.into_parts();
-        // The connection is reused only after its body has been read.
-        body.collect_bytes().await.ok()?;
+        let url = format!("{scheme}://127.0.0.1:{}/{path}", self.probe.port);
+        let (head, mut body) = self.client.send(Method::GET, &url, headers).await.ok()?.into_parts();
+        while body.chunk().await.ok()?.is_some() {}
         Some((200..400).contains(&head.status.as_u16()))
     }
 }

@@ -4,15 +4,17 @@ use std::fs;
 use std::net::TcpListener;
 
 use allotment_testkit::registry::{PASSWORD, Registry, USER};
+use anyhow::{Context as _, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use http::HeaderValue;
-use oci_client::client::{ClientConfig, ClientProtocol};
-use oci_client::manifest::{OCI_IMAGE_INDEX_MEDIA_TYPE, OCI_IMAGE_MEDIA_TYPE};
-use oci_client::secrets::RegistryAuth;
-use oci_client::{Client, Reference};
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
+use http::{Method, Request};
+use http_body_util::Full;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
 use serde_json::json;
 
-use super::image::{Image, sha256};
+use super::image::{Image, OCI_IMAGE_INDEX_MEDIA_TYPE, OCI_IMAGE_MEDIA_TYPE, sha256};
 use super::{Workspace, column};
 use crate::harness::embedded_only;
 
@@ -36,17 +38,23 @@ async fn pulls_with_credentials_and_verifies_digests() {
 
 /// Pushes the manifest as `team/release:single`, and an index that contains it as `team/release:v1`.
 async fn push(address: &str, image: &Image) -> anyhow::Result<()> {
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let client = Client::try_from(ClientConfig { protocol: ClientProtocol::Http, ..ClientConfig::default() })?;
-    client.store_auth_if_needed(address, &RegistryAuth::Basic(USER.into(), PASSWORD.into())).await;
-    let reference = |tag: &str| Reference::with_tag(address.into(), "team/release".into(), tag.into());
+    let client = Client::builder(TokioExecutor::new()).build_http();
+    let send = async |method: Method, url: String, media_type: &str, body: &[u8]| {
+        let request = Request::builder().method(method).uri(&url).header(CONTENT_TYPE, media_type);
+        let request = request.header(AUTHORIZATION, allotment_http::basic_auth(USER, PASSWORD));
+        let response = client.request(request.body(Full::new(Bytes::copy_from_slice(body)))?).await?;
+        ensure!(response.status().is_success(), "{url} responded with {}", response.status());
+        Ok(response.headers().get(LOCATION).context("no Location header")?.to_str()?.to_owned())
+    };
+    let (repository, binary) = (format!("http://{address}/v2/team/release"), "application/octet-stream");
     for blob in &image.blobs {
-        client.push_blob(&reference("v1"), blob.clone(), &format!("sha256:{}", sha256(blob))).await?;
+        let upload = send(Method::POST, format!("{repository}/blobs/uploads/"), binary, &[]).await?;
+        send(Method::PUT, format!("{upload}&digest=sha256:{}", sha256(blob)), binary, blob).await?;
     }
     for (tag, body, media_type) in
         [("single", &image.manifest, OCI_IMAGE_MEDIA_TYPE), ("v1", &image.index, OCI_IMAGE_INDEX_MEDIA_TYPE)]
     {
-        client.push_manifest_raw(&reference(tag), body.clone(), HeaderValue::from_static(media_type)).await?;
+        send(Method::PUT, format!("{repository}/manifests/{tag}"), media_type, body).await?;
     }
     Ok(())
 }

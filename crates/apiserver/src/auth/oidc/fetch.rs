@@ -1,18 +1,12 @@
 //! Fetches the issuer's discovery document and key set over HTTPS.
 
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_http::Client;
 use allotment_machinery::json::{self, Value};
-use bytes::Bytes;
-use http::{Request, Uri, header};
-use http_body_util::{BodyExt as _, Empty, Limited};
-use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
-use rustls_pki_types::ServerName;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use http::header::ACCEPT;
+use http::{HeaderMap, HeaderValue, Method};
 
 use super::{OidcConfig, OidcConfigError};
 use crate::webhook;
@@ -21,7 +15,6 @@ use crate::webhook;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a document. Real ones have a few kilobytes.
 const MAX_DOCUMENT_BYTES: usize = 1 << 20;
-const HTTPS_PORT: u16 = 443;
 
 type Cause = Box<dyn Error + Send + Sync>;
 
@@ -40,7 +33,7 @@ pub(super) enum FetchError {
 #[derive(Debug)]
 pub(super) struct IssuerClient {
     issuer_url: String,
-    tls: Arc<ClientConfig>,
+    http: Client,
 }
 
 impl IssuerClient {
@@ -52,7 +45,7 @@ impl IssuerClient {
             None => (webhook::client_config(&[]).ok(), "is required, because this host has no root certificates"),
         };
         let tls = tls.ok_or_else(|| OidcConfigError { flag: "ca-file", cause: cause.to_owned() })?;
-        Ok(IssuerClient { issuer_url: config.issuer_url.clone(), tls })
+        Ok(IssuerClient { issuer_url: config.issuer_url.clone(), http: Client::direct(tls) })
     }
 
     /// Returns the JSON Web Key Set. Discovery runs every time, so the issuer can move its keys.
@@ -74,29 +67,12 @@ impl IssuerClient {
     }
 
     async fn exchange(&self, url: &str) -> Result<Value, Cause> {
-        let uri: Uri = url.parse()?;
-        let host = webhook::host(&uri);
-        let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(HTTPS_PORT))).await?;
-        let name = ServerName::try_from(host.to_owned())?;
-        let stream = TlsConnector::from(Arc::clone(&self.tls)).connect(name, stream).await?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let request = Request::get(uri.path_and_query().map_or("/", |target| target.as_str()))
-            .header(header::HOST, uri.authority().map_or("", |authority| authority.as_str()))
-            .header(header::USER_AGENT, "allot")
-            .header(header::ACCEPT, "application/json, application/jwk-set+json")
-            .body(Empty::<Bytes>::new())?;
-        let document = async {
-            let response = sender.send_request(request).await?;
-            if !response.status().is_success() {
-                return Err(Cause::from(format!("the issuer responded with {}", response.status())));
-            }
-            let body = Limited::new(response.into_body(), MAX_DOCUMENT_BYTES).collect().await?.to_bytes();
-            json::parse(&body).map_err(|_| Cause::from("the response is not JSON"))
-        };
-        tokio::select! {
-            biased;
-            document = document => document,
-            Err(error) = connection => Err(error.into()),
+        let accept = HeaderValue::from_static("application/json, application/jwk-set+json");
+        let response = self.http.send(Method::GET, url, HeaderMap::from_iter([(ACCEPT, accept)])).await?;
+        if !response.status().is_success() {
+            return Err(format!("the issuer responded with {}", response.status()).into());
         }
+        let body = response.into_body().bytes(MAX_DOCUMENT_BYTES).await?;
+        json::parse(&body).map_err(|_| "the response is not JSON".into())
     }
 }

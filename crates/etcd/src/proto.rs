@@ -6,21 +6,28 @@ use bytes::Bytes;
 use prost::Message;
 
 /// A request that has a single response.
-pub(super) trait Unary: Message + Send + Sync + 'static {
+pub trait Unary: Message + Send + Sync + 'static {
     const PATH: &'static str;
     type Response: Message + Default + Send + Sync + 'static;
 }
 
-macro_rules! unary {
-    ($($path:literal: $request:ty => $response:ty,)*) => {$(
-        impl Unary for $request {
+/// A request that starts or continues a stream of responses.
+pub trait Streamed: Message + 'static {
+    const PATH: &'static str;
+    type Response: Message + Default;
+}
+
+macro_rules! methods {
+    ($kind:ident: $($path:literal: $request:ty => $response:ty,)*) => {$(
+        impl $kind for $request {
             const PATH: &'static str = $path;
             type Response = $response;
         }
     )*};
 }
+pub(crate) use methods;
 
-unary! {
+methods! { Unary:
     "/etcdserverpb.KV/Range": RangeRequest => RangeResponse,
     "/etcdserverpb.KV/Txn": TxnRequest => TxnResponse,
     "/etcdserverpb.KV/Compact": CompactionRequest => (),
@@ -31,66 +38,68 @@ unary! {
     "/etcdserverpb.Maintenance/Status": StatusRequest => StatusResponse,
 }
 
-pub(super) const WATCH_PATH: &str = "/etcdserverpb.Watch/Watch";
+methods! { Streamed:
+    "/etcdserverpb.Watch/Watch": WatchRequest => WatchResponse,
+}
 
 #[derive(Clone, Copy, Message)]
-pub(super) struct ResponseHeader {
+pub struct ResponseHeader {
     #[prost(int64, tag = "3")]
-    pub(super) revision: i64,
+    pub revision: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct KeyValue {
+pub struct KeyValue {
     #[prost(bytes = "bytes", tag = "1")]
-    pub(super) key: Bytes,
+    pub key: Bytes,
     #[prost(int64, tag = "2")]
-    pub(super) create_revision: i64,
+    pub create_revision: i64,
     #[prost(int64, tag = "3")]
-    pub(super) mod_revision: i64,
+    pub mod_revision: i64,
     #[prost(bytes = "bytes", tag = "5")]
-    pub(super) value: Bytes,
+    pub value: Bytes,
     #[prost(int64, tag = "6")]
-    pub(super) lease: i64,
+    pub lease: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct RangeRequest {
+pub struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
-    pub(super) key: Bytes,
+    pub key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
-    pub(super) range_end: Bytes,
+    pub range_end: Bytes,
     #[prost(int64, tag = "3")]
-    pub(super) limit: i64,
+    pub limit: i64,
     #[prost(int64, tag = "4")]
-    pub(super) revision: i64,
+    pub revision: i64,
     #[prost(bool, tag = "9")]
-    pub(super) count_only: bool,
+    pub count_only: bool,
 }
 
 impl RangeRequest {
-    pub(super) fn get(key: Bytes) -> Self {
+    pub fn get(key: Bytes) -> Self {
         RangeRequest { key, ..RangeRequest::default() }
     }
 
-    pub(super) fn count(key: Bytes) -> Self {
+    pub fn count(key: Bytes) -> Self {
         RangeRequest { key, count_only: true, ..RangeRequest::default() }
     }
 }
 
 #[derive(Clone, Message)]
-pub(super) struct RangeResponse {
+pub struct RangeResponse {
     #[prost(message, required, tag = "1")]
-    pub(super) header: ResponseHeader,
+    pub header: ResponseHeader,
     #[prost(message, repeated, tag = "2")]
-    pub(super) kvs: Vec<KeyValue>,
+    pub kvs: Vec<KeyValue>,
     #[prost(bool, tag = "3")]
-    pub(super) more: bool,
+    pub more: bool,
     #[prost(int64, tag = "4")]
-    pub(super) count: i64,
+    pub count: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct PutRequest {
+pub struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
@@ -100,7 +109,7 @@ pub(super) struct PutRequest {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct DeleteRangeRequest {
+pub struct DeleteRangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
@@ -108,7 +117,7 @@ pub(super) struct DeleteRangeRequest {
 }
 
 #[derive(Clone, Message)]
-pub(super) struct RequestOp {
+pub struct RequestOp {
     #[prost(message, optional, tag = "1")]
     range: Option<RangeRequest>,
     #[prost(message, optional, tag = "2")]
@@ -118,35 +127,35 @@ pub(super) struct RequestOp {
 }
 
 impl RequestOp {
-    pub(super) fn count(key: Bytes) -> Self {
+    pub fn count(key: Bytes) -> Self {
         RequestOp { range: Some(RangeRequest::count(key)), ..RequestOp::default() }
     }
 
-    pub(super) fn put(key: Bytes, value: impl Into<Bytes>) -> Self {
+    pub fn put(key: Bytes, value: impl Into<Bytes>) -> Self {
         RequestOp::put_leased(key, value, 0)
     }
 
-    pub(super) fn put_leased(key: Bytes, value: impl Into<Bytes>, lease: i64) -> Self {
+    pub fn put_leased(key: Bytes, value: impl Into<Bytes>, lease: i64) -> Self {
         RequestOp { put: Some(PutRequest { key, value: value.into(), lease }), ..RequestOp::default() }
     }
 
-    pub(super) fn delete(key: Bytes) -> Self {
+    pub fn delete(key: Bytes) -> Self {
         RequestOp::delete_range(key, Bytes::new())
     }
 
-    pub(super) fn delete_range(key: Bytes, range_end: Bytes) -> Self {
+    pub fn delete_range(key: Bytes, range_end: Bytes) -> Self {
         RequestOp { delete_range: Some(DeleteRangeRequest { key, range_end }), ..RequestOp::default() }
     }
 }
 
 #[derive(Clone, Message)]
-pub(super) struct ResponseOp {
+pub struct ResponseOp {
     #[prost(message, optional, tag = "1")]
-    pub(super) range: Option<RangeResponse>,
+    pub range: Option<RangeResponse>,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct Compare {
+pub struct Compare {
     #[prost(int32, tag = "1")]
     result: i32,
     #[prost(int32, tag = "2")]
@@ -164,137 +173,145 @@ impl Compare {
     const TARGET_MOD: i32 = 2;
     const TARGET_VALUE: i32 = 3;
 
-    pub(super) fn modified_at(key: Bytes, revision: i64) -> Self {
+    pub fn modified_at(key: Bytes, revision: i64) -> Self {
         Compare { target: Self::TARGET_MOD, key, mod_revision: Some(revision), ..Compare::default() }
     }
 
-    pub(super) fn absent(key: Bytes) -> Self {
+    pub fn absent(key: Bytes) -> Self {
         Compare::modified_at(key, 0)
     }
 
-    pub(super) fn exists(key: Bytes) -> Self {
+    pub fn exists(key: Bytes) -> Self {
         Compare { result: Self::RESULT_GREATER, ..Compare::absent(key) }
     }
 
-    pub(super) fn has_value(key: Bytes, value: Bytes) -> Self {
+    pub fn has_value(key: Bytes, value: Bytes) -> Self {
         Compare { target: Self::TARGET_VALUE, key, value: Some(value), ..Compare::default() }
     }
 }
 
 #[derive(Clone, Message)]
-pub(super) struct TxnRequest {
+pub struct TxnRequest {
     #[prost(message, repeated, tag = "1")]
-    pub(super) compare: Vec<Compare>,
+    pub compare: Vec<Compare>,
     #[prost(message, repeated, tag = "2")]
-    pub(super) success: Vec<RequestOp>,
+    pub success: Vec<RequestOp>,
     #[prost(message, repeated, tag = "3")]
-    pub(super) failure: Vec<RequestOp>,
+    pub failure: Vec<RequestOp>,
 }
 
 impl TxnRequest {
-    pub(super) fn new(compare: Vec<Compare>, success: Vec<RequestOp>) -> Self {
+    pub fn new(compare: Vec<Compare>, success: Vec<RequestOp>) -> Self {
         TxnRequest { compare, success, failure: Vec::new() }
     }
 }
 
 #[derive(Clone, Message)]
-pub(super) struct TxnResponse {
+pub struct TxnResponse {
     #[prost(message, required, tag = "1")]
-    pub(super) header: ResponseHeader,
+    pub header: ResponseHeader,
     #[prost(bool, tag = "2")]
-    pub(super) succeeded: bool,
+    pub succeeded: bool,
     #[prost(message, repeated, tag = "3")]
-    pub(super) responses: Vec<ResponseOp>,
+    pub responses: Vec<ResponseOp>,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct CompactionRequest {
+pub struct CompactionRequest {
     #[prost(int64, tag = "1")]
-    pub(super) revision: i64,
+    pub revision: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct WatchRequest {
+pub struct WatchRequest {
     #[prost(message, optional, tag = "1")]
-    pub(super) create: Option<WatchCreateRequest>,
+    pub create: Option<WatchCreateRequest>,
     #[prost(message, optional, tag = "3")]
-    pub(super) progress: Option<WatchProgressRequest>,
+    pub progress: Option<WatchProgressRequest>,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct WatchCreateRequest {
+pub struct WatchCreateRequest {
     #[prost(bytes = "bytes", tag = "1")]
-    pub(super) key: Bytes,
+    pub key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
-    pub(super) range_end: Bytes,
+    pub range_end: Bytes,
     #[prost(int64, tag = "3")]
-    pub(super) start_revision: i64,
+    pub start_revision: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct WatchProgressRequest {}
+pub struct WatchProgressRequest {}
 
 #[derive(Clone, Message)]
-pub(super) struct WatchResponse {
+pub struct WatchResponse {
     #[prost(message, required, tag = "1")]
-    pub(super) header: ResponseHeader,
+    pub header: ResponseHeader,
     #[prost(bool, tag = "3")]
-    pub(super) created: bool,
+    pub created: bool,
     #[prost(bool, tag = "4")]
-    pub(super) canceled: bool,
+    pub canceled: bool,
     #[prost(int64, tag = "5")]
-    pub(super) compact_revision: i64,
+    pub compact_revision: i64,
     #[prost(string, tag = "6")]
-    pub(super) cancel_reason: String,
+    pub cancel_reason: String,
     #[prost(message, repeated, tag = "11")]
-    pub(super) events: Vec<WatchEvent>,
+    pub events: Vec<WatchEvent>,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct WatchEvent {
+pub struct WatchEvent {
     /// An enum in etcd, where `PUT` is 0 and `DELETE` is 1.
     #[prost(bool, tag = "1")]
-    pub(super) deleted: bool,
+    pub deleted: bool,
     #[prost(message, required, tag = "2")]
-    pub(super) kv: KeyValue,
+    pub kv: KeyValue,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct LeaseGrantRequest {
+pub struct LeaseGrantRequest {
     #[prost(int64, tag = "1")]
-    pub(super) ttl: i64,
+    pub ttl: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct LeaseRevokeRequest {
+pub struct LeaseRevokeRequest {
     #[prost(int64, tag = "1")]
-    pub(super) id: i64,
+    pub id: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct LeaseKeepAliveRequest {
+pub struct LeaseKeepAliveRequest {
     #[prost(int64, tag = "1")]
-    pub(super) id: i64,
+    pub id: i64,
 }
 
 /// The response to granting or renewing a lease.
 #[derive(Clone, Message)]
-pub(super) struct LeaseResponse {
+pub struct LeaseResponse {
     #[prost(int64, tag = "2")]
-    pub(super) id: i64,
+    pub id: i64,
     /// Zero if the lease has expired.
     #[prost(int64, tag = "3")]
-    pub(super) ttl: i64,
+    pub ttl: i64,
 }
 
 #[derive(Clone, Message)]
-pub(super) struct StatusRequest {}
+pub struct StatusRequest {}
 
 #[derive(Clone, Message)]
-pub(super) struct StatusResponse {
+pub struct StatusResponse {
+    #[prost(message, required, tag = "1")]
+    pub header: ResponseHeader,
     #[prost(string, tag = "2")]
-    pub(super) version: String,
+    pub version: String,
+    #[prost(int64, tag = "3")]
+    pub db_size: i64,
+    #[prost(uint64, tag = "4")]
+    pub leader: u64,
     /// Includes the active alarms.
     #[prost(string, repeated, tag = "8")]
-    pub(super) errors: Vec<String>,
+    pub errors: Vec<String>,
+    #[prost(int64, tag = "9")]
+    pub db_size_in_use: i64,
 }

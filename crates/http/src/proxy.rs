@@ -6,41 +6,57 @@ use http::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use ipnet::IpNet;
 
-use super::config::is_https;
-use super::error::{ConfigError, invalid};
+use crate::Error;
+use crate::url::{is_https, port};
 
 /// An HTTP, HTTPS or SOCKS5 proxy, with its credentials.
 #[derive(Clone)]
-pub(super) struct Proxy(pub(super) Intercept);
+pub struct Proxy(pub(crate) Intercept);
 
 impl Proxy {
     /// Parses a proxy's URL. The scheme defaults to `http`.
-    pub(super) fn parse(url: &str) -> Option<Self> {
+    pub fn parse(url: &str) -> Option<Self> {
         // A matcher without exceptions returns its proxy for any URL.
         let proxy = Matcher::builder().all(url.trim()).build().intercept(&Uri::from_static("https://any"))?;
         matches!(proxy.uri().scheme_str(), Some("http" | "https" | "socks5" | "socks5h")).then_some(Proxy(proxy))
     }
 
     /// Returns the proxy that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` select for a server.
-    pub(super) fn from_environment(server: &Uri) -> Result<Option<Self>, ConfigError> {
-        let variable = |name: &str| {
-            let values = [name.to_owned(), name.to_lowercase()].map(std::env::var);
-            values.into_iter().flatten().find(|value| !value.is_empty())
-        };
-        let name = if is_https(server) { "HTTPS_PROXY" } else { "HTTP_PROXY" };
-        let url = variable(name).filter(|_| !is_exempt(server, &variable("NO_PROXY").unwrap_or_default()));
-        let malformed = || invalid(format!("needs the proxy in {name}, which is not an http, https or socks5 URL"));
-        url.map(|url| Proxy::parse(&url).ok_or_else(malformed)).transpose()
+    pub fn from_environment(server: &Uri) -> Result<Option<Self>, Error> {
+        Proxy::select(server, None, &|name| std::env::var(name).ok())
     }
 
-    pub(super) fn is_socks(&self) -> bool {
+    /// Selects a proxy like [`Proxy::from_environment`], but falls back to `ALL_PROXY`, as curl does.
+    pub(crate) fn for_download(server: &Uri) -> Result<Option<Self>, Error> {
+        Proxy::select(server, Some("ALL_PROXY"), &|name| std::env::var(name).ok())
+    }
+
+    fn select(
+        server: &Uri,
+        fallback: Option<&'static str>,
+        lookup: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Option<Self>, Error> {
+        let variable = |name: &str| {
+            [name.to_owned(), name.to_lowercase()]
+                .iter()
+                .filter_map(|name| lookup(name))
+                .find(|value| !value.is_empty())
+        };
+        if is_exempt(server, &variable("NO_PROXY").unwrap_or_default()) {
+            return Ok(None);
+        }
+        let mut names = std::iter::once(if is_https(server) { "HTTPS_PROXY" } else { "HTTP_PROXY" }).chain(fallback);
+        names.find_map(|name| Some(Proxy::parse(&variable(name)?).ok_or(Error::ProxyVariable(name)))).transpose()
+    }
+
+    /// Returns the proxy's URL without its credentials.
+    pub fn url(&self) -> &Uri {
+        self.0.uri()
+    }
+
+    pub(crate) fn is_socks(&self) -> bool {
         self.0.uri().scheme_str().is_some_and(|scheme| scheme.starts_with("socks"))
     }
-}
-
-/// Returns the URL's port, or the default of its scheme.
-pub(super) fn port(url: &Uri) -> u16 {
-    url.port_u16().unwrap_or(if is_https(url) { 443 } else { 80 })
 }
 
 /// Returns whether the server is on this machine or matches an entry of `no_proxy`.
@@ -77,6 +93,22 @@ fn matches_domain(host: &str, pattern: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn selects_the_variable_by_scheme() {
+        let all = [("https_proxy", "secure"), ("HTTP_PROXY", "plain"), ("ALL_PROXY", "all"), ("no_proxy", "direct")];
+        let select = |server, fallback, variables: &[(&str, &str)]| {
+            let lookup = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, url)| (*url).to_owned());
+            let proxy = Proxy::select(&Uri::from_static(server), fallback, &lookup).map_err(|error| error.to_string());
+            proxy.map(|proxy| proxy.map(|proxy| proxy.url().host().unwrap().to_owned()).unwrap_or_default())
+        };
+        assert_eq!(select("https://a", Some("ALL_PROXY"), &all).unwrap(), "secure");
+        assert_eq!(select("http://a", Some("ALL_PROXY"), &all).unwrap(), "plain");
+        assert_eq!(select("https://a", Some("ALL_PROXY"), &all[1..]).unwrap(), "all");
+        assert_eq!(select("https://a", None, &all[1..]).unwrap(), "");
+        assert_eq!(select("https://direct", Some("ALL_PROXY"), &all).unwrap(), "");
+        assert!(select("http://a", None, &[("HTTP_PROXY", "ftp://a")]).unwrap_err().starts_with("HTTP_PROXY is not"));
+    }
 
     #[test]
     fn matches_no_proxy_against_the_server() {

@@ -1,0 +1,9 @@
+//! Internal to Allotment, with no stable API. A gRPC client for one etcd member, which the store and the control plane
+//! runtimes share (ADR 53).
+
+pub mod admin;
+mod connection;
+pub mod proto;
+
+pub use connection::{ConnectError, Connection, Leader, Responses, Target, host_and_port};
+pub use tonic::{Code, Status};
