@@ -34,7 +34,7 @@ const FORBIDDEN: &[(&str, &str)] = &[
 ];
 
 /// The only file that may name the directory of the optional test data.
-const TEST_DATA_EXCEPTION: (&str, &str) = ("crates/testkit/src/shared_data.rs", "../shared");
+const TEST_DATA_EXCEPTION: (&str, &str) = ("crates/skip/src/shared_data.rs", "../shared");
 
 /// Fails with one line per violation.
 pub(crate) fn check() -> Result<()> {

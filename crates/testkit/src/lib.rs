@@ -24,7 +24,6 @@ mod rng;
 pub mod run;
 pub mod scenario;
 pub mod sequence;
-pub mod shared_data;
 pub mod shrink;
 pub mod target;
 

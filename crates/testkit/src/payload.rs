@@ -56,7 +56,7 @@ pub fn generate(directory: &Path, version: &str, documents: usize) -> Result<u64
 
 /// Returns an excerpt of OpenShift's payload, which is not in this repository. Reports a skip if it is unavailable.
 pub fn seven_operators() -> Option<PathBuf> {
-    crate::shared_data::find("payloads/seven-operators")
+    allotment_skip::shared_data::find("payloads/seven-operators")
 }
 
 fn object(component: &str, position: usize, version: &str) -> Value {

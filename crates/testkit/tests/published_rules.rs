@@ -7,7 +7,7 @@ use allotment_cel::{Budget, check_rules};
 use allotment_machinery::json::Value;
 use allotment_machinery::schema::parse_structural;
 use allotment_machinery::{field, yaml};
-use allotment_testkit::shared_data;
+use allotment_skip::shared_data;
 
 const KEYWORD: &str = "x-kubernetes-validations";
 

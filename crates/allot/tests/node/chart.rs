@@ -1,6 +1,6 @@
 //! The life of a Helm release. The harness checks the first installation, and each test leaves a release behind.
 
-use crate::harness::{IMAGE, Kubectl, ctr, report_skip};
+use crate::harness::{IMAGE, Kubectl, ctr};
 use crate::helm;
 
 const REQUEST: &str = include_str!("../../../../examples/request.yaml");
@@ -114,7 +114,7 @@ fn release_adopts_the_current_manifests() {
 /// Replaces the release with the manifests in `dir`, grants a cluster, and upgrades to the chart as the manual says.
 fn adopt(system: &Kubectl, dir: &str, namespace: &'static str) {
     if helm::is_on_etcd() {
-        return report_skip("the manifests use a volume");
+        return allotment_skip::skip("the manifests use a volume");
     }
     helm::uninstall(system);
     // Make the kept volume look as if the manifests had created it.

@@ -9,7 +9,7 @@ use allotment_api::controlplanes::names::API_VERSION;
 use allotment_core::controlplanes::Channels;
 use serde_json::{Value, json};
 
-use crate::harness::{Kubectl, allot, import_image, import_image_with, report_skip};
+use crate::harness::{Kubectl, allot, import_image, import_image_with};
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const KUBECONFIG: &str = "get secret c-kubeconfig -o go-template={{.data.value|base64decode}}";
@@ -33,15 +33,6 @@ pub(crate) fn import_images() {
         std::os::unix::fs::symlink(assets.join("debian/bin/busybox"), node.join("sh")).expect("a link");
         import_image("registry.k8s.io/build-image/debian-base:bookworm-v1.0.6", &node.join("sh"));
     });
-}
-
-/// Works like [`Kubectl::node`] for a test that takes minutes.
-pub(crate) fn soak_node(namespace: &'static str) -> Option<Kubectl> {
-    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
-        report_skip("it takes minutes; set ALLOTMENT_SOAK");
-        return None;
-    }
-    Kubectl::node(namespace)
 }
 
 /// Creates control plane `c` in a new namespace, exposed on a node port, and connects to it.
@@ -140,9 +131,9 @@ fn scales_and_heals_but_never_starts_empty() {
 }
 
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): takes minutes"]
 fn data_survives_five_members_sleep_and_rotation() {
-    let Some(host) = soak_node("soak") else { return };
+    let Some(host) = Kubectl::node("soak") else { return };
     let guest = create(&host, 3, 30002);
     with_writes(&guest, || {
         scale_etcd(&host, 5);
@@ -160,9 +151,9 @@ fn data_survives_five_members_sleep_and_rotation() {
 }
 
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): takes minutes"]
 fn requested_cluster_keeps_its_access_through_rotations() {
-    let Some((team, planes)) = soak_node("team-a").zip(soak_node("allot-planes")) else { return };
+    let Some((team, planes)) = Kubectl::node("team-a").zip(Kubectl::node("allot-planes")) else { return };
     import_images();
     let create = "create cluster real --trait infrastructure/vendor/nested --timeout=5m --static --write-kubeconfig -";
     let guest = Kubectl::connect(&team.allot(create));

@@ -28,7 +28,7 @@ impl Kubectl {
     pub(crate) fn node(namespace: &'static str) -> Option<Self> {
         static DEPLOYED: Once = Once::new();
         if std::env::var_os("ALLOTMENT_NODE").is_none() {
-            report_skip("it runs only under `cargo xtask node --test`");
+            allotment_skip::skip("it runs only under `cargo xtask node --test`");
             return None;
         }
         DEPLOYED.call_once(deploy_controllers);
@@ -110,11 +110,6 @@ pub(crate) fn ctr(arguments: &[&str]) {
 /// Runs `allot` with space-separated arguments.
 pub(crate) fn allot(arguments: &str) -> String {
     output(Command::new(ALLOT).args(arguments.split(' ')), "").expect(arguments)
-}
-
-/// Reports a skipped test. Writes to stderr directly, because the test runner hides `eprintln!` for passing tests.
-pub(crate) fn report_skip(reason: &str) {
-    let _ = writeln!(std::io::stderr(), "skipping {}: {reason}", std::thread::current().name().unwrap_or("test"));
 }
 
 /// Follows the documented installation without retries: Ready must mean usable.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::control_planes::import_images;
-use crate::harness::{Kubectl, report_skip};
+use crate::harness::Kubectl;
 
 const STATE: &str = "get shoot pods -o jsonpath={.status.seedName}:{.status.lastOperation.state}";
 const ADMIN_KUBECONFIG: &str = "/apis/core.gardener.cloud/v1beta1/namespaces/default/shoots/pods/adminkubeconfig";
@@ -60,6 +60,7 @@ fn shoot_runs_in_pods_on_its_seed() {
     create_shoot(&garden, &node);
     connect(&garden, Some(&node)).wait_for("create configmap kept -o name", "configmap/kept");
 
+    // The two migrations take minutes.
     if std::env::var_os("ALLOTMENT_SOAK").is_some() {
         garden.run(r#"patch seed vault --type=merge -p {"spec":{"settings":{"controlPlaneRuntime":"process"}}}"#);
         garden.wait_for("get seed vault -o jsonpath={.status.controlPlaneRuntime}", "process");
@@ -67,8 +68,6 @@ fn shoot_runs_in_pods_on_its_seed() {
         connect(&garden, None).run("annotate configmap kept via=vault");
         platform.migrate(&garden, "node");
         connect(&garden, Some(&node)).wait_for("get configmap kept -o jsonpath={..annotations.via}", "vault");
-    } else {
-        report_skip("its two migrations take minutes; set ALLOTMENT_SOAK");
     }
 
     garden.run("delete shoot pods --wait=false");

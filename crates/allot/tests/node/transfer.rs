@@ -8,7 +8,7 @@ use allotment_controllers::controlplanes::transfer::{Location, Migration, Migrat
 use allotment_controllers::framework::{Env, ObjectKey};
 use allotment_machinery::env::{Clock, Entropy};
 
-use crate::control_planes::{KUBECONFIG, delete, import_images, scale_etcd, soak_node, wait_for_etcd};
+use crate::control_planes::{KUBECONFIG, delete, import_images, scale_etcd, wait_for_etcd};
 use crate::harness::Kubectl;
 
 const EXAMPLE: &str = include_str!("../../../../examples/control-planes/demo.yaml");
@@ -29,9 +29,9 @@ impl Entropy for System {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): takes minutes"]
 async fn data_and_credentials_survive_migration_and_restores() {
-    let Some((source, target)) = soak_node("source").zip(soak_node("target")) else { return };
+    let Some((source, target)) = Kubectl::node("source").zip(Kubectl::node("target")) else { return };
     import_images();
     source.run("create namespace source");
     target.run("create namespace target");

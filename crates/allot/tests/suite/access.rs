@@ -185,6 +185,7 @@ async fn access_wait_reports_progress_and_times_out() {
 
 #[test]
 fn unreachable_server_gives_one_line_error() {
+    crate::harness::embedded_only!("it uses no platform");
     let env = TestEnv::new();
     let [port] = ports::unused().expect("a port");
     let address = format!("127.0.0.1:{port}");

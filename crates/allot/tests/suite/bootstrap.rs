@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::access::is_granted;
 use crate::harness::{
     LEADER_MESSAGE, Server, TestEnv, allot, client, client_from, code, create, embedded_only, external_only,
-    report_skip, retry_forbidden, wait_for, wait_for_deletion,
+    retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -231,11 +231,9 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver"]
+#[ignore = "soak(bootstrap): starts a kube-apiserver for each write"]
 async fn every_write_can_be_the_last_of_a_run() {
-    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
-        return report_skip("soak", "it starts a kube-apiserver for each write; set ALLOTMENT_SOAK");
-    }
+    embedded_only!("it starts its own kube-apiserver");
     for write in 1.. {
         let fixture = Fixture::new().await;
         let first = fixture.bootstrap(&["--kill-after", &write.to_string()]);

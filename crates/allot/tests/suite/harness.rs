@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt::{Debug, Display};
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -43,32 +42,25 @@ pub(crate) fn is_external() -> bool {
     std::env::var_os("ALLOTMENT_BESIDE").is_some()
 }
 
-/// Skips the rest of the test in external mode, and prints the reason.
+/// Declares that the test runs only in embedded mode.
 macro_rules! embedded_only {
     ($reason:literal) => {
         if $crate::harness::is_external() {
-            return $crate::harness::report_skip("embedded", $reason);
+            return allotment_skip::other_mode($reason);
         }
     };
 }
 
-/// Skips the rest of the test in embedded mode, and prints the reason.
+/// Declares that the test runs only in external mode.
 macro_rules! external_only {
     ($reason:literal) => {
         if !$crate::harness::is_external() {
-            return $crate::harness::report_skip("external", $reason);
+            return allotment_skip::other_mode($reason);
         }
     };
 }
 
 pub(crate) use {embedded_only, external_only};
-
-/// Reports a skipped test. Writes to stderr directly, because the test runner hides `eprintln!` for passing tests.
-pub(crate) fn report_skip(mode: &str, reason: &str) {
-    let thread = std::thread::current();
-    let test = thread.name().unwrap_or("test");
-    let _ = writeln!(std::io::stderr(), "skipping {test} ({mode} mode only): {reason}");
-}
 
 /// The resources of one test, which outlive server restarts.
 pub(crate) struct TestEnv {

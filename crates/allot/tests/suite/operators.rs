@@ -7,11 +7,11 @@ use std::process::Command;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
-use allotment_testkit::shared_data;
+use allotment_skip::shared_data;
 use kube::Client;
 
 use crate::create_cluster::check_command;
-use crate::harness::{Server, TestEnv, allot, client_from, embedded_only, report_skip};
+use crate::harness::{Server, TestEnv, allot, client_from, embedded_only};
 
 const PROJECTS: [&str; 11] = [
     "cert-manager",
@@ -34,11 +34,9 @@ async fn operators_install() {
 }
 
 #[tokio::test]
+#[ignore = "soak(slow): its CRDs are 4 MB"]
 async fn prometheus_operator_installs() {
     embedded_only!("logical clusters are the same in both modes");
-    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
-        return report_skip("embedded", "its CRDs are 4 MB; set ALLOTMENT_SOAK");
-    }
     check_install(&["prometheus-operator"]).await;
 }
 

@@ -66,7 +66,7 @@ impl Drop for Ceiling {
 }
 
 #[test]
-#[ignore = "slow; runs under soak"]
+#[ignore = "soak(slow): runs every workload"]
 fn every_workload_runs_clean() {
     let server = Ceiling::start(&[]);
     for args in [
@@ -118,7 +118,7 @@ fn custom_certificate_and_initial_objects() {
 }
 
 #[test]
-#[ignore = "slow; runs under soak"]
+#[ignore = "soak(slow): runs every workload"]
 fn comparison_uses_ceiling_results() {
     let server = Ceiling::start(&[]);
     let out = server.file("ceiling.json");

@@ -164,7 +164,7 @@ fn bounds_are_enforced_before_anything_is_sent() {
 }
 
 #[test]
-#[ignore = "slow; runs under soak"]
+#[ignore = "soak(slow): runs every workload"]
 fn a_suite_can_be_summarised_and_compared() {
     let server = Fake::plain(Fault::None);
     let url = format!("http://{}", server.address);

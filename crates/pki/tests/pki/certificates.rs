@@ -172,9 +172,8 @@ fn openssl(args: &[&str], files: &[(&str, &str)]) -> Option<(bool, String)> {
     Some((output.status.success(), String::from_utf8_lossy(&text).into_owned()))
 }
 
-#[expect(clippy::print_stderr, reason = "reports a skipped test")]
 fn skipped() {
-    eprintln!("skipped: openssl is not installed");
+    allotment_skip::skip("openssl is not installed");
 }
 
 #[test]

@@ -41,14 +41,14 @@ fn catalog_invariants_hold_under_faults() {
 }
 
 #[test]
-#[ignore = "long; part of the soak"]
+#[ignore = "soak(seeds): takes hours"]
 fn request_invariants_hold_for_thousands_of_seeds() {
     let from = env_number("FROM", 1);
     check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate(seed, None));
 }
 
 #[test]
-#[ignore = "long; part of the soak"]
+#[ignore = "soak(seeds): takes hours"]
 fn catalog_invariants_hold_for_thousands_of_seeds() {
     let from = env_number("FROM", 1);
     check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_catalog(seed, None));
@@ -60,7 +60,7 @@ fn placement_invariants_hold_under_faults() {
 }
 
 #[test]
-#[ignore = "long; part of the soak"]
+#[ignore = "soak(seeds): takes hours"]
 fn placement_invariants_hold_for_thousands_of_seeds() {
     let from = env_number("FROM", 1);
     check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_placement(seed, None));

@@ -54,7 +54,7 @@ fn finds_injected_bugs_near_recorded_seeds() {
 }
 
 #[test]
-#[ignore = "long; part of the soak"]
+#[ignore = "soak(bugs): searches many seeds"]
 #[expect(clippy::print_stderr, reason = "prints the seeds to record")]
 fn looks_for_every_bug_within_a_thousand_seeds() {
     let found = |(bug, _, invariant): &(Bug, u64, &str)| (1..=MAX_SEED).find(|seed| is_found(*bug, *seed, invariant));

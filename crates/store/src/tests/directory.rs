@@ -136,7 +136,7 @@ async fn killed_process_keeps_acknowledged_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow; run as part of the soak tests"]
+#[ignore = "soak(slow): takes minutes"]
 async fn survives_being_killed_a_thousand_times() {
     for run in 0..100 {
         kill(seed() + run, 10).await;

@@ -142,7 +142,7 @@ async fn opens_format_3() {
 }
 
 #[tokio::test]
-#[ignore = "run once to generate the fixture"]
+#[ignore = "generator: run it once to write the fixture"]
 async fn generate_format_3_fixture() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tests/data/format-3");
     if dir.exists() {

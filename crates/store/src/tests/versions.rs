@@ -112,7 +112,7 @@ fn current_format_has_a_fixture() {
 }
 
 #[tokio::test]
-#[ignore = "run once to generate the fixture for a new format"]
+#[ignore = "generator: run it once to write the fixture of a new format"]
 async fn generate_fixture_for_current_format() {
     let dir = data(FORMAT_VERSION);
     if dir.exists() {

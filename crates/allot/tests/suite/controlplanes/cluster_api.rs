@@ -13,17 +13,14 @@ use super::lifecycle::create_example;
 use super::process::fixture::{assets, eventually, has_reason, shell};
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, create, embedded_only, external_only, report_skip, wait_for, wait_for_deletion,
+    Server, TestEnv, allot, client, create, embedded_only, external_only, wait_for, wait_for_deletion,
 };
 
 #[tokio::test]
-#[ignore = "needs Cluster API, kube-apiserver, kubectl and openssl"]
+#[ignore = "soak(slow): needs Cluster API, kube-apiserver, kubectl and openssl"]
 async fn cluster_api_provisions_pauses_and_deletes_a_control_plane() {
     external_only!("Cluster API runs on kube-apiserver");
     let dir = PathBuf::from(assets()).join("cluster-api");
-    if !dir.exists() {
-        return report_skip("soak", "`cargo xtask verify --soak` builds Cluster API");
-    }
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--controlplane-runtime", "process", "--assets", &assets()]).await;
     let _manager = start_cluster_api(&env, &dir, &env.kubeconfig());
@@ -65,13 +62,10 @@ async fn cluster_api_provisions_pauses_and_deletes_a_control_plane() {
 }
 
 #[tokio::test]
-#[ignore = "needs Cluster API, kubectl and openssl"]
+#[ignore = "soak(slow): needs Cluster API, kubectl and openssl"]
 async fn cluster_api_runs_with_its_webhooks_in_a_granted_cluster() {
     embedded_only!("logical clusters are the same in both modes");
     let dir = PathBuf::from(assets()).join("cluster-api");
-    if !dir.exists() {
-        return report_skip("soak", "`cargo xtask verify --soak` builds Cluster API");
-    }
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--allow-webhook-address", "127.0.0.1/32"]).await;
     let line = "create cluster capi --static --write-kubeconfig -";

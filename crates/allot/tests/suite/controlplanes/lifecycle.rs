@@ -66,7 +66,7 @@ async fn example_becomes_ready_and_is_deleted_with_its_namespace() {
 #[tokio::test]
 async fn upstream_samples_become_ready_unchanged() {
     embedded_only!("the example covers both modes");
-    let Some(dir) = allotment_testkit::shared_data::find("capn") else { return };
+    let Some(dir) = allotment_skip::shared_data::find("capn") else { return };
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

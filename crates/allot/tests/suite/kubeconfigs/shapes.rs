@@ -40,6 +40,7 @@ struct Fixture {
 
 #[tokio::test]
 async fn allot_reads_each_shape() {
+    crate::harness::embedded_only!("it uses no platform");
     let fixture = Fixture::new().await;
     for shape in fixture.shapes() {
         fixture.check_allot(&shape).await;
@@ -48,6 +49,7 @@ async fn allot_reads_each_shape() {
 
 #[tokio::test]
 async fn allot_reads_lenient_yaml() {
+    crate::harness::embedded_only!("it uses no platform");
     let fixture = Fixture::new().await;
     for shape in fixture.lenient_shapes() {
         fixture.check_allot(&shape).await;

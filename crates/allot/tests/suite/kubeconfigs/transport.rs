@@ -39,6 +39,7 @@ async fn send(client: &Client, method: Method, status: u16) {
 
 #[tokio::test]
 async fn controllers_repeat_only_throttled_reads() {
+    crate::harness::embedded_only!("it uses no platform");
     let server = server().await;
     let client = client(&server, json!({"token": "t"}), Retry::Reads);
     for method in [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE] {
@@ -52,6 +53,7 @@ async fn controllers_repeat_only_throttled_reads() {
 
 #[tokio::test]
 async fn commands_repeat_a_write_only_if_it_was_throttled() {
+    crate::harness::embedded_only!("it uses no platform");
     let authority = Identity::new("ca", None);
     let statuses = std::sync::Arc::new(std::sync::Mutex::new(vec![201, 503, 429]));
     let handler = move |_| std::future::ready(respond(statuses.lock().expect("the lock").pop().expect("a status"), ""));
@@ -61,6 +63,7 @@ async fn commands_repeat_a_write_only_if_it_was_throttled() {
 
 #[tokio::test]
 async fn a_silent_server_causes_a_timeout() {
+    crate::harness::embedded_only!("it uses no platform");
     let server = server().await;
     let request = Request::get("/silent").extension(RequestTimeout(Duration::from_millis(50))).body(Vec::new());
     let response = client(&server, json!({}), Retry::Reads).request_text(request.expect("a request")).await;
@@ -70,6 +73,7 @@ async fn a_silent_server_causes_a_timeout() {
 
 #[tokio::test]
 async fn reads_a_token_file_again_after_a_rejection() {
+    crate::harness::embedded_only!("it uses no platform");
     let (env, server) = (TestEnv::new(), server().await);
     let path = env.path().join("token");
     std::fs::write(&path, "old\n").expect("a file");
@@ -86,6 +90,7 @@ async fn reads_a_token_file_again_after_a_rejection() {
 
 #[tokio::test]
 async fn runs_a_plugin_again_only_after_expiry_or_rejection() {
+    crate::harness::embedded_only!("it uses no platform");
     let (env, server) = (TestEnv::new(), server().await);
     let plugin = env.path().join("plugin");
     write_script(&plugin, r#"echo >> "$0.runs"; cat "$0.output""#);
@@ -111,6 +116,7 @@ async fn runs_a_plugin_again_only_after_expiry_or_rejection() {
 
 #[tokio::test]
 async fn a_plugin_outlasts_a_cancelled_request_of_a_controller() {
+    crate::harness::embedded_only!("it uses no platform");
     let (env, server) = (TestEnv::new(), server().await);
     let plugin = env.path().join("plugin");
     let script = r#"echo >> "$0.runs"; until [ -e "$0.go" ]; do sleep 0.05; done; echo '{"status": {"token": "t"}}'"#;

@@ -1,7 +1,7 @@
 //! The samples of the project group proposal (GEP-27) and Gardener's example manifests are accepted.
 
 use allotment_machinery::yaml;
-use allotment_testkit::shared_data;
+use allotment_skip::shared_data;
 use serde_json::{Value, json};
 
 use crate::garden::Garden;

@@ -1,9 +1,6 @@
 //! Tests the manifests from the private profile proposal (GEP-25) and Gardener's example manifests.
 //!
-//! Gardener's examples are not in this repository. To test them, set `ALLOTMENT_GARDENER_MANIFESTS` to their directory
-//! and pass `--ignored`.
-
-use std::path::PathBuf;
+//! Gardener's examples are third-party test data, which is not in this repository.
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec, RenderedProfile};
 use allotment_core::catalog::{
@@ -219,10 +216,8 @@ fn formatting_errors_suggest_correction() {
 }
 
 #[test]
-#[ignore = "needs Gardener's examples: set ALLOTMENT_GARDENER_MANIFESTS to their directory"]
 fn validates_and_renders_gardener_examples() {
-    let dir = std::env::var_os("ALLOTMENT_GARDENER_MANIFESTS").map(PathBuf::from);
-    let dir = dir.expect("ALLOTMENT_GARDENER_MANIFESTS must be set to the examples directory");
+    let Some(dir) = allotment_skip::shared_data::find("gardener") else { return };
     let read = |name: &str| std::fs::read_to_string(dir.join(name)).expect(name);
     let (cloud, corrections): (CloudProfileSpec, _) = corrected(&read("30-cloudprofile.yaml"));
     assert_eq!(corrections, Vec::<String>::new());

@@ -1,7 +1,6 @@
 //! A single etcd member, a proxy that disconnects a store from it, and helpers.
 
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -37,8 +36,7 @@ impl Server {
     /// Starts etcd, or reports that the test is skipped.
     pub(super) async fn start(flags: &[&str]) -> Option<Server> {
         let Some(programs) = std::env::var_os("ALLOTMENT_KUBERNETES") else {
-            // The test runner would hide `eprintln!`.
-            let _ = writeln!(std::io::stderr(), "skipping a test on etcd: ALLOTMENT_KUBERNETES is not set");
+            allotment_skip::skip("needs etcd; set ALLOTMENT_KUBERNETES to its directory");
             return None;
         };
         let dir = Arc::new(TempDir::new().unwrap());

@@ -1,6 +1,5 @@
 //! Certificates and their rotation, checked with openssl, kubectl and the upstream programs.
 
-use std::io::Write as _;
 use std::time::Duration;
 
 use allotment_api::controlplanes::ComponentKind::{ApiServer, ControllerManager, Etcd};
@@ -189,13 +188,9 @@ async fn unsafe_and_unusable_supplied_certificates_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd, Kubernetes, kubectl and openssl"]
+#[ignore = "soak(slow): takes seven minutes"]
 async fn no_request_fails_during_ten_renewals() {
     embedded_only!("renewal does not depend on the platform's API server");
-    if std::env::var_os("ALLOTMENT_SOAK").is_none() {
-        let _ = writeln!(std::io::stderr(), "skipping ten renewals: they take seven minutes; set ALLOTMENT_SOAK");
-        return;
-    }
     let env = TestEnv::new();
     let flags = ["--controlplane-runtime", "process", "--assets", &assets(), "--leaf-lifetime", "60s"];
     let _server = Server::start_with(&env, &flags).await;

@@ -19,14 +19,14 @@ use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, scr
 use crate::commands::check;
 use crate::controlplanes::commands::allot;
 use crate::harness::{
-    TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only, report_skip, run,
-    wait_for, wait_for_deletion,
+    TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only, run, wait_for,
+    wait_for_deletion,
 };
 
 /// Returns an assets directory with only etcd, or `None` if the developer's own search path has Kubernetes.
 fn only_etcd(env: &TestEnv) -> Option<String> {
     if allot(env, "assets list -o name", 0, &[]).contains("/kube-") {
-        report_skip("a PATH without Kubernetes", "the substitutes run only if kube-apiserver is missing");
+        allotment_skip::skip("the substitutes run only if PATH has no Kubernetes programs");
         return None;
     }
     // The harness also puts this directory in PATH.

@@ -1,7 +1,6 @@
 //! Scaling etcd and upgrading Kubernetes while a client writes.
 
 use std::net::TcpListener;
-use std::path::Path;
 use std::process::Command;
 
 use allotment_api::controlplanes::CommonStatus;
@@ -12,7 +11,7 @@ use kube::api::{Api, ListParams};
 use serde_json::json;
 
 use super::fixture::{Plane, Writer, assets, eventually, has_reason, patched, scripted_assets, shell, start};
-use crate::harness::{Server, TestEnv, control_plane_pids, create, embedded_only, report_skip, run, signal};
+use crate::harness::{Server, TestEnv, control_plane_pids, create, embedded_only, run, signal};
 
 /// Waits for `size` ready members, and checks with etcdctl that they form one cluster. Returns its member list.
 async fn one_cluster(plane: &Plane, size: usize) -> String {
@@ -85,12 +84,9 @@ async fn etcd_scales_and_replaces_members_without_losing_writes() {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd, and Kubernetes 1.35 and 1.36"]
+#[ignore = "soak(slow): needs etcd, and Kubernetes 1.35 and 1.36"]
 async fn upgrade_to_the_next_minor_version_loses_no_write() {
     embedded_only!("upgrades do not depend on the platform's API server");
-    if !Path::new(&assets()).join("1.35.4").exists() {
-        return report_skip("soak", "`cargo xtask verify --soak` builds Kubernetes 1.35");
-    }
     let env = TestEnv::new();
     let _server = start(&env, &assets()).await;
     upgrade(&env, "1.35.4", "1.36.3").await;
@@ -102,7 +98,7 @@ async fn upgrade_to_the_next_minor_version_loses_no_write() {
 async fn upgrade_between_packaged_releases_loses_no_write() {
     embedded_only!("upgrades do not depend on the platform's API server");
     if std::env::var_os("ALLOTMENT_PACKAGED_KUBERNETES").is_none() {
-        return report_skip("`cargo xtask verify`", "it installs the packages if it finds micromamba");
+        return allotment_skip::skip("the packaged Kubernetes releases need micromamba on x86-64 Linux");
     }
     let env = TestEnv::new();
     let [channels, programs] = ["channels", "programs"].map(|name| env.path().join(name).display().to_string());

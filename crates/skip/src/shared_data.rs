@@ -1,6 +1,5 @@
 //! Locates third-party test data, which is not part of this repository.
 
-use std::io::Write as _;
 use std::path::PathBuf;
 
 const VARIABLE: &str = "ALLOTMENT_TEST_DATA";
@@ -9,13 +8,16 @@ const DEFAULT_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../s
 /// Returns a path under `$ALLOTMENT_TEST_DATA`, or under `shared/data` next to the repository. If it does not exist,
 /// reports that the test is skipped.
 pub fn find(name: &str) -> Option<PathBuf> {
-    let path = PathBuf::from(std::env::var_os(VARIABLE).unwrap_or_else(|| DEFAULT_DIRECTORY.into())).join(name);
+    let dir = PathBuf::from(std::env::var_os(VARIABLE).unwrap_or_else(|| DEFAULT_DIRECTORY.into()));
+    let path = dir.join(name);
     if path.exists() {
         return Some(path);
     }
-    let thread = std::thread::current();
-    let test = thread.name().unwrap_or("test");
-    // The test runner hides `eprintln!` for passing tests.
-    let _ = writeln!(std::io::stderr(), "skipping {test}: set {VARIABLE} to a directory that contains {name}");
+    // CI accepts only the second reason, so a misspelled name cannot disable a test.
+    if dir.exists() {
+        crate::skip(&format!("{} does not exist", path.display()));
+    } else {
+        crate::skip(&format!("the third-party test data is missing; set {VARIABLE} to its directory"));
+    }
     None
 }
