@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::fixture::{Fixture, PROFILES, Response, collection, large, object, parent_spec, private, shoot_spec};
+use super::fixture::{Fixture, PROFILES, Response, collection, large, object, parent_spec, private, shoot_spec};
 
 /// Creates a Shoot while its version is being removed, and checks that exactly one write is denied. Two rounds in ten
 /// force the order.

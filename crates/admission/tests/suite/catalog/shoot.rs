@@ -2,7 +2,7 @@
 
 use allotment_machinery::json::{Value, parse};
 
-use crate::fixture::*;
+use super::fixture::*;
 
 #[test]
 fn normalizes_both_reference_forms() {

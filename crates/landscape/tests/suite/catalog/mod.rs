@@ -7,7 +7,7 @@ use std::time::Duration;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::fixture::{Fixture, PROFILES, ROLES, Response, collection, large, object, private, shoot_spec};
+use self::fixture::{Fixture, PROFILES, ROLES, Response, collection, large, object, private, shoot_spec};
 
 #[tokio::test]
 async fn shoot_can_use_new_machine_type_immediately() {

@@ -140,7 +140,7 @@ fn every_spec_field_has_size_limit() {
 
 #[test]
 fn every_catalog_reason_is_documented() {
-    let page = include_str!("../../../docs/reference/reasons.md");
+    let page = include_str!("../../../../docs/reference/reasons.md");
     let table = page.split("\n## ").find(|section| section.starts_with("CatalogReason")).expect("the table");
     let missing = |reason: &&CatalogReason| !table.contains(&format!("`{}`", reason.as_str()));
     assert_eq!(CatalogReason::ALL.iter().filter(missing).collect::<Vec<_>>(), Vec::<&CatalogReason>::new());

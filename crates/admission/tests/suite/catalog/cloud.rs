@@ -5,7 +5,7 @@ use allotment_admission::{Caller, Config, Denial, Operation};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use crate::fixture::*;
+use super::fixture::*;
 
 #[test]
 fn only_platform_may_write_status() {

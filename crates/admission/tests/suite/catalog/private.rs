@@ -3,7 +3,7 @@
 use allotment_core::catalog::Verb;
 use allotment_machinery::json::{Value, parse};
 
-use crate::fixture::*;
+use super::fixture::*;
 
 #[test]
 fn parent_must_be_a_live_cloud_profile() {

@@ -3,7 +3,7 @@
 use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot};
 use allotment_machinery::json::Value;
 
-use crate::fixture::*;
+use super::fixture::*;
 
 fn undecodable_shoot() -> Value {
     object("Shoot", "team", "odd", serde_json::json!({"cloudProfile": 5}))

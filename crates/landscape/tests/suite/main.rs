@@ -1,0 +1,4 @@
+//! Tests on an in-process API server.
+
+mod catalog;
+mod lease;
