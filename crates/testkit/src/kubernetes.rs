@@ -35,6 +35,8 @@ const CONTROLLERS: &str = "namespace-controller,garbage-collector-controller,ser
                            serviceaccount-token-controller,root-ca-certificate-publisher-controller,\
                            clusterrole-aggregation-controller,\
                            validatingadmissionpolicy-status-controller";
+/// Makes Go collect garbage less often, which saves about a fifth of the CPU time of a start.
+const LAZY_GC: &[(&str, &str)] = &[("GOGC", "800"), ("GOMEMLIMIT", "2GiB")];
 
 /// A running kube-apiserver.
 #[derive(Debug)]
@@ -46,6 +48,7 @@ pub struct Kubernetes {
     etcd_port: u16,
     /// The executable and flags for restarting kube-apiserver.
     apiserver_command: (PathBuf, Vec<String>),
+    variables: &'static [(&'static str, &'static str)],
     target: Target,
     dir: PathBuf,
 }
@@ -61,7 +64,8 @@ pub struct Options {
     pub controllers: bool,
     /// Whether to run the quota controller, which updates ResourceQuota status asynchronously.
     pub quotas: bool,
-    /// Whether etcd syncs writes to disk. Only benchmarks need this.
+    /// Whether to run as in production: etcd syncs writes to disk, and Go keeps its default settings. Only benchmarks
+    /// need this.
     pub durable: bool,
     /// Additional kube-apiserver flags.
     pub flags: Vec<String>,
@@ -77,7 +81,9 @@ impl Kubernetes {
         let _ = std::fs::remove_dir_all(dir);
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let [etcd_port, peer_port, port] = ports::unused()?;
-        let etcd = Process::start(&options.programs.join("etcd"), &etcd_flags(options, etcd_port, peer_port), dir)?;
+        let variables = if options.durable { &[] } else { LAZY_GC };
+        let etcd =
+            Process::start(&options.programs.join("etcd"), &etcd_flags(options, etcd_port, peer_port), variables, dir)?;
         let mut starting = Starting { etcd, dir: dir.clone() };
         starting.wait_for_port(etcd_port).await?;
 
@@ -85,7 +91,7 @@ impl Kubernetes {
         let mut flags = apiserver_flags(dir, etcd_port, port);
         flags.extend_from_slice(&options.flags);
         let program = options.programs.join("kube-apiserver");
-        let apiserver = Some(Process::start(&program, &flags, dir)?);
+        let apiserver = Some(Process::start(&program, &flags, variables, dir)?);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let target = Target { name: "kube-apiserver", address, tls: Some(files.tls), token: files.token };
         let Starting { etcd, .. } = starting;
@@ -96,13 +102,15 @@ impl Kubernetes {
             etcd,
             etcd_port,
             apiserver_command,
+            variables,
             target,
             dir: dir.clone(),
         };
         kubernetes.wait_for_status("/readyz", 200).await?;
         if options.controllers {
             let program = options.programs.join("kube-controller-manager");
-            kubernetes.controller_manager = Some(Process::start(&program, &controller_flags(options.quotas), dir)?);
+            kubernetes.controller_manager =
+                Some(Process::start(&program, &controller_flags(options.quotas), variables, dir)?);
             kubernetes.wait_for_status("/api/v1/namespaces/default/serviceaccounts/default", 200).await?;
         }
         Ok(kubernetes)
@@ -159,7 +167,7 @@ impl Kubernetes {
     /// Fails if the server is not ready in time.
     pub async fn restart_apiserver(&mut self) -> Result<()> {
         let (program, flags) = &self.apiserver_command;
-        self.apiserver = Some(Process::start(program, flags, &self.dir)?);
+        self.apiserver = Some(Process::start(program, flags, self.variables, &self.dir)?);
         self.wait_for_status("/readyz", 200).await
     }
 

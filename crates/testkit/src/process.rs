@@ -18,12 +18,13 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts `program` with its output in `dir/NAME.log`.
-    pub(crate) fn start(program: &Path, args: &[String], dir: &Path) -> Result<Process> {
+    pub(crate) fn start(program: &Path, args: &[String], variables: &[(&str, &str)], dir: &Path) -> Result<Process> {
         let name = program.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
         let path = dir.join(format!("{name}.log"));
         let log = std::fs::File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
         let child = Command::new(program)
             .args(args)
+            .envs(variables.iter().copied())
             .current_dir(dir)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)

@@ -67,7 +67,7 @@ impl Registry {
         }
         fs::write(dir.join("htpasswd"), format!("{USER}:{PASSWORD_HASH}\n"))?;
         fs::write(dir.join("registry.conf"), config.to_string())?;
-        let mut process = Process::start(program.as_ref(), &["serve".into(), "registry.conf".into()], dir)?;
+        let mut process = Process::start(program.as_ref(), &["serve".into(), "registry.conf".into()], &[], dir)?;
         let started = Instant::now();
         while TcpStream::connect(&address).await.is_err() {
             process.check()?;
