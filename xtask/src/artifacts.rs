@@ -3,17 +3,22 @@
 //! Cargo resolves features for each selection of packages and targets, so a separate `cargo build` or `cargo test` for
 //! each task would compile most crates again. Running the executables directly also leaves Cargo's lock to the lints.
 
+use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use serde::Deserialize;
 
-use crate::run::{all, cargo, info, output, run};
+use crate::run::{cargo, executable, output, root};
+use crate::runner::results_dir;
 
-/// Time after which a test executable is stopped, so that a hung test fails the run. The slowest takes 12 minutes.
-const TEST_TIMEOUT: &str = "45m";
+/// The tests, and the programs that tasks run. Only Clippy compiles the other targets, such as the benchmarks.
+const TARGETS: [&str; 5] =
+    ["--tests", "--bin=allot", "--bin=live", "--example=client_certificate", "--example=generate"];
+/// Names the file with Cargo's messages in an xtask that another one has started.
+const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
 
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
@@ -27,6 +32,7 @@ pub(crate) struct Artifact {
 #[derive(Deserialize)]
 struct Target {
     name: String,
+    kind: Vec<String>,
     src_path: PathBuf,
 }
 
@@ -40,12 +46,18 @@ impl Artifact {
     pub(crate) fn package_dir(&self) -> PathBuf {
         self.manifest_path.with_file_name("")
     }
+
+    /// Returns a name such as `store` for unit tests, or `allot/suite` for integration tests.
+    pub(crate) fn label(&self) -> String {
+        let package = self.package_dir().file_name().unwrap_or_default().to_string_lossy().into_owned();
+        if self.target.kind == ["test"] { format!("{package}/{}", self.target.name) } else { package }
+    }
 }
 
-/// Returns the path of a binary or an example.
+/// Returns the path of a binary or an example in [`TARGETS`].
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
     let program = build()?.iter().find(|artifact| !artifact.profile.test && artifact.target.name == name);
-    Ok(program.with_context(|| format!("the workspace has no program {name}"))?.executable.clone())
+    Ok(program.with_context(|| format!("the test build has no program {name}"))?.executable.clone())
 }
 
 /// Returns every test executable.
@@ -53,33 +65,34 @@ pub(crate) fn tests() -> Result<Vec<&'static Artifact>> {
     Ok(build()?.iter().filter(|artifact| artifact.profile.test).collect())
 }
 
-/// Returns the test executable whose root module is `source`, relative to the workspace.
-pub(crate) fn test(source: &str) -> Result<&'static Artifact> {
-    let test = tests()?.into_iter().find(|test| test.target.src_path.ends_with(source));
-    test.with_context(|| format!("{source} is not a test target"))
+/// Returns a command that runs xtask on the build of this process.
+pub(crate) fn xtask(arguments: &[&str]) -> Result<Command> {
+    let mut command = Command::new(executable()?);
+    command.args(arguments).current_dir(root()).env(PARENT_BUILD, messages_file()?);
+    Ok(command)
 }
 
-/// Runs all of `tests`, and then fails if any of them failed.
-pub(crate) fn run_tests(tests: &[&Artifact], configure: impl Fn(&mut Command)) -> Result<()> {
-    ensure!(!tests.is_empty(), "Cargo reported no test executables");
-    all(tests.iter().map(|test| {
-        info(&format!("running {}", test.target.src_path.display()));
-        let mut command = Command::new("timeout");
-        command.args(["--foreground", "--verbose", TEST_TIMEOUT]).arg(&test.executable);
-        configure(command.current_dir(test.package_dir()));
-        run(&mut command)
-    }))
+/// Returns whether another xtask has started this one, and has therefore built and installed everything.
+pub(crate) fn is_prebuilt() -> bool {
+    std::env::var_os(PARENT_BUILD).is_some()
 }
 
-/// Builds every target on the first call.
+/// Builds the [`TARGETS`] on the first call.
 pub(crate) fn build() -> Result<&'static [Artifact]> {
     static BUILT: OnceLock<Vec<Artifact>> = OnceLock::new();
     if let Some(artifacts) = BUILT.get() {
         return Ok(artifacts);
     }
-    let arguments = ["build", "--locked", "--workspace", "--all-targets", "--message-format=json-render-diagnostics"];
+    let messages = if let Some(file) = std::env::var_os(PARENT_BUILD) {
+        fs::read_to_string(file).context("cannot read the messages of the build")?
+    } else {
+        let arguments = ["build", "--locked", "--workspace", "--message-format=json-render-diagnostics"];
+        let messages = output(cargo().args(arguments).args(TARGETS).stderr(Stdio::inherit()))?;
+        fs::write(messages_file()?, &messages)?;
+        messages
+    };
     let mut artifacts = Vec::new();
-    for line in output(cargo().args(arguments).stderr(Stdio::inherit()))?.lines() {
+    for line in messages.lines() {
         let message: serde_json::Value = serde_json::from_str(line)?;
         if message["executable"].is_string() {
             artifacts.push(Artifact::deserialize(message)?);
@@ -87,4 +100,8 @@ pub(crate) fn build() -> Result<&'static [Artifact]> {
     }
     artifacts.sort_by(|a, b| a.target.src_path.cmp(&b.target.src_path));
     Ok(BUILT.get_or_init(|| artifacts))
+}
+
+fn messages_file() -> Result<PathBuf> {
+    Ok(results_dir()?.join("build.json"))
 }

@@ -18,13 +18,16 @@ enum ClientSet {
     EveryHelm,
 }
 
+/// The script that runs the commands in the guides.
+pub(crate) const GUIDES: &str = "documents.py";
+
 /// Scripts in `tests/clients`. The file extension selects Python or bash.
 const SCRIPTS: &[(&str, ClientSet)] = &[
     ("kubectl.sh", ClientSet::EveryKubectl),
     ("tour.sh", ClientSet::OldestAndNewestKubectl),
     ("day.sh", ClientSet::NewestKubectl),
     ("prefixes.sh", ClientSet::OldestAndNewestKubectl),
-    ("documents.py", ClientSet::NewestKubectl),
+    (GUIDES, ClientSet::NewestKubectl),
     ("helm.sh", ClientSet::EveryHelm),
     ("rollouts.sh", ClientSet::EveryHelm),
     ("python_client.py", ClientSet::NewestKubectl),
@@ -34,6 +37,11 @@ const SCRIPTS: &[(&str, ClientSet)] = &[
 
 /// A client's display name, and the environment variables that point to its binaries.
 type Client = (String, Vec<(&'static str, PathBuf)>);
+
+/// Returns the names of the scripts.
+pub(crate) fn scripts() -> impl Iterator<Item = &'static str> {
+    SCRIPTS.iter().map(|(script, _)| *script)
+}
 
 /// Runs each script with each of its clients, on a fresh server every time. A non-empty `only` selects scripts.
 pub(crate) fn check(only: &[String]) -> Result<()> {
@@ -52,7 +60,7 @@ pub(crate) fn check(only: &[String]) -> Result<()> {
             let mut command = Command::new(program);
             command.arg(root().join("tests/clients").join(script)).arg(root());
             command.envs(variables).env("ALLOT", &binary);
-            if *script == "documents.py" {
+            if *script == GUIDES {
                 command.env("KUBEBUILDER_ASSETS", assets::kubernetes()?);
             }
             command.current_dir(server.dir.path()).env("KUBECONFIG", &server.kubeconfig).env("HOME", server.dir.path());

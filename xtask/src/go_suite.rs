@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::artifacts;
 use crate::run::{low_priority, output, root, run, target_dir};
 
 /// The flags of the Kubernetes build, whose compiled packages the suites reuse.
@@ -24,6 +25,9 @@ impl GoSuite {
     /// Compiles the suite and returns its executable.
     pub(crate) fn build(&self) -> Result<PathBuf> {
         let suite = std::path::absolute(target_dir())?.join(format!("assets/{}.test", self.0));
+        if artifacts::is_prebuilt() {
+            return Ok(suite);
+        }
         run(self.go().args(["test", "-c", "-vet=off", "-ldflags=-s -w"]).args(BUILD_FLAGS).arg("-o").arg(&suite))?;
         Ok(suite)
     }

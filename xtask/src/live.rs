@@ -11,9 +11,6 @@ use crate::run::{root, run, server_dir};
 use crate::server::build;
 use crate::{artifacts, assets};
 
-/// Seed and number of sequences for the soak test.
-const SOAK: [&str; 4] = ["--seed", "2", "--count", "10000"];
-
 /// Runs the commands in the external mode and catalog guides against kube-apiserver.
 pub(crate) fn check_guides() -> Result<()> {
     ["bootstrap", "beside"].into_iter().try_for_each(check_guide_group)
@@ -52,12 +49,6 @@ impl Drop for LiveServer {
         let _ = Command::new("kill").arg(self.child.id().to_string()).status();
         let _ = self.child.wait();
     }
-}
-
-/// Compares responses for many random CEL rules and request sequences.
-pub(crate) fn soak() -> Result<()> {
-    run_live(["cel", "--seed", "2", "--count", "4000"])?;
-    run_live(["compare", "--managed-fields", "--pending", "tests/live/pending.txt"].into_iter().chain(SOAK))
 }
 
 /// Runs `live` with these arguments.

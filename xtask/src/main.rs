@@ -3,9 +3,9 @@
 mod artifacts;
 mod assets;
 mod bench;
+mod checks;
 mod clients;
 mod console;
-mod e2e;
 mod edges;
 mod envtest;
 mod faults;
@@ -18,9 +18,14 @@ mod npm;
 mod openapi;
 mod release;
 mod run;
+mod runner;
+mod rust_tests;
 mod server;
+mod soak;
 mod tidy;
 mod verify;
+
+use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
@@ -35,14 +40,19 @@ struct Cli {
 #[derive(Subcommand)]
 enum Task {
     /// Run all CI checks without changing the working tree
-    Verify {
-        /// Run only the checks that need just Rust: format, tidy, edges, lints, unit and in-process tests
-        #[arg(long, conflicts_with = "soak")]
-        quick: bool,
-        /// Also run the soak tests, with more seeds, crashes and random cases
+    Verify(verify::Options),
+    /// Run some of the tests and checks of `verify`, with the same build and environment
+    Test {
+        /// Run those whose name contains this text, such as `store etcd::` or `golden`
+        #[arg(required = true, value_name = "FILTER")]
+        filters: Vec<String>,
+        /// Install no programs, and skip the tests that need them
         #[arg(long)]
-        soak: bool,
+        quick: bool,
     },
+    /// Run one job of `verify`
+    #[command(hide = true)]
+    Check { check: checks::Check },
     /// Build a release and run the benchmarks of docs/reference/benchmarks.md
     Bench(bench::Bench),
     /// Format the code and update generated files
@@ -140,18 +150,27 @@ impl Task {
     /// Returns whether the task can run Go or Python.
     fn needs_test_tools(&self) -> bool {
         let is_release = matches!(self, Task::Image(_) | Task::Dist(_) | Task::Package { .. });
-        !is_release && !matches!(self, Task::Verify { quick: true, .. } | Task::Fix | Task::Edges | Task::Tidy)
+        !is_release
+            && !matches!(
+                self,
+                Task::Verify(verify::Options { quick: true, .. })
+                    | Task::Test { quick: true, .. }
+                    | Task::Fix
+                    | Task::Edges
+                    | Task::Tidy
+            )
     }
 }
 
-fn main() -> Result<()> {
+fn main() -> Result<ExitCode> {
     let task = Cli::parse().task;
-    if task.needs_test_tools() {
+    if task.needs_test_tools() && !artifacts::is_prebuilt() {
         assets::system::ensure()?;
     }
     match task {
-        Task::Verify { quick: true, .. } => verify::quick(),
-        Task::Verify { soak, .. } => verify::full(soak),
+        Task::Verify(options) => return verify::verify(&options).map(exit_code),
+        Task::Test { filters, quick } => return verify::test(&filters, quick).map(exit_code),
+        Task::Check { check } => check.run(),
         Task::Bench(arguments) => bench::run_all(&arguments),
         Task::Fix => verify::fix(),
         Task::Assets => assets::show(),
@@ -162,8 +181,8 @@ fn main() -> Result<()> {
         Task::Envtest { reference } => envtest::check(reference),
         Task::Faults { soak } => faults::check(soak),
         Task::Live { arguments } => live::run_live(arguments),
-        Task::External => e2e::run_suite(e2e::Mode::External).and_then(|()| live::check_guides()),
-        Task::Node { test: true, .. } => node::lint_scripts().and_then(|()| node::test(false)),
+        Task::External => return verify::external().map(exit_code),
+        Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
         Task::Node { command, .. } => node::exec(&command),
         Task::Image(options) => release::image::build(options),
         Task::Dist(options) => release::dist::build(options),
@@ -173,4 +192,10 @@ fn main() -> Result<()> {
         Task::Edges => edges::check(),
         Task::Tidy => tidy::check(),
     }
+    .map(|()| ExitCode::SUCCESS)
+}
+
+/// A test run has already printed its failures, and its totals must stay the last line.
+fn exit_code(has_passed: bool) -> ExitCode {
+    if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -5,13 +5,13 @@
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
-use crate::run::{executable, info, output, root, run, target_dir};
-use crate::{artifacts, assets};
+use crate::assets;
+use crate::run::{executable, output, root, run, target_dir};
 
 const SCRIPTS: &str = "tests/node";
 
@@ -21,40 +21,23 @@ pub(crate) fn exec(command: &[OsString]) -> Result<()> {
     Err(node()?.args(command).exec()).context("cannot start the test node")
 }
 
-/// Runs every test of the `node` target in a new cluster, or prints why this machine cannot. A soak run repeats the
-/// chart's tests with other settings.
-pub(crate) fn test(soak: bool) -> Result<()> {
-    if let Err(reason) = check_machine() {
-        info(&format!("skipping the tests on a real kubelet: {reason:#}"));
-        return Ok(());
-    }
-    let tests = artifacts::test("crates/allot/tests/node/main.rs")?;
-    let run_tests = |variable: Option<(&str, &str)>, filter: Option<&str>| {
-        let mut node = node()?;
-        node.current_dir(tests.package_dir()).envs(variable);
-        // The tests share one release of the chart, and some tests replace it.
-        run(node.arg(&tests.executable).args(["--include-ignored", "--test-threads=1"]).args(filter))
-    };
-    run_tests(soak.then_some(("ALLOTMENT_SOAK", "1")), None)?;
-    if soak {
-        run_tests(Some(("NODE_HELM", "3")), Some("chart::"))?;
-        run_tests(Some(("NODE_STORAGE", "etcd")), Some("chart::"))?;
+/// Installs ShellCheck, and the node's programs if this machine can run them.
+pub(crate) fn install() -> Result<()> {
+    shellcheck()?;
+    if check_machine().is_ok() {
+        assets::node::install()?;
     }
     Ok(())
 }
 
 /// Runs ShellCheck on the node's scripts.
 pub(crate) fn lint_scripts() -> Result<()> {
-    let shellcheck = if is_installed("micromamba") {
-        assets::node::shellcheck()?
-    } else if is_installed("shellcheck") {
-        "shellcheck".into()
-    } else {
-        info("skipping ShellCheck: install shellcheck or micromamba");
-        return Ok(());
-    };
     let scripts = output(Command::new("git").current_dir(root()).args(["ls-files", &format!("{SCRIPTS}/*.sh")]))?;
-    run(Command::new(shellcheck).current_dir(root()).args(scripts.lines()))
+    run(Command::new(shellcheck()?).current_dir(root()).args(scripts.lines()))
+}
+
+fn shellcheck() -> Result<PathBuf> {
+    if is_installed("micromamba") { assets::node::shellcheck() } else { Ok("shellcheck".into()) }
 }
 
 /// Installs the programs, and returns a command that runs its arguments in a new cluster.
@@ -73,7 +56,7 @@ fn node() -> Result<Command> {
 }
 
 /// Fails with the first requirement that this machine does not meet.
-fn check_machine() -> Result<()> {
+pub(crate) fn check_machine() -> Result<()> {
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
     ensure!(
         cfg!(target_arch = "x86_64") && release.contains("VERSION_CODENAME=bookworm"),

@@ -45,11 +45,6 @@ pub(crate) fn low_priority(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Like [`cargo`], at [`low_priority`].
-pub(crate) fn low_priority_cargo() -> Command {
-    low_priority(cargo().get_program())
-}
-
 /// Runs two tasks at the same time and waits for both.
 pub(crate) fn concurrently(
     first: impl FnOnce() -> Result<()> + Send,

@@ -2,6 +2,7 @@
 
 mod includes;
 mod links;
+mod targets;
 
 use std::path::Path;
 
@@ -29,9 +30,14 @@ const FORBIDDEN: &[(&str, &str)] = &[
     ("pypi.org", "a package registry's host"),
     ("tokio::sync::watch", "its wake order is not deterministic; use sync::Notify"),
     ("#[allow(", "use #[expect(…, reason = …)]"),
+    ("\tt.Skip(", SILENT_SKIP),
+    ("\tt.Skipf(", SILENT_SKIP),
+    ("test.skip(\"", SILENT_SKIP),
     ("todo!(", "implement it, or list it in docs/dev/open.md"),
     ("unimplemented!(", "implement it, or list it in docs/dev/open.md"),
 ];
+
+const SILENT_SKIP: &str = "verify would count the test as passed; print `[skipped] TEST: REASON` and return";
 
 /// The only file that may name the directory of the optional test data.
 const TEST_DATA_EXCEPTION: (&str, &str) = ("crates/skip/src/shared_data.rs", "../shared");
@@ -72,6 +78,7 @@ fn check_file(file: &str, violations: &mut Vec<String>) -> Result<()> {
             violations.push(format!("{file}: must start with a //! module comment"));
         }
         violations.extend(includes::check(file, &text));
+        violations.extend(targets::check(&root(), file, &text));
         for (number, _) in unordered_selects(&text) {
             violations.push(format!("{file}:{number}: add `biased;` to make tokio::select! deterministic"));
         }

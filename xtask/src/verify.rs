@@ -1,132 +1,132 @@
-//! The steps of `cargo xtask verify`.
+//! Plans the runs of `cargo xtask verify` and `cargo xtask test`.
 
-use std::path::Path;
+use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use clap::ValueEnum as _;
 
-use crate::npm::{OIDC, Package};
-use crate::run::{all, cargo, concurrently, low_priority_cargo, run, step};
-use crate::{
-    artifacts, assets, clients, console, e2e, edges, envtest, faults, generate, golden, live, node, openapi, release,
-    tidy,
-};
+use crate::run::{cargo, concurrently, root, run, step};
+use crate::runner::{self, Plan};
+use crate::rust_tests::{self, Mode, Programs, Test};
+use crate::soak::{self, Part};
+use crate::{artifacts, assets, checks, console, edges, envtest, faults, node, tidy};
 
-/// Runs the checks that need only a Rust toolchain.
-pub(crate) fn quick() -> Result<()> {
-    check_sources()?;
-    clippy()?;
-    build()?;
-    all([rust_tests(None), doc_tests()])
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Run only the checks that need just Rust: format, tidy, edges, lints, unit and in-process tests
+    #[arg(long, conflicts_with_all = ["soak", "release"])]
+    pub(crate) quick: bool,
+    /// Also run the soak tests, or run only the named parts of them
+    #[arg(long, value_name = "PART", num_args = 0..)]
+    soak: Option<Vec<Part>>,
+    /// Also install from the packages, and compare the public API with the last release
+    #[arg(long)]
+    release: bool,
 }
 
-/// Runs all checks, including the long-running ones if `soak` is set.
-///
-/// Tests often wait for timers and other processes. The lints and the packages compile meanwhile, at low priority. After
-/// the build, a failed step does not stop the others.
-pub(crate) fn full(soak: bool) -> Result<()> {
-    check_sources()?;
-    step("shell scripts", node::lint_scripts)?;
-    step("generated files", || generate::types(true))?;
-    let programs = || {
-        step("Kubernetes programs", || assets::kubernetes().map(drop))?;
-        step("envtest suite", || envtest::SUITE.build().map(drop))?;
-        step("browser and npm packages", || console::install().and(Package::install(OIDC).map(drop)))?;
-        if soak { step("Kubernetes 1.35 and Cluster API", assets::build_for_soak) } else { Ok(()) }
+/// Runs the checks that `options` select. Returns whether all of them passed.
+pub(crate) fn verify(options: &Options) -> Result<bool> {
+    let (has_regular_tests, parts) = match options.soak.as_deref() {
+        None => (true, &[][..]),
+        Some([]) => (true, Part::value_variants()),
+        Some(parts) => (false, parts),
     };
-    concurrently(programs, build)?;
-    // These steps hold Cargo's lock for minutes. Of the tests, only the doc tests need it, so they run first.
-    let compile = || all([lints(), release::package::check(soak)]);
-    all([doc_tests(), concurrently(compile, || all([tests_without_kubernetes(), tests_with_kubernetes(soak)]))])?;
-    if soak { soak_tests() } else { Ok(()) }
+    if has_regular_tests {
+        step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
+        step("tidy", tidy::check)?;
+        step("edges", edges::check)?;
+    }
+    let (tests, programs) = prepare(options.quick)?;
+    if parts.contains(&Part::Slow) {
+        step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
+    }
+    let mut plan = Plan::default();
+    if has_regular_tests {
+        let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();
+        plan = regular_plan(&tests, programs.as_ref(), |_| true)?;
+    }
+    if let Some(programs) = &programs {
+        parts.iter().try_for_each(|part| soak::add(&mut plan, *part, &tests, programs))?;
+        plan.rejects_skips = std::env::var_os("CI").is_some_and(|value| value == "true");
+    }
+    if options.release {
+        plan.jobs.extend(checks::release()?);
+    }
+    runner::run(plan)
 }
 
-/// Formats the code and updates generated files.
+/// Runs the tests and checks of `verify` whose names contain one of `filters`. Returns whether all of them passed.
+pub(crate) fn test(filters: &[String], quick: bool) -> Result<bool> {
+    let is_selected = |name: &str| filters.iter().any(|filter| name.contains(filter));
+    let (tests, programs) = prepare(quick)?;
+    let tests: Vec<&Test> = tests.iter().filter(|test| is_selected(&test.id())).collect();
+    runner::run(regular_plan(&tests, programs.as_ref(), is_selected)?)
+}
+
+/// Runs the tests and guides of external mode. Returns whether all of them passed.
+pub(crate) fn external() -> Result<bool> {
+    let (tests, programs) = prepare(false)?;
+    let mut plan = regular_plan(&tests.iter().collect::<Vec<_>>(), programs.as_ref(), |_| true)?;
+    plan.jobs.retain(|job| job.name.ends_with("(external)"));
+    plan.skipped.clear();
+    runner::run(plan)
+}
+
+/// Formats the code and updates generated files, with the build of `verify`.
 pub(crate) fn fix() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all"])))?;
-    step("CRDs and API references", || run(cargo().args(["run", "-p", "allotment-api", "--example", "generate"])))?;
-    step("CLI reference", || {
-        run(cargo().args(["test", "-p", "allot", "--bin", "allot"]).env("ALLOTMENT_UPDATE_GENERATED", "1"))
+    let (tests, _) = prepare(true)?;
+    step("CRDs and API references", || run(Command::new(artifacts::program("generate")?).current_dir(root())))?;
+    step("other generated files", || {
+        // With this variable, a test of a generated file writes it.
+        let tests: Vec<&Test> = tests.iter().filter(|test| test.id().ends_with("_is_current")).collect();
+        let mut jobs = rust_tests::jobs(&tests, &[Mode::Embedded], &Programs::default());
+        ensure!(!jobs.is_empty(), "no test writes a generated file");
+        jobs.iter_mut().try_for_each(|job| run(job.command.env("ALLOTMENT_UPDATE_GENERATED", "1")))
     })
 }
 
-fn check_sources() -> Result<()> {
-    step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
-    step("tidy", tidy::check)?;
-    step("edges", edges::check)
+/// Builds and lists the tests. Unless `quick` is set, it also installs every program, because jobs that did so would race.
+fn prepare(quick: bool) -> Result<(Vec<Test>, Option<Programs>)> {
+    let mut programs = None;
+    let install = || {
+        programs = Some(Programs::install()?);
+        envtest::SUITE.build()?;
+        faults::SUITE.build()?;
+        console::install()?;
+        node::install()
+    };
+    let install = || if quick { Ok(()) } else { step("test programs", install) };
+    concurrently(install, || step("build", || artifacts::build().map(drop)))?;
+    let tests = rust_tests::list()?;
+    soak::check_parts(&tests)?;
+    Ok((tests, programs))
 }
 
-fn clippy() -> Result<()> {
-    let arguments = ["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
-    step("lints", || run(low_priority_cargo().args(arguments)))
-}
+/// Plans `tests` and the selected checks. Without `programs`, it leaves out what needs more than Rust.
+fn regular_plan(tests: &[&Test], programs: Option<&Programs>, is_selected: impl Fn(&str) -> bool) -> Result<Plan> {
+    let mut plan = Plan { jobs: checks::quick(), ..Plan::default() };
+    if programs.is_some() {
+        plan.jobs.extend(checks::full()?);
+    }
+    plan.jobs.retain(|job| is_selected(&job.name));
 
-fn lints() -> Result<()> {
-    clippy()?;
-    step("Go lints", || all([envtest::SUITE.lint(), faults::SUITE.lint()]))?;
-    step("JavaScript lints", || all([console::lint(), Package::install(OIDC)?.lint()]))?;
-    // This also checks that the libraries compile without the features that only tests enable.
-    step("docs", || {
-        run(low_priority_cargo()
-            .args(["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"])
-            .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
-    })
-}
-
-fn build() -> Result<()> {
-    step("build", || artifacts::build().map(drop))
-}
-
-/// Runs the tests that are not ignored. Those of the store's etcd backend are skipped without `programs`.
-fn rust_tests(programs: Option<&Path>) -> Result<()> {
-    step("tests", || {
-        artifacts::run_tests(&artifacts::tests()?, |command| {
-            command.envs(programs.map(|dir| ("ALLOTMENT_KUBERNETES", dir)));
-        })
-    })
-}
-
-fn doc_tests() -> Result<()> {
-    step("doc tests", || run(cargo().args(["test", "--locked", "--workspace", "--doc"])))
-}
-
-fn tests_without_kubernetes() -> Result<()> {
-    let tests = rust_tests(Some(&assets::kubernetes()?));
-    all([tests, step("golden scenarios", || golden::check(false)), step("OpenAPI", openapi::check)])
-}
-
-fn tests_with_kubernetes(soak: bool) -> Result<()> {
-    all([
-        step("clients", || clients::check(&[])),
-        step("CEL comparison", || live::run_live(["cel"])),
-        step("console", || console::test(false)),
-        step("envtest", || envtest::check(false)),
-        step("faults", || faults::check(soak)),
-        step("end-to-end tests, embedded", || e2e::run_suite(e2e::Mode::Embedded)),
-        step("end-to-end tests, external", || e2e::run_suite(e2e::Mode::External)),
-        step("guides, external", live::check_guides),
-        step("end-to-end tests, real kubelet", || node::test(soak)),
-    ])
-}
-
-fn soak_tests() -> Result<()> {
-    step("small stacks", || {
-        // Only optimized builds fit the stack sizes that these tests set.
-        let test = |package: &str, target: &str| {
-            run(cargo().args(["test", "--release", "--locked", "-p", package, "--test", target]))
-        };
-        test("allotment-machinery", "hostile")?;
-        test("allotment-cel", "cel")?;
-        test("allotment-apiserver", "api")
-    })?;
-    step("soak", || {
-        let tests = ["test", "--locked", "--workspace", "--no-fail-fast", "--", "--include-ignored"];
-        let programs = assets::kubernetes()?;
-        let assets = assets::install()?;
-        let kubectl = assets.kubectl.last().map(|(_, path)| ("KUBECTL", path));
-        let mut command = cargo();
-        command.envs(assets.helm_variables());
-        command.env("PROMTOOL", assets::node::promtool()?).env("PATH", Package::install(OIDC)?.path);
-        run(command.args(tests).envs(kubectl).env("ALLOTMENT_SOAK", "1").env("ALLOTMENT_KUBERNETES", programs))
-    })?;
-    step("comparison with kube-apiserver", live::soak)
+    let (mut on_node, mut others) = (Vec::new(), Vec::new());
+    for test in tests.iter().copied() {
+        if let Some(part) = test.soak_part() {
+            plan.skipped.push((test.id(), format!("it belongs to the soak run ({part})")));
+        } else if programs.is_none() && test.ignored.is_some() {
+            plan.skipped.push((test.id(), "it needs programs that --quick does not install".to_owned()));
+        } else if test.needs_node() {
+            on_node.push(test);
+        } else {
+            others.push(test);
+        }
+    }
+    rust_tests::add_node_tests(&mut plan, &on_node, None)?;
+    plan.jobs.extend(match programs {
+        Some(programs) => rust_tests::jobs(&others, &[Mode::Embedded, Mode::External], programs),
+        None => rust_tests::jobs(&others, &[Mode::Embedded], &Programs::default()),
+    });
+    Ok(plan)
 }

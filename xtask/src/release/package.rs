@@ -6,17 +6,15 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use serde::Deserialize;
 
 use super::VERSION;
-use crate::run::{cargo, info, low_priority_cargo, output, root, run, step, target_dir};
+use crate::run::{cargo, output, root, run, step, target_dir};
 
-/// Twice the size of the largest package. It catches test data that is packaged by mistake.
-const MAX_PACKAGE_BYTES: u64 = 3 << 19;
 /// Name of the crate that [`features_manifest`] describes.
 const FEATURES_CRATE: &str = "workspace-features";
 
@@ -27,8 +25,9 @@ struct Metadata {
 
 /// A workspace member, as reported by `cargo metadata`.
 #[derive(Deserialize)]
-struct Member {
+pub(super) struct Member {
     name: String,
+    pub(super) manifest_path: PathBuf,
     /// The registries that the crate may be published to. `None` allows all.
     publish: Option<Vec<String>>,
     dependencies: Vec<Dependency>,
@@ -47,22 +46,31 @@ struct Dependency {
 }
 
 impl Member {
-    fn is_published(&self) -> bool {
+    pub(super) fn is_published(&self) -> bool {
         self.publish.is_none()
     }
 
     /// Returns the name of the package's file, without its extension, and of the directory in it.
-    fn stem(&self) -> String {
+    pub(super) fn stem(&self) -> String {
         format!("{}-{VERSION}", self.name)
+    }
+
+    /// Returns the file that [`package`] writes.
+    pub(super) fn archive(&self, dir: &Path) -> PathBuf {
+        dir.join(format!("target/package/{}.crate", self.stem()))
     }
 }
 
-/// Checks the packages, compiling at low priority.
+pub(super) fn members() -> Result<Vec<Member>> {
+    let metadata = output(cargo().args(["metadata", "--format-version=1", "--no-deps"]))?;
+    Ok(serde_json::from_str::<Metadata>(&metadata)?.packages)
+}
+
+/// Installs `allot` from the packages and runs it.
 ///
 /// With `soak`, also verifies each one separately, and installs the last commit from a git URL.
 pub(crate) fn check(soak: bool) -> Result<()> {
-    let Metadata { packages: members } =
-        serde_json::from_str(&output(cargo().args(["metadata", "--format-version=1", "--no-deps"]))?)?;
+    let members = members()?;
     let dir = tempfile::Builder::new().prefix("allot-package-").tempdir()?;
     let dir = dir.path();
     step("package", || package(&members, dir, soak))?;
@@ -71,19 +79,19 @@ pub(crate) fn check(soak: bool) -> Result<()> {
         let allot = dir.join(format!("allot-{VERSION}"));
         // This drops the unpublished crates from the lock file, and keeps all versions.
         output(cargo().current_dir(&allot).args(["tree", "--depth=0"]))?;
-        install_and_run(dir, low_priority_cargo().arg("install").arg("--path").arg(&allot))
+        install_and_run(dir, cargo().arg("install").arg("--path").arg(&allot))
     })?;
     if soak {
         let url = format!("file://{}", root().display());
         let arguments = ["install", "--git", &url, "allot"];
-        step("install from git", || install_and_run(dir, low_priority_cargo().args(arguments)))?;
+        step("install from git", || install_and_run(dir, cargo().args(arguments)))?;
     }
     Ok(())
 }
 
 /// Writes the packages to `dir/target/package`. Cargo would verify stale copies in a directory that it has used before.
-fn package(members: &[Member], dir: &Path, verify_each: bool) -> Result<()> {
-    let mut command = low_priority_cargo();
+pub(super) fn package(members: &[Member], dir: &Path, verify_each: bool) -> Result<()> {
+    let mut command = cargo();
     command.args(["package", "--quiet", "--locked", "--allow-dirty", "--target-dir"]).arg(dir.join("target"));
     for member in members.iter().filter(|member| member.is_published()) {
         command.args(["--package", &member.name]);
@@ -97,10 +105,7 @@ fn unpack(members: &[Member], dir: &Path) -> Result<()> {
         format!("[workspace]\nresolver = \"3\"\nmembers = [\"allot-{VERSION}\"]\n\n[patch.crates-io]\n");
     for member in members.iter().filter(|member| member.is_published()) {
         let (name, stem) = (&member.name, member.stem());
-        let file = dir.join(format!("target/package/{stem}.crate"));
-        let bytes = fs::metadata(&file).with_context(|| format!("cannot read {}", file.display()))?.len();
-        info(&format!("{stem}.crate has {} KiB", bytes >> 10));
-        ensure!(bytes <= MAX_PACKAGE_BYTES, "{stem}.crate exceeds {MAX_PACKAGE_BYTES} bytes; check its `include` list");
+        let file = member.archive(dir);
         // With the packages' fixed timestamps, Cargo would take changed sources for those of the previous run.
         run(Command::new("tar").args(["--extract", "--touch", "--file"]).arg(&file).current_dir(dir))?;
         if name != "allot" {

@@ -1,0 +1,67 @@
+//! Runs tests and checks as parallel processes, and reports what passed, failed and was skipped.
+//!
+//! Most tests wait for timers and other processes, so one pool runs them all to keep the cores busy.
+
+mod job;
+mod pool;
+mod report;
+mod times;
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, ensure};
+
+pub(crate) use self::job::{Job, Weight};
+use self::report::Report;
+use self::times::Times;
+use crate::run::{info, root, target_dir};
+
+/// The skips that CI accepts.
+const EXPECTED_SKIPS: &str = "tests/expected-skips.txt";
+
+/// What a run consists of.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub(crate) jobs: Vec<Job>,
+    /// The tests that cannot be part of this run, with the reasons.
+    pub(crate) skipped: Vec<(String, String)>,
+    /// Whether a skip fails the run unless [`EXPECTED_SKIPS`] lists it.
+    pub(crate) rejects_skips: bool,
+}
+
+/// Runs the plan and prints the report. Returns whether nothing failed.
+pub(crate) fn run(mut plan: Plan) -> Result<bool> {
+    ensure!(!plan.jobs.is_empty() || !plan.skipped.is_empty(), "no test is selected");
+    let logs = results_dir()?.join("logs");
+    if logs.exists() {
+        fs::remove_dir_all(&logs).with_context(|| format!("cannot remove {}", logs.display()))?;
+    }
+    fs::create_dir(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
+    let times_file = results_dir()?.join("times.tsv");
+    let mut times = Times::read(&times_file);
+    // Long jobs start first, so that none of them runs alone at the end.
+    plan.jobs.sort_by_cached_key(|job| {
+        let wall = times.wall(&job.name).unwrap_or(std::time::Duration::MAX);
+        std::cmp::Reverse((job.weight == Weight::Background, wall, job.timeout, job.weight))
+    });
+
+    let mut report = Report::new(plan.jobs.len(), plan.skipped);
+    pool::run(plan.jobs, &logs, |finished| {
+        times.record(&finished);
+        report.record(&finished);
+    })?;
+    times.write(&times_file)?;
+    info(&format!("the time of each job is in {}", times_file.display()));
+    if plan.rejects_skips {
+        report.reject_skips(&fs::read_to_string(root().join(EXPECTED_SKIPS))?);
+    }
+    Ok(report.print())
+}
+
+/// Returns the directory for the logs and times of test runs.
+pub(crate) fn results_dir() -> Result<PathBuf> {
+    let dir = std::path::absolute(target_dir())?.join("test-results");
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    Ok(dir)
+}

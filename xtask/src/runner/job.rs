@@ -1,0 +1,153 @@
+//! A command that the pool schedules, and its process.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// Runs a command and writes its CPU time to the file `$0`.
+///
+/// When its standard input closes, the script terminates its process group. That ends a job that has timed out, the
+/// processes that a job leaves behind, and every job of an xtask that was interrupted.
+const WRAPPER: &str = r#"
+exec 3<&0 </dev/null
+{ read -r _ <&3; kill -TERM 0; } &
+"$@" 3<&-
+status=$?
+times > "$0"
+exit $status
+"#;
+
+/// The share of the machine that a job occupies, in sixths of a core.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Weight {
+    /// Runs at low priority, on the CPU time that other jobs leave.
+    Background = 0,
+    Normal = 3,
+    /// Starts kube-apiserver, Chromium or a kubelet.
+    Heavy = 4,
+    /// Has short deadlines in real time.
+    Core = 6,
+}
+
+pub(crate) struct Job {
+    pub(crate) name: String,
+    pub(crate) command: Command,
+    /// The label of the Rust test executable that the command runs.
+    pub(crate) suite: String,
+    /// The names of the Rust tests that must run. A job without any counts as one test.
+    pub(crate) tests: Vec<String>,
+    pub(crate) weight: Weight,
+    pub(crate) timeout: Duration,
+    /// A resource that only one job can use at a time.
+    pub(crate) lock: Option<&'static str>,
+}
+
+impl Job {
+    pub(crate) fn new(name: impl Into<String>, weight: Weight, command: Command) -> Self {
+        let (suite, tests) = Default::default();
+        Job { name: name.into(), command, suite, tests, weight, timeout: DEFAULT_TIMEOUT, lock: None }
+    }
+
+    pub(crate) fn timeout_minutes(self, minutes: u64) -> Self {
+        Job { timeout: Duration::from_secs(minutes * 60), ..self }
+    }
+
+    pub(crate) fn lock(self, resource: &'static str) -> Self {
+        Job { lock: Some(resource), ..self }
+    }
+
+    /// Starts the command with its output in `log`. `offset` is the time since the start of the run.
+    pub(super) fn start(self, log: PathBuf, offset: Duration) -> Result<Running> {
+        let output = File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", WRAPPER]).arg(log.with_extension("cpu"));
+        if self.weight == Weight::Background {
+            shell.args(["nice", "-n", "19"]);
+        }
+        shell.arg(self.command.get_program()).args(self.command.get_args());
+        for (name, value) in self.command.get_envs() {
+            match value {
+                Some(value) => shell.env(name, value),
+                None => shell.env_remove(name),
+            };
+        }
+        shell.current_dir(self.command.get_current_dir().unwrap_or(Path::new(".")));
+        shell.process_group(0).stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output);
+        let child = shell.spawn().with_context(|| format!("cannot start {}", self.name))?;
+        Ok(Running { job: self, child, log, offset, started: Instant::now() })
+    }
+}
+
+pub(super) struct Running {
+    pub(super) job: Job,
+    child: Child,
+    log: PathBuf,
+    offset: Duration,
+    started: Instant,
+}
+
+impl Running {
+    /// Returns whether the job has exited or timed out.
+    pub(super) fn is_over(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None)) || self.started.elapsed() > self.job.timeout
+    }
+
+    /// Ends the job's processes and collects its result.
+    pub(super) fn finish(mut self) -> Result<Finished> {
+        let exited = self.child.try_wait()?;
+        // This closes the wrapper's standard input.
+        self.child.wait()?;
+        let failure = match exited {
+            Some(status) if status.success() => None,
+            Some(status) => Some(format!("failed with {status}")),
+            None => Some(format!("timed out after {:?}", self.job.timeout)),
+        };
+        Ok(Finished {
+            output: String::from_utf8_lossy(&fs::read(&self.log)?).into_owned(),
+            cpu: parse_times(&fs::read_to_string(self.log.with_extension("cpu")).unwrap_or_default()),
+            wall: self.started.elapsed(),
+            job: self.job,
+            log: self.log,
+            offset: self.offset,
+            failure,
+        })
+    }
+}
+
+pub(super) struct Finished {
+    pub(super) job: Job,
+    pub(super) failure: Option<String>,
+    pub(super) output: String,
+    pub(super) log: PathBuf,
+    /// When the job started, relative to the run.
+    pub(super) offset: Duration,
+    pub(super) wall: Duration,
+    /// Omits processes that nobody waited for, such as daemons.
+    pub(super) cpu: Duration,
+}
+
+/// Adds up the output of the shell's `times`, whose values look like `1m2.5s`.
+fn parse_times(text: &str) -> Duration {
+    let seconds = text.split_whitespace().filter_map(|value| {
+        let (minutes, seconds) = value.strip_suffix('s')?.split_once('m')?;
+        Some(minutes.parse::<f64>().ok()? * 60.0 + seconds.parse::<f64>().ok()?)
+    });
+    Duration::try_from_secs_f64(seconds.sum()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adds_up_cpu_times() {
+        assert_eq!(parse_times("0m0.000000s 0m0.250000s\n1m2.500000s 0m0.250s\n"), Duration::from_secs(63));
+        assert_eq!(parse_times(""), Duration::ZERO);
+    }
+}

@@ -1,0 +1,191 @@
+//! Reads the result of each test from its job's output, and prints the summary.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use allotment_skip::{OTHER_MODE, SKIPPED};
+
+use super::job::Finished;
+
+/// A job that passes is mentioned only if it took this long.
+const SLOW_JOB: Duration = Duration::from_secs(10);
+/// How much of a failed job's output is printed.
+const MAX_OUTPUT_LINES: usize = 150;
+/// How many tests are named for each reason to skip.
+const MAX_LISTED_SKIPS: usize = 10;
+
+#[derive(Debug, PartialEq)]
+enum Outcome {
+    Passed,
+    Failed,
+    Skipped(String),
+    OtherMode,
+}
+
+#[derive(Default)]
+pub(super) struct Report {
+    jobs: usize,
+    finished_jobs: usize,
+    passed: usize,
+    /// Tests, with the reasons.
+    failed: Vec<(String, String)>,
+    skipped: Vec<(String, String)>,
+    /// How often each test left its work to the other mode, and the tests that did not.
+    deferred: BTreeMap<String, usize>,
+    attempted: BTreeSet<String>,
+}
+
+impl Report {
+    pub(super) fn new(jobs: usize, skipped: Vec<(String, String)>) -> Self {
+        Report { jobs, skipped, ..Report::default() }
+    }
+
+    /// Counts the tests of a job, and prints its output if one failed.
+    #[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
+    pub(super) fn record(&mut self, finished: &Finished) {
+        let Finished { job, output, wall, .. } = finished;
+        let failure = finished.failure.as_deref().unwrap_or("did not run the tests that it lists");
+        let failed_before = self.failed.len();
+        for (test, outcome) in outcomes(&job.tests, finished.failure.is_none(), output) {
+            let test = test.map_or_else(|| job.name.clone(), |test| format!("{} {test}", job.suite));
+            self.count(test, outcome, || format!("the job `{}` {failure}; see {}", job.name, finished.log.display()));
+        }
+        self.finished_jobs += 1;
+        let progress = format!("[{}/{}] {}", self.finished_jobs, self.jobs, job.name);
+        if self.failed.len() > failed_before {
+            let lines: Vec<&str> = output.lines().collect();
+            let tail = lines[lines.len().saturating_sub(MAX_OUTPUT_LINES)..].join("\n");
+            eprintln!("FAILED {progress} {failure}. The end of {}:\n{tail}\n", finished.log.display());
+        } else if *wall >= SLOW_JOB {
+            eprintln!("    {progress}: {wall:.0?}");
+        }
+    }
+
+    fn count(&mut self, test: String, outcome: Outcome, failure: impl FnOnce() -> String) {
+        match outcome {
+            Outcome::OtherMode => return *self.deferred.entry(test).or_default() += 1,
+            Outcome::Passed => self.passed += 1,
+            Outcome::Failed => self.failed.push((test.clone(), failure())),
+            Outcome::Skipped(reason) => self.skipped.push((test.clone(), reason)),
+        }
+        self.attempted.insert(test);
+    }
+
+    /// Accounts for the tests that never ran in their own mode.
+    fn settle_modes(&mut self) {
+        let deferred = std::mem::take(&mut self.deferred);
+        for (test, modes) in deferred.into_iter().filter(|(test, _)| !self.attempted.contains(test)) {
+            match modes {
+                1 => self.skipped.push((test, "its mode is not part of this run".to_owned())),
+                _ => self.failed.push((test, "it runs in neither mode".to_owned())),
+            }
+        }
+    }
+
+    /// Turns a skip into a failure unless its reason starts with a line of `expected`.
+    pub(super) fn reject_skips(&mut self, expected: &str) {
+        self.settle_modes();
+        let expected: Vec<&str> = expected.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+        let unexpected = self.skipped.extract_if(.., |(_, reason)| !expected.iter().any(|it| reason.starts_with(it)));
+        self.failed.extend(unexpected.map(|(test, reason)| (test, format!("CI does not expect this skip: {reason}"))));
+    }
+
+    /// Prints the failures, the skips and the totals. Returns whether nothing failed.
+    #[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
+    pub(super) fn print(mut self) -> bool {
+        self.settle_modes();
+        for (test, reason) in &self.failed {
+            eprintln!("failed: {test}: {reason}");
+        }
+        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+        for (test, reason) in &self.skipped {
+            by_reason.entry(reason).or_default().push(test);
+        }
+        for (reason, tests) in by_reason {
+            eprintln!("skipped: {reason}");
+            tests.iter().take(MAX_LISTED_SKIPS).for_each(|test| eprintln!("    {test}"));
+            if tests.len() > MAX_LISTED_SKIPS {
+                eprintln!("    and {} more", tests.len() - MAX_LISTED_SKIPS);
+            }
+        }
+        eprintln!("{} passed, {} failed, {} skipped", self.passed, self.failed.len(), self.skipped.len());
+        self.failed.is_empty()
+    }
+}
+
+/// Returns the outcome of each of `tests`, or one unnamed outcome for a job without Rust tests.
+fn outcomes<'a>(tests: &'a [String], succeeded: bool, output: &str) -> Vec<(Option<&'a str>, Outcome)> {
+    // A line that names none of the tests comes from another thread or program, and applies to all of them.
+    let reason = |marker: &str, test: Option<&str>| {
+        let mut reports = output.lines().filter_map(|line| line.split_once(marker)?.1.split_once(": "));
+        let report = reports.find(|(name, _)| Some(*name) == test || !tests.iter().any(|test| test == name));
+        report.map(|(_, reason)| reason.to_owned())
+    };
+    let outcome = |test, has_failed| match reason(SKIPPED, test) {
+        _ if has_failed => Outcome::Failed,
+        Some(reason) => Outcome::Skipped(reason),
+        None if reason(OTHER_MODE, test).is_some() => Outcome::OtherMode,
+        None => Outcome::Passed,
+    };
+    if tests.is_empty() {
+        return vec![(None, outcome(None, !succeeded))];
+    }
+    // The harness ends with the names of the failed tests and its totals. If they do not add up, no test counts as passed.
+    let list = output.rsplit_once("\nfailures:\n").filter(|_| !succeeded).unwrap_or_default().1;
+    let failed: Vec<&str> = list.lines().map_while(|line| line.strip_prefix("    ")).collect();
+    let totals = format!(". {} passed; {} failed;", tests.len().saturating_sub(failed.len()), failed.len());
+    let is_complete = output.rsplit_once("test result: ").is_some_and(|(_, rest)| rest.contains(&totals))
+        && succeeded == failed.is_empty();
+    let has_failed = |test: &str| !is_complete || failed.contains(&test);
+    tests.iter().map(|test| (Some(test.as_str()), outcome(Some(test), has_failed(test)))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Outcome::{Failed, OtherMode, Passed, Skipped};
+    use super::*;
+
+    #[test]
+    fn reads_the_outcome_of_each_test() {
+        let check = |succeeded, output: &str, expected: [Outcome; 2]| {
+            let tests = ["m::a".to_owned(), "m::b".to_owned()];
+            let outcomes: Vec<_> = outcomes(&tests, succeeded, output).into_iter().map(|(_, it)| it).collect();
+            assert_eq!(outcomes, expected, "{output}");
+        };
+        let ok = "\ntest result: ok. 2 passed; 0 failed; 0 ignored\n";
+        let skipped = || Skipped("no: data".to_owned());
+        check(true, ok, [Passed, Passed]);
+        check(true, &format!("test m::b ... [skipped] m::b: no: data{ok}"), [Passed, skipped()]);
+        check(true, &format!("[skipped] worker: no: data{ok}"), [skipped(), skipped()]);
+        check(true, &format!("[other mode] m::a: why{ok}"), [OtherMode, Passed]);
+        check(false, "\nfailures:\n    m::b\n\ntest result: FAILED. 1 passed; 1 failed;", [Passed, Failed]);
+        check(true, "test result: ok. 1 passed; 0 failed; 1 ignored", [Failed, Failed]);
+        check(true, "", [Failed, Failed]);
+        check(false, ok, [Failed, Failed]);
+    }
+
+    #[test]
+    fn a_script_counts_as_one_test() {
+        assert_eq!(outcomes(&[], true, ""), [(None, Passed)]);
+        assert_eq!(outcomes(&[], true, "[skipped] a: why\n"), [(None, Skipped("why".to_owned()))]);
+        assert_eq!(outcomes(&[], false, "[skipped] a: why\n"), [(None, Failed)]);
+    }
+
+    #[test]
+    fn ci_rejects_unlisted_skips_and_tests_that_never_ran() {
+        let mut report = Report::default();
+        for (test, outcome) in [
+            ("listed", Skipped("no data in /a".to_owned())),
+            ("unlisted", Skipped("no etcd".to_owned())),
+            ("own mode", OtherMode),
+            ("own mode", Passed),
+            ("neither mode", OtherMode),
+            ("neither mode", OtherMode),
+        ] {
+            report.count(test.to_owned(), outcome, String::new);
+        }
+        report.reject_skips("# comment\n\nno data\n");
+        let failed: Vec<&str> = report.failed.iter().map(|(test, _)| test.as_str()).collect();
+        assert_eq!((report.passed, failed, report.skipped.len()), (1, vec!["neither mode", "unlisted"], 1));
+    }
+}

@@ -1,0 +1,178 @@
+//! Lists the Rust tests of the workspace, and turns them into jobs.
+//!
+//! Every listed test is either run or reported as skipped, so adding or renaming a module cannot drop one. A test states
+//! its needs in the reason of its `#[ignore]` attribute.
+
+use std::ffi::OsString;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use crate::artifacts::{self, Artifact};
+use crate::run::output;
+use crate::runner::{Job, Plan, Weight};
+use crate::{assets, node, npm};
+
+/// The executable that runs in embedded and in external mode.
+const END_TO_END: &str = "allot/suite";
+/// The executable that runs inside the test node.
+const NODE: &str = "allot/node";
+/// Executables whose tests are slow enough to get a process each.
+const UNBATCHED: [&str; 3] = [END_TO_END, "allot/compat", "sim/suite"];
+/// Prefixes of tests that have deadlines of a few seconds in real time, or less.
+const TIMING_SENSITIVE: [&str; 3] = ["apiserver/connections ", "apiserver/api hostile::", "kubeload/"];
+/// Other tests share a process with up to this many tests of their top-level module.
+const MAX_BATCH: usize = 40;
+
+pub(crate) struct Test {
+    executable: &'static Artifact,
+    /// The label of the executable.
+    suite: String,
+    name: String,
+    /// The reason of its `#[ignore]` attribute.
+    pub(crate) ignored: Option<String>,
+}
+
+impl Test {
+    /// Returns the name that reports show and filters match.
+    pub(crate) fn id(&self) -> String {
+        format!("{} {}", self.suite, self.name)
+    }
+
+    /// Returns `PART` if the test is ignored with a reason that starts with `soak(PART)`.
+    pub(crate) fn soak_part(&self) -> Option<&str> {
+        Some(self.ignored.as_ref()?.strip_prefix("soak(")?.split_once(')')?.0)
+    }
+
+    pub(crate) fn needs_node(&self) -> bool {
+        self.suite == NODE
+    }
+
+    /// Returns the module whose tests can share a process with this one.
+    fn batch(&self) -> Option<(&str, &str)> {
+        let is_small = self.ignored.is_none() && !UNBATCHED.contains(&self.suite.as_str());
+        is_small.then(|| (self.suite.as_str(), self.name.split_once("::").unwrap_or_default().0))
+    }
+}
+
+/// Lists the tests of every executable. Omits the generators of fixtures, which only borrow the test harness.
+pub(crate) fn list() -> Result<Vec<Test>> {
+    let mut tests = Vec::new();
+    for executable in artifacts::tests()? {
+        let run = |arguments: &[&str]| output(Command::new(&executable.executable).args(arguments));
+        let names = |list: &str| -> Vec<String> {
+            list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
+        };
+        let ignored = names(&run(&["--list", "--ignored"])?);
+        // The harness prints the reasons only when it is asked to run these tests.
+        let selection: Vec<&str> = std::iter::once("--exact").chain(ignored.iter().map(String::as_str)).collect();
+        let reasons = if ignored.is_empty() { String::new() } else { run(&selection)? };
+        for name in names(&run(&["--list"])?) {
+            let prefix = format!("test {name} ... ignored, ");
+            let reason = || {
+                let reason = reasons.lines().find_map(|line| line.strip_prefix(&prefix));
+                reason.map(str::to_owned).with_context(|| format!("the #[ignore] attribute of {name} has no reason"))
+            };
+            let ignored = ignored.contains(&name).then(reason).transpose()?;
+            if !ignored.as_ref().is_some_and(|reason| reason.starts_with("generator:")) {
+                tests.push(Test { executable, suite: executable.label(), name, ignored });
+            }
+        }
+    }
+    Ok(tests)
+}
+
+/// The variables through which tests find real programs. The default has none.
+#[derive(Default)]
+pub(crate) struct Programs(Vec<(String, OsString)>);
+
+impl Programs {
+    /// Installs any missing programs.
+    pub(crate) fn install() -> Result<Self> {
+        let assets = assets::install()?;
+        let python_dir = assets.python.parent().context("the Python executable has no parent directory")?.to_owned();
+        let issuer = npm::Package::install(npm::OIDC)?;
+        let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&issuer.path)))?;
+        let mut paths = vec![
+            ("PATH", path.into()),
+            ("KUBECTL", assets.kubectl.last().context("no kubectl is installed")?.1.clone()),
+            ("PROMTOOL", assets::node::promtool()?),
+            ("ALLOTMENT_REGISTRY", assets::node::registry()?),
+            ("ALLOTMENT_KUBERNETES", assets::kubernetes()?),
+        ];
+        if cfg!(all(target_os = "linux", target_arch = "x86_64")) && node::is_installed("micromamba") {
+            paths.push(("ALLOTMENT_PACKAGED_KUBERNETES", assets::node::packaged_kubernetes()?));
+        }
+        let variables = paths.into_iter().map(|(name, path)| (name.to_owned(), path.into()));
+        Ok(Programs(variables.chain(assets.helm_variables().map(|(name, path)| (name, path.into()))).collect()))
+    }
+}
+
+/// The API server that stores the platform's objects during the end-to-end tests.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Mode {
+    /// `allot up`. All other Rust tests also belong to this mode.
+    Embedded,
+    /// `allot controllers` with a real kube-apiserver.
+    External,
+}
+
+/// Returns the jobs that run `tests` in each of `modes`. The tests must be in the order of [`list`].
+pub(crate) fn jobs(tests: &[&Test], modes: &[Mode], programs: &Programs) -> Vec<Job> {
+    let modules = tests.chunk_by(|a, b| a.batch().is_some() && a.batch() == b.batch());
+    let batches = modules.flat_map(|module| module.chunks(MAX_BATCH));
+    let mut jobs = Vec::new();
+    for batch in batches {
+        let modes = modes.iter().filter(|mode| **mode == Mode::Embedded || batch[0].suite == END_TO_END);
+        jobs.extend(modes.map(|mode| job(batch, *mode, programs)));
+    }
+    jobs
+}
+
+fn job(tests: &[&Test], mode: Mode, programs: &Programs) -> Job {
+    let first = tests[0];
+    let mut command = Command::new(&first.executable.executable);
+    command.envs(programs.0.iter().cloned()).env_remove("ALLOTMENT_BESIDE");
+    let mut job = harness_job(tests, command);
+    if mode == Mode::External {
+        job.name += " (external)";
+        job.command.env("ALLOTMENT_BESIDE", "1");
+    }
+    if TIMING_SENSITIVE.iter().any(|prefix| first.id().starts_with(prefix)) {
+        job.weight = Weight::Core;
+    } else if mode == Mode::External || first.ignored.is_some() {
+        job.weight = Weight::Heavy;
+    }
+    // Without recorded times, a longer timeout also makes a job start earlier.
+    let is_long = first.suite == "sim/suite" || (first.ignored.is_some() && mode == Mode::Embedded);
+    if is_long { job.timeout_minutes(15) } else { job }
+}
+
+/// Adds a job that runs `tests` in a new test node with an optional setting, or skips them if this machine cannot.
+pub(crate) fn add_node_tests(plan: &mut Plan, tests: &[&Test], variable: Option<(&str, &str)>) -> Result<()> {
+    let Some(first) = tests.first() else { return Ok(()) };
+    if let Err(reason) = node::check_machine() {
+        plan.skipped.extend(tests.iter().map(|test| (test.id(), format!("no kubelet can run here: {reason:#}"))));
+        return Ok(());
+    }
+    let mut command = artifacts::xtask(&["node"])?;
+    command.arg(&first.executable.executable).envs(variable);
+    // The tests share one release of the chart, and some tests replace it.
+    let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
+    job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
+    plan.jobs.push(job.timeout_minutes(40).lock("node"));
+    Ok(())
+}
+
+/// Completes a command that starts the executable of `tests`, so that it runs them one after another.
+fn harness_job(tests: &[&Test], mut command: Command) -> Job {
+    let first = tests[0];
+    let names: Vec<String> = tests.iter().map(|test| test.name.clone()).collect();
+    command.current_dir(first.executable.package_dir());
+    command.args(["--include-ignored", "--test-threads=1", "--exact"]).args(&names);
+    let name = match tests.len() - 1 {
+        0 => first.id(),
+        others => format!("{} and {others} more", first.id()),
+    };
+    Job { suite: first.suite.clone(), tests: names, ..Job::new(name, Weight::Normal, command) }
+}

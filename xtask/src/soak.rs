@@ -1,0 +1,133 @@
+//! The parts of `cargo xtask verify --soak`.
+//!
+//! A Rust test joins a part with `#[ignore = "soak(PART): reason"]`. Every part sets `ALLOTMENT_SOAK`.
+
+use std::ops::Range;
+
+use anyhow::{Result, ensure};
+use clap::ValueEnum;
+
+use crate::checks::{cargo_job, compiling_task, task};
+use crate::runner::{Job, Plan, Weight};
+use crate::rust_tests::{self, Mode, Programs, Test, add_node_tests};
+
+const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
+const JOB_TIMEOUT_MINUTES: u64 = 180;
+const SEEDS_PER_PART: u64 = 500;
+const SEEDS_PER_JOB: usize = 50;
+/// The names that a test can give in its `#[ignore]` attribute.
+const TEST_PARTS: [&str; 5] = ["slow", "bootstrap", "bugs", "seeds", "node"];
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+pub(crate) enum Part {
+    /// The ordinary Rust tests, with more random cases and crashes
+    Cases,
+    /// The tests that take minutes, or need Cluster API or Kubernetes 1.35
+    Slow,
+    /// Kills `allot bootstrap` at every write
+    Bootstrap,
+    /// Searches 1,000 simulation seeds for each injected bug
+    Bugs,
+    /// Simulation seeds 1 to 500
+    Seeds1,
+    /// Simulation seeds 501 to 1,000
+    Seeds2,
+    /// Simulation seeds 1,001 to 1,500
+    Seeds3,
+    /// Simulation seeds 1,501 to 2,000
+    Seeds4,
+    /// All tests on a real kubelet, and the chart with Helm 3 and on etcd
+    Node,
+    /// Injects each fault 20 times into three replicas on etcd
+    Faults,
+    /// Compares 10,000 request sequences and 4,000 CEL rules with kube-apiserver
+    Comparison,
+    /// Deeply nested input on small stacks, in a release build
+    Stacks,
+    /// Lets Cargo verify each package, and installs from a git URL
+    Packages,
+}
+
+/// Fails if a test names a part that would never run it.
+pub(crate) fn check_parts(tests: &[Test]) -> Result<()> {
+    for (test, part) in tests.iter().filter_map(|test| Some((test, test.soak_part()?))) {
+        ensure!(TEST_PARTS.contains(&part), "{} must name one of the soak parts {TEST_PARTS:?}", test.id());
+        ensure!(test.needs_node() == (part == "node"), "{}: the soak part `node` is for the node's tests", test.id());
+    }
+    Ok(())
+}
+
+/// Adds the jobs of a part to `plan`.
+pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Programs) -> Result<()> {
+    let first_job = plan.jobs.len();
+    // Long tests get a process each, so that they run in parallel.
+    let jobs_of = |part: Option<&str>| -> Vec<Job> {
+        let tests = tests.iter().filter(|test| test.soak_part() == part && !test.needs_node());
+        tests.flat_map(|test| rust_tests::jobs(&[test], &MODES, programs)).collect()
+    };
+    let seeds =
+        |index: u64| seed_jobs(index * SEEDS_PER_PART + 1..(index + 1) * SEEDS_PER_PART + 1, || jobs_of(Some("seeds")));
+    let jobs = match part {
+        Part::Cases => jobs_of(None),
+        Part::Slow => jobs_of(Some("slow")),
+        Part::Bootstrap => jobs_of(Some("bootstrap")),
+        Part::Bugs => jobs_of(Some("bugs")),
+        Part::Seeds1 => seeds(0),
+        Part::Seeds2 => seeds(1),
+        Part::Seeds3 => seeds(2),
+        Part::Seeds4 => seeds(3),
+        Part::Node => add_node_jobs(plan, tests).map(|()| Vec::new())?,
+        Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?],
+        Part::Comparison => comparison_jobs()?,
+        Part::Stacks => stack_jobs(),
+        Part::Packages => vec![compiling_task("package", &["package", "--soak"])?],
+    };
+    plan.jobs.extend(jobs);
+    let jobs = plan.jobs.split_off(first_job).into_iter().map(|mut job| {
+        job.name += " (soak)";
+        job.command.env("ALLOTMENT_SOAK", "1");
+        job.timeout_minutes(JOB_TIMEOUT_MINUTES)
+    });
+    plan.jobs.extend(jobs);
+    Ok(())
+}
+
+fn seed_jobs(seeds: Range<u64>, scenarios: impl Fn() -> Vec<Job>) -> Vec<Job> {
+    let mut jobs = Vec::new();
+    for from in seeds.step_by(SEEDS_PER_JOB) {
+        for mut job in scenarios() {
+            job.name += &format!(" from {from}");
+            job.command.env("FROM", from.to_string()).env("SEEDS", SEEDS_PER_JOB.to_string());
+            jobs.push(job);
+        }
+    }
+    jobs
+}
+
+fn add_node_jobs(plan: &mut Plan, tests: &[Test]) -> Result<()> {
+    let mut tests: Vec<&Test> = tests.iter().filter(|test| test.needs_node()).collect();
+    add_node_tests(plan, &tests, None)?;
+    tests.retain(|test| test.id().contains(" chart::"));
+    ensure!(!tests.is_empty(), "the node has no tests of the chart");
+    add_node_tests(plan, &tests, Some(("NODE_HELM", "3")))?;
+    add_node_tests(plan, &tests, Some(("NODE_STORAGE", "etcd")))
+}
+
+fn comparison_jobs() -> Result<Vec<Job>> {
+    let compare =
+        ["live", "compare", "--managed-fields", "--pending=tests/live/pending.txt", "--seed=2", "--count=10000"];
+    Ok(vec![
+        task("request comparison", Weight::Core, &compare)?,
+        task("CEL comparison", Weight::Heavy, &["live", "cel", "--seed=2", "--count=4000"])?,
+    ])
+}
+
+/// Only optimized builds fit the stack sizes that these tests set.
+fn stack_jobs() -> Vec<Job> {
+    let targets = [("allotment-machinery", "hostile"), ("allotment-cel", "cel"), ("allotment-apiserver", "api")];
+    let jobs = targets.map(|(package, target)| {
+        let arguments = ["test", "--release", "--locked", "-p", package, "--test", target];
+        Job { weight: Weight::Core, ..cargo_job(&format!("small stacks of {package}"), &arguments) }
+    });
+    jobs.into()
+}
