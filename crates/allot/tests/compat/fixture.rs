@@ -1,55 +1,85 @@
-//! A temporary copy of the recorded files, and the current `allot` running on it.
+//! A temporary copy of one release's recorded files, and the current `allot` running on it.
 
 use std::fs::{self, File, Permissions};
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use allotment_api::requests::AccessRequest;
+use flate2::read::GzDecoder;
 use jiff::Timestamp;
+use kube::api::ListParams;
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Config};
+use serde_json::Value;
 use tempfile::TempDir;
 
 const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) struct Fixture {
+    /// The server and the lock on its address. Declared before `dir`, so that it stops before its data is removed.
+    server: Option<(Process, File)>,
     dir: TempDir,
-    server: Option<(Child, File)>,
 }
 
+/// A child process that is killed on drop.
+pub(crate) struct Process(pub(crate) Child);
+
 impl Fixture {
-    pub(crate) fn new() -> Self {
-        let dir = TempDir::new().expect("a temporary directory");
-        let fixture = Self { dir, server: None };
-        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/v0.1");
+    /// Copies the recordings in the directory `release`.
+    pub(crate) fn new(release: &str) -> Self {
+        rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
+        let fixture = Self { server: None, dir: TempDir::new().expect("a temporary directory") };
+        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat").join(release);
         fixture.copy(&recorded, fixture.dir.path()).expect("copy the recordings");
         fixture
     }
 
-    /// Starts the platform and waits until it has renewed the recorded AccessRequests' expired tokens.
-    pub(crate) async fn start() -> Self {
-        let mut fixture = Self::new();
+    /// Runs `allot up` with `flags`, and waits until it has renewed the recorded AccessRequests' expired tokens.
+    pub(crate) async fn start(mut self, flags: &str) -> Self {
         // The tokens name the recorded address as their issuer, so the tests take turns listening on it.
-        let lock = File::create(std::env::temp_dir().join("allot-compat.lock")).expect("create the lock file");
+        let name = format!("allot-compat-{}.lock", self.address().replace(':', "-"));
+        let lock = File::create(std::env::temp_dir().join(name)).expect("create the lock file");
         lock.lock().expect("lock the address");
-        let mut up = fixture.command("up --data-dir data --pid-file pid");
-        fixture.server = Some((up.stdout(Stdio::null()).spawn().expect("start allot up"), lock));
-        let ready = async {
-            while !fixture.dir.path().join("pid").exists() {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            let api = Api::namespaced(fixture.client("admin").await, "team-a");
-            for name in ["build", "shop"] {
-                await_condition(api.clone(), name, has_valid_token).await.expect("watch the AccessRequest");
-            }
-        };
-        tokio::time::timeout(START_TIMEOUT, ready).await.expect("the platform becomes ready");
-        fixture
+        let mut up = self.command(&format!("up --pid-file pid {flags}"));
+        let mut server = Process(up.stdout(Stdio::null()).spawn().expect("start allot up"));
+        eventually(async || {
+            assert_eq!(server.0.try_wait().expect("the server's status"), None, "allot up {flags} exited");
+            fs::read(self.path("pid")).map(drop).map_err(|error| format!("the platform is not ready: {error}"))
+        })
+        .await;
+        self.server = Some((server, lock));
+        let api = Api::<AccessRequest>::all(self.client("admin").await);
+        eventually(async || {
+            let requests = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
+            requests.iter().try_for_each(check_token)
+        })
+        .await;
+        self
+    }
+
+    /// Returns the address that the recorded kubeconfigs name.
+    pub(crate) fn address(&self) -> String {
+        self.read("data/address").trim().to_owned()
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).expect(name)
+    }
+
+    /// Parses a file with one JSON value per line, which must not be empty.
+    pub(crate) fn json_lines(&self, name: &str) -> Vec<Value> {
+        let lines: Vec<Value> = self.read(name).lines().map(|line| serde_json::from_str(line).expect(name)).collect();
+        assert!(!lines.is_empty(), "{name} is empty");
+        lines
     }
 
     pub(crate) fn run(&self, arguments: &str) -> Output {
@@ -57,8 +87,7 @@ impl Fixture {
     }
 
     pub(crate) async fn client(&self, name: &str) -> Client {
-        rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-        let kubeconfig = Kubeconfig::read_from(self.dir.path().join(format!("{name}.kubeconfig"))).expect(name);
+        let kubeconfig = Kubeconfig::read_from(self.path(&format!("{name}.kubeconfig"))).expect(name);
         let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.expect(name);
         config.proxy_url = None;
         Client::try_from(config).expect(name)
@@ -71,37 +100,49 @@ impl Fixture {
         command
     }
 
-    /// Copies a tree, restores the private modes that git drops, and points the kubeconfigs at this fixture.
-    fn copy(&self, from: &Path, to: &Path) -> std::io::Result<()> {
+    /// Copies a tree, unpacks `*.gz`, restores the private modes that git drops, and points the kubeconfigs at the copy.
+    fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
         if from.is_dir() {
             fs::create_dir_all(to)?;
             for entry in from.read_dir()? {
                 let name = entry?.file_name();
-                self.copy(&from.join(&name), &to.join(&name))?;
+                self.copy(&from.join(&name), &to.join(name.to_string_lossy().trim_end_matches(".gz")))?;
             }
             return fs::set_permissions(to, Permissions::from_mode(0o700));
         }
-        if from.extension().is_some_and(|extension| extension == "kubeconfig") {
-            let text = fs::read_to_string(from)?;
-            fs::write(to, text.replace("$ALLOT", ALLOT).replace("$DIR", &self.dir.path().to_string_lossy()))?;
-        } else {
-            fs::copy(from, to)?;
+        match from.extension().and_then(|extension| extension.to_str()) {
+            Some("kubeconfig") => {
+                let text = fs::read_to_string(from)?;
+                fs::write(to, text.replace("$ALLOT", ALLOT).replace("$DIR", &self.dir.path().to_string_lossy()))?;
+            }
+            Some("gz") => _ = io::copy(&mut GzDecoder::new(File::open(from)?), &mut File::create(to)?)?,
+            _ => _ = fs::copy(from, to)?,
         }
         fs::set_permissions(to, Permissions::from_mode(0o600))
     }
 }
 
-impl Drop for Fixture {
+impl Drop for Process {
     fn drop(&mut self) {
-        if let Some((server, _lock)) = &mut self.server {
-            let _ = server.kill();
-            let _ = server.wait();
-        }
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
-fn has_valid_token(request: Option<&AccessRequest>) -> bool {
+/// Polls until `check` succeeds, or panics with its last error.
+pub(crate) async fn eventually(mut check: impl AsyncFnMut() -> Result<(), String>) {
+    let started = Instant::now();
+    while let Err(error) = tokio::time::timeout(WAIT_TIMEOUT, check()).await.expect("the server responds") {
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{error}");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn check_token(request: &AccessRequest) -> Result<(), String> {
     let request = serde_json::to_value(request).expect("AccessRequests serialize");
     let expiry = request["status"]["access"]["notAfter"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
-    expiry.is_some_and(|expiry| expiry > Timestamp::now())
+    if expiry.is_some_and(|expiry| expiry > Timestamp::now()) {
+        return Ok(());
+    }
+    Err(format!("AccessRequest {} has no valid token: {}", request["metadata"]["name"], request["status"]))
 }

@@ -20,6 +20,8 @@ const VARIABLE_FIELDS: &[&str] = &[
 ];
 
 /// Checks that `current` contains everything in `recorded`. The error names the first missing value.
+///
+/// The recorded values `$STRING` and `$NUMBER` match any value of that type.
 pub(crate) fn check_superset(recorded: &Value, current: &Value) -> Result<(), String> {
     match (recorded, current) {
         (Value::Object(recorded), Value::Object(current)) => recorded.iter().try_for_each(|(field, old)| {
@@ -33,6 +35,8 @@ pub(crate) fn check_superset(recorded: &Value, current: &Value) -> Result<(), St
             let errors: Option<Vec<String>> = current.iter().map(|new| check_superset(old, new).err()).collect();
             errors.map_or(Ok(()), |errors| Err(format!("[{index}] matches no item: ({})", errors.join("; "))))
         }),
+        (_, Value::String(_)) if recorded == "$STRING" => Ok(()),
+        (_, Value::Number(_)) if recorded == "$NUMBER" => Ok(()),
         _ if recorded == current => Ok(()),
         _ => Err(format!(" changed from {recorded} to {current}")),
     }
@@ -45,4 +49,12 @@ fn accepts_additions_and_rejects_losses() {
     assert_eq!(check(json!({"items": [1]})), Err(".message is missing".to_owned()));
     assert!(check(json!({"items": [], "message": "old"})).is_err());
     assert!(check(json!({"items": [1], "message": null})).is_err());
+}
+
+#[test]
+fn placeholders_match_only_their_type() {
+    let check = |current| check_superset(&json!({"name": "$STRING", "pid": "$NUMBER"}), &current);
+    assert_eq!(check(json!({"name": "a", "pid": 1})), Ok(()));
+    assert!(check(json!({"name": 1, "pid": 1})).is_err());
+    assert!(check(json!({"name": "a", "pid": "1"})).is_err());
 }
