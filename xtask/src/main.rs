@@ -20,6 +20,7 @@ mod release;
 mod run;
 mod runner;
 mod rust_tests;
+mod semver;
 mod server;
 mod soak;
 mod tidy;
@@ -124,6 +125,8 @@ enum Task {
         #[arg(long)]
         soak: bool,
     },
+    /// Check that the public Rust API of the released crates is compatible with the last release
+    Semver(semver::Options),
     /// Regenerate committed files from the Kubernetes sources
     #[command(subcommand)]
     Generate(Generate),
@@ -149,7 +152,7 @@ enum Generate {
 impl Task {
     /// Returns whether the task can run Go or Python.
     fn needs_test_tools(&self) -> bool {
-        let is_release = matches!(self, Task::Image(_) | Task::Dist(_) | Task::Package { .. });
+        let is_release = matches!(self, Task::Image(_) | Task::Dist(_) | Task::Package { .. } | Task::Semver(_));
         !is_release
             && !matches!(
                 self,
@@ -187,6 +190,7 @@ fn main() -> Result<ExitCode> {
         Task::Image(options) => release::image::build(options),
         Task::Dist(options) => release::dist::build(options),
         Task::Package { soak } => release::package::check(soak),
+        Task::Semver(options) => semver::check(&options),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),
