@@ -1,9 +1,9 @@
 """Runs what the documents show: every `$ command` of their console blocks, in order, in one shell's working
 folder, and compares the output with the page, as transcript.py describes.
 
-Usage: documents.py CHECKOUT [GROUP | PAGE]...
+Usage: documents.py CHECKOUT (GROUP | PAGE)...
 
-A PAGE is a file name without `.md`. The default is DEFAULT_GROUPS. Runs in different empty directories can overlap.
+A PAGE is a file name without `.md`. Runs in different empty directories can overlap.
 Wants ALLOT, KUBECTL and KUBEBUILDER_ASSETS. The groups `beside` and `bootstrap` each want the KUBECONFIG of a new
 kube-apiserver.
 """
@@ -28,7 +28,7 @@ tools.mkdir()
 (tools / "kubectl").symlink_to(os.environ["KUBECTL"])
 env = {}
 
-# Each group's pages, with the least number of commands that each must have.
+# Each group's pages, with the least number of commands that each must have. xtask/src/guides.rs lists the groups.
 GROUPS = {
     # These pages start their own platform on a free port.
     "standalone": {"README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/operations/apply-releases.md": 7},
@@ -49,7 +49,6 @@ GROUPS = {
     "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25,
                "docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15},
 }
-DEFAULT_GROUPS = ["standalone", "default-address", "platform", "replicas", "offline"]
 # What has to run already where a document of the group `beside` begins.
 BEFORE = {}
 # By an identity of its own: what its own identity writes is held to no rules, and the document shows rules.
@@ -168,7 +167,7 @@ def select(name):
     """Returns the group and path of each page that an argument names."""
     if name in GROUPS:
         return [(name, document) for document in GROUPS[name]]
-    pages = [(group, document) for group in GROUPS if group != "beside" for document in GROUPS[group]]
+    pages = [(group, document) for group in GROUPS if group not in ("beside", "bootstrap") for document in GROUPS[group]]
     return [page for page in pages if pathlib.Path(page[1]).stem == name] or sys.exit(
         f"{name}: choose one of the groups {', '.join(GROUPS)}, "
         f"or one of the pages {', '.join(pathlib.Path(document).stem for _, document in pages)}")
@@ -177,8 +176,10 @@ def select(name):
 RUNNERS = {"standalone": run_standalone, "default-address": run_on_default_address, "platform": run_on_platform,
            "replicas": run_on_etcd, "offline": run, "login": run_standalone, "bootstrap": run_beside, "beside": run_beside}
 
-selected = dict.fromkeys(page for name in sys.argv[2:] or DEFAULT_GROUPS for page in select(name))
+selected = dict.fromkeys(page for name in sys.argv[2:] or sys.exit(__doc__) for page in select(name))
 failures = []
+# Stop the platforms when the test runner ends this process.
+signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
 for page in (str(file.relative_to(root)) for file in [*root.glob("*.md"), *root.glob("docs/**/*.md")]):
     if blocks(page) and not any(page in documents for documents in GROUPS.values()):
         failures.append(f"{page} has console blocks; add it to GROUPS in documents.py")

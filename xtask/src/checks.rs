@@ -6,16 +6,12 @@ use crate::artifacts::xtask;
 use crate::npm::{OIDC, Package};
 use crate::run::{all, cargo};
 use crate::runner::{Job, Weight};
-use crate::{clients, console, envtest, faults, live, node, release};
-
-/// The guides start platforms on the default port.
-const DEFAULT_PORT: &str = "default port";
+use crate::{clients, console, envtest, faults, guides, node, python, release};
 
 /// A check that has no task of its own.
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Check {
     Browser,
-    ExternalGuides,
     PackagedFiles,
     ScriptLints,
 }
@@ -24,10 +20,10 @@ impl Check {
     pub(crate) fn run(self) -> Result<()> {
         match self {
             Check::Browser => console::test(false),
-            Check::ExternalGuides => live::check_guides(),
             Check::PackagedFiles => release::contents::check(),
             Check::ScriptLints => all([
                 node::lint_scripts(),
+                python::check(),
                 envtest::SUITE.lint(),
                 faults::SUITE.lint(),
                 console::lint(),
@@ -58,15 +54,19 @@ pub(crate) fn full() -> Result<Vec<Job>> {
         task("generated files", Weight::Normal, &["generate", "types", "--check"])?,
         task("faults", Weight::Core, &["faults"])?,
         task("browser", Weight::Heavy, &["check", "browser"])?,
-        task("guides (external)", Weight::Heavy, &["check", "external-guides"])?.lock(DEFAULT_PORT),
         task("CEL comparison", Weight::Heavy, &["live", "cel"])?,
         task("golden", Weight::Normal, &["golden"])?,
         task("envtest", Weight::Normal, &["envtest"])?,
         task("openapi", Weight::Normal, &["openapi"])?,
     ];
     for script in clients::scripts() {
-        let job = task(&format!("clients {script}"), Weight::Normal, &["clients", "--only", script])?;
-        jobs.push(if script == clients::GUIDES { job.lock(DEFAULT_PORT) } else { job });
+        jobs.push(task(&format!("clients {script}"), Weight::Normal, &["clients", "--only", script])?);
+    }
+    for group in guides::EMBEDDED {
+        jobs.push(task(&format!("guides {group}"), Weight::Normal, &["guides", group])?);
+    }
+    for group in guides::EXTERNAL {
+        jobs.push(task(&format!("guides {group} (external)"), Weight::Heavy, &["guides", group])?);
     }
     Ok(jobs)
 }

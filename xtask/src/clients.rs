@@ -18,16 +18,12 @@ enum ClientSet {
     EveryHelm,
 }
 
-/// The script that runs the commands in the guides.
-pub(crate) const GUIDES: &str = "documents.py";
-
 /// Scripts in `tests/clients`. The file extension selects Python or bash.
 const SCRIPTS: &[(&str, ClientSet)] = &[
     ("kubectl.sh", ClientSet::EveryKubectl),
     ("tour.sh", ClientSet::OldestAndNewestKubectl),
     ("day.sh", ClientSet::NewestKubectl),
     ("prefixes.sh", ClientSet::OldestAndNewestKubectl),
-    (GUIDES, ClientSet::NewestKubectl),
     ("helm.sh", ClientSet::EveryHelm),
     ("rollouts.sh", ClientSet::EveryHelm),
     ("python_client.py", ClientSet::NewestKubectl),
@@ -60,9 +56,6 @@ pub(crate) fn check(only: &[String]) -> Result<()> {
             let mut command = Command::new(program);
             command.arg(root().join("tests/clients").join(script)).arg(root());
             command.envs(variables).env("ALLOT", &binary);
-            if *script == GUIDES {
-                command.env("KUBEBUILDER_ASSETS", assets::kubernetes()?);
-            }
             command.current_dir(server.dir.path()).env("KUBECONFIG", &server.kubeconfig).env("HOME", server.dir.path());
             run(&mut command).with_context(|| format!("failed with {client}; server log:\n{}", server.log()))?;
         }

@@ -2,23 +2,17 @@
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 use tempfile::TempDir;
 
 use crate::run::{root, run, server_dir};
-use crate::server::build;
 use crate::{artifacts, assets};
 
-/// Runs the commands in the external mode and catalog guides against kube-apiserver.
-pub(crate) fn check_guides() -> Result<()> {
-    ["bootstrap", "beside"].into_iter().try_for_each(check_guide_group)
-}
-
-fn check_guide_group(group: &str) -> Result<()> {
-    let (assets, binary) = (assets::install()?, build()?);
-    let kubectl = &assets.kubectl.last().context("no kubectl is installed")?.1;
+/// Starts kube-apiserver and waits until it is ready.
+pub(crate) fn serve() -> Result<LiveServer> {
     let (mut live, dir) = live("document")?;
     let child = live.arg("serve").current_dir(root()).stderr(Stdio::piped()).spawn().context("cannot start live")?;
     let mut server = LiveServer { child, dir };
@@ -29,18 +23,20 @@ fn check_guide_group(group: &str) -> Result<()> {
     if !ready.starts_with("serving") {
         bail!("kube-apiserver failed to start: {ready}");
     }
-    let work_dir = server.dir.path().join("document");
-    std::fs::create_dir_all(&work_dir)?;
-    let mut command = Command::new(&assets.python);
-    command.arg(root().join("tests/clients/documents.py")).arg(root()).arg(group).current_dir(&work_dir);
-    command.env("ALLOT", binary).env("KUBECTL", kubectl).env("HOME", &work_dir);
-    run(command.env("KUBECONFIG", server.dir.path().join("kubeconfig")))
+    server.child.stderr = Some(stderr.into_inner());
+    Ok(server)
 }
 
 /// A running `live serve`. Dropping it stops the process and its children.
-struct LiveServer {
+pub(crate) struct LiveServer {
     child: Child,
     dir: TempDir,
+}
+
+impl LiveServer {
+    pub(crate) fn kubeconfig(&self) -> PathBuf {
+        self.dir.path().join("kubeconfig")
+    }
 }
 
 impl Drop for LiveServer {

@@ -12,10 +12,12 @@ mod faults;
 mod generate;
 mod go_suite;
 mod golden;
+mod guides;
 mod live;
 mod node;
 mod npm;
 mod openapi;
+mod python;
 mod release;
 mod run;
 mod runner;
@@ -77,6 +79,12 @@ enum Task {
         /// Run only this script from tests/clients; repeatable
         #[arg(long)]
         only: Vec<String>,
+    },
+    /// Run the commands in the guides, and compare their output with the pages
+    Guides {
+        /// Run only these groups of tests/clients/documents.py, or pages such as `use-manifests`
+        #[arg(value_name = "GROUP|PAGE")]
+        names: Vec<String>,
     },
     /// Lint the console's script and test the console in Chromium
     Console {
@@ -180,6 +188,7 @@ fn main() -> Result<ExitCode> {
         Task::Golden { only, tenant, update: false } if !only.is_empty() => golden::show(&only, tenant),
         Task::Golden { update, .. } => golden::check(update),
         Task::Clients { only } => clients::check(&only),
+        Task::Guides { names } => guides::check(&names),
         Task::Console { screenshots } => console::lint().and_then(|()| console::test(screenshots)),
         Task::Envtest { reference } => envtest::check(reference),
         Task::Faults { soak } => faults::check(soak),
