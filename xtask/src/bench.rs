@@ -11,7 +11,7 @@ use clap::builder::PossibleValuesParser;
 use crate::run::{all, cargo, root, run, step, target_dir};
 use crate::{assets, node};
 
-/// The benchmarks in `crates/allot/examples/figures`.
+/// The benchmarks in `crates/bench/src/end_to_end`.
 const END_TO_END: &[&str] = &[
     "ready",
     "many",
@@ -47,14 +47,9 @@ const END_TO_END: &[&str] = &[
     "console",
 ];
 
-/// The benchmarks that are examples of a library: the name, the example and its arguments.
-const COMPONENTS: &[(&str, &str, &[&str])] = &[
-    ("decisions", "decisions", &[]),
-    ("empty-tenants", "tenants", &["3000"]),
-    ("admissions", "admissions", &[]),
-    ("throughput", "throughput", &[]),
-    ("large", "large", &[]),
-];
+/// The benchmarks in `crates/bench/src/components`, with their arguments.
+const COMPONENTS: &[(&str, &[&str])] =
+    &[("decisions", &[]), ("empty-tenants", &["3000"]), ("admissions", &[]), ("throughput", &[]), ("large", &[])];
 
 /// `cargo xtask bench`
 #[derive(Args)]
@@ -74,19 +69,17 @@ fn names() -> impl Iterator<Item = &'static str> {
 /// Runs the selected benchmarks one after another. A failure does not stop the others.
 pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
     let is_selected = |name: &&str| arguments.names.is_empty() || arguments.names.iter().any(|other| other == name);
-    step("release build", || {
-        run(cargo().args(["build", "--locked", "--release", "--workspace", "--bins", "--examples"]))
-    })?;
+    step("release build", || run(cargo().args(["build", "--locked", "--release", "--workspace", "--bins"])))?;
     let release = target_dir().join("release");
     let binary = std::path::absolute(arguments.binary.clone().unwrap_or_else(|| release.join("allot")))?;
     let programs = assets::kubernetes()?;
     let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
-    let examples = release.join("examples");
+    let bench = release.join("allotment-bench");
     let run_one = |name: &str| {
-        if let Some((_, example, arguments)) = COMPONENTS.iter().find(|(component, ..)| *component == name) {
-            return run(Command::new(examples.join(example)).args(*arguments).current_dir(root()));
+        if let Some((_, arguments)) = COMPONENTS.iter().find(|(component, ..)| *component == name) {
+            return run(Command::new(&bench).arg(name).args(*arguments).current_dir(root()));
         }
-        let line: [OsString; 3] = [examples.join("figures").into(), name.into(), binary.clone().into()];
+        let line: [OsString; 3] = [bench.clone().into(), name.into(), binary.clone().into()];
         if name == "pods" {
             return node::exec(&line);
         }

@@ -1,11 +1,13 @@
 //! Checks the dependency rules between crates. Each package is checked separately, because a workspace build unifies
 //! features and hides edges.
 
+mod cycles;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail};
 
-use crate::run::{cargo, output};
+use crate::run::{cargo, output, root};
 
 /// A crate's allowed workspace dependencies and forbidden external ones. Both include transitive dependencies.
 struct Rule {
@@ -59,13 +61,87 @@ const RULES: &[Rule] = &[
         ],
         forbidden: &[],
     },
+    Rule {
+        name: "allotment-system",
+        allowed: &["store", "etcd", "machinery", "pki"],
+        forbidden: &["kube-core", "k8s-openapi"],
+    },
+    Rule { name: "allotment-views", allowed: &["core", "api", "machinery"], forbidden: NO_IO },
+    Rule {
+        name: "allotment-processes",
+        allowed: &["system", "controllers", "core", "api", "etcd", "http", "machinery", "pki", "store"],
+        forbidden: &["clap"],
+    },
+    Rule {
+        name: "allotment-server",
+        allowed: &[
+            "processes",
+            "payload",
+            "system",
+            "landscape",
+            "admission",
+            "apiserver",
+            "cel",
+            "controllers",
+            "core",
+            "api",
+            "etcd",
+            "http",
+            "machinery",
+            "pki",
+            "store",
+        ],
+        forbidden: &["clap"],
+    },
+    Rule {
+        name: "allotment-client",
+        allowed: &[
+            "views",
+            "system",
+            "admission",
+            "apiserver",
+            "cel",
+            "controllers",
+            "core",
+            "api",
+            "etcd",
+            "http",
+            "machinery",
+            "pki",
+            "store",
+        ],
+        forbidden: &["clap"],
+    },
+    Rule {
+        name: "allotment-console",
+        allowed: &[
+            "client",
+            "views",
+            "system",
+            "admission",
+            "apiserver",
+            "cel",
+            "controllers",
+            "core",
+            "api",
+            "etcd",
+            "http",
+            "machinery",
+            "pki",
+            "store",
+        ],
+        forbidden: &["clap"],
+    },
 ];
 
 /// Packages that would add a second crypto provider or TLS stack.
 const ALWAYS_FORBIDDEN: &[&str] = &["ring", "openssl", "openssl-sys", "native-tls"];
 
 /// Crates that must not be a normal dependency of any other crate.
-const LEAVES: &[&str] = &["allot", "allotment-sim", "allotment-testkit", "kubeload", "xtask"];
+const LEAVES: &[&str] = &["allot", "allotment-bench", "allotment-sim", "allotment-testkit", "kubeload", "xtask"];
+
+/// The directories in `crates` whose top-level modules must not import each other in a cycle.
+const ACYCLIC: &[&str] = &["allot", "client", "console", "payload", "processes", "server", "system", "views"];
 
 /// Fails with one line per forbidden dependency.
 pub(crate) fn check() -> Result<()> {
@@ -76,7 +152,9 @@ pub(crate) fn check() -> Result<()> {
         for name in ALWAYS_FORBIDDEN.iter().filter(|name| dependencies.contains(**name)) {
             violations.push(format!("{member} links {name}, but aws-lc-rs must be the only crypto provider"));
         }
-        for leaf in LEAVES.iter().filter(|leaf| dependencies.contains(**leaf)) {
+        // The benchmarks start kube-apiserver and etcd as the tests do.
+        let is_exempt = |leaf: &str| member == "allotment-bench" && leaf == "allotment-testkit";
+        for leaf in LEAVES.iter().filter(|leaf| dependencies.contains(**leaf) && !is_exempt(leaf)) {
             violations.push(format!("{member} depends on {leaf}, which is allowed only as a dev-dependency"));
         }
         let Some(rule) = RULES.iter().find(|rule| rule.name == member) else {
@@ -91,6 +169,12 @@ pub(crate) fn check() -> Result<()> {
         }
         for name in rule.forbidden.iter().filter(|name| dependencies.contains(**name)) {
             violations.push(format!("{member} links {name}, which its rule forbids"));
+        }
+    }
+    for name in ACYCLIC {
+        let modules = cycles::find(&root().join("crates").join(name).join("src"))?;
+        if !modules.is_empty() {
+            violations.push(format!("crates/{name} has an import cycle between the modules {}", modules.join(", ")));
         }
     }
     if !violations.is_empty() {

@@ -26,26 +26,30 @@ mod requests;
 mod restart;
 mod serve;
 mod store;
+mod substitute;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use allotment_client::connection::Target;
 use allotment_machinery::names;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+
+use self::envtest::EtcdStandIn;
+use self::serve::Service;
 
 pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates};
 pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use bootstrap::Bootstrap;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
-pub(crate) use clusters::ttl as parse_ttl;
-pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Role, Share, ShareCluster};
+pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Share, ShareCluster};
 pub(crate) use console::Console;
-pub(crate) use controller_manager::{ControllerManager, IGNORED_BY_CONTROLLER_MANAGER};
+pub(crate) use controller_manager::ControllerManager;
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
-pub(crate) use envtest::{Apiserver, Envtest, EtcdStandIn, IGNORED_BY_APISERVER, KUBERNETES_VERSION};
-pub(crate) use etcd::{EtcdFlags, open_etcd};
+pub(crate) use envtest::{Apiserver, Envtest};
+pub(crate) use etcd::EtcdFlags;
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
@@ -58,8 +62,9 @@ pub(crate) use requests::{
     Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
 };
 pub(crate) use restart::restart_flags;
-pub(crate) use serve::{Controllers, Lifetimes, Service, Up};
+pub(crate) use serve::{Controllers, Lifetimes, Up};
 pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
+pub(crate) use substitute::check_substitute_flags;
 
 /// Kubernetes clusters on request, with least-privilege access.
 #[derive(Debug, Parser)]
@@ -68,20 +73,26 @@ pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate,
                   For exit codes, run `allot help exit-codes`.")]
 pub(crate) struct Cli {
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: TargetFlags,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 /// Global flags that select the API server.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Target {
+pub(crate) struct TargetFlags {
     /// Path to the platform's kubeconfig, which `allot up` writes [default: $KUBECONFIG, or the one from `allot up`]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
     /// Name of the kubeconfig context to use
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) context: Option<String>,
+}
+
+impl From<TargetFlags> for Target {
+    fn from(flags: TargetFlags) -> Self {
+        Target { kubeconfig: flags.kubeconfig, context: flags.context }
+    }
 }
 
 /// The top-level commands.
@@ -355,12 +366,13 @@ fn first_violation(text: &str, faults: names::ErrorMessages) -> Result<String, S
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
+    use clap::CommandFactory as _;
+
+    use super::{Cli, reference};
 
     #[test]
     fn rejects_invalid_arguments() {
-        let parse =
-            |words: &[&str]| super::Cli::command().try_get_matches_from(words).map_err(|error| error.to_string());
+        let parse = |words: &[&str]| Cli::command().try_get_matches_from(words).map_err(|error| error.to_string());
         let check = |words: &[&str], expect: Option<&str>| match (parse(words), expect) {
             (Ok(_), None) => {}
             (Err(text), Some(part)) => assert!(text.contains(part), "{words:?}: {text}"),
@@ -412,8 +424,8 @@ mod tests {
 
     #[test]
     fn every_command_has_valid_examples() {
-        let root = super::Cli::command();
-        let found = super::reference::leaf_commands(&root, "allot");
+        let root = Cli::command();
+        let found = reference::leaf_commands(&root, "allot");
         assert!(found.len() >= 15, "{found:?}");
         for (name, command) in found {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -423,7 +435,7 @@ mod tests {
                 let arguments =
                     example.trim_start_matches("source <(").split(['>', '|', ')']).next().unwrap_or_default();
                 let arguments: Vec<String> = arguments.split_whitespace().map(|word| word.replace('\'', "")).collect();
-                let parsed = super::Cli::command().try_get_matches_from(&arguments);
+                let parsed = Cli::command().try_get_matches_from(&arguments);
                 assert!(parsed.is_ok(), "{example}: {}", parsed.expect_err("the request is rejected"));
                 examples += 1;
             }
@@ -433,6 +445,6 @@ mod tests {
 
     #[test]
     fn clap_definitions_are_consistent() {
-        super::Cli::command().debug_assert();
+        Cli::command().debug_assert();
     }
 }

@@ -1,24 +1,16 @@
 //! The entry point of `allot`: parses arguments, sets up logging and runs a command.
 
-mod assets;
 mod cli;
-mod client;
 mod commands;
-mod console;
-mod duration;
-mod exit;
 mod output;
-mod paths;
-mod platform;
-mod progress;
 
 use std::process::ExitCode;
 
+use allotment_system::exit::{Code, Failure};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser};
 
 use crate::cli::{Cli, Command};
-use crate::exit::{Code, Failure};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -16,6 +16,8 @@ pub mod metadata;
 pub mod names;
 pub mod object;
 pub mod patch;
+#[doc(hidden)]
+pub mod printable;
 pub mod quantity;
 pub mod rbac;
 pub mod schema;

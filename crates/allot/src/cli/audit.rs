@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_apiserver::audit::{AuditFile, AuditLog, AuditPolicy, Rotation};
+use allotment_server::env::system_env;
+use allotment_system::data_dir::DataDir;
+use allotment_system::exit::{Code, Failure};
+use allotment_system::paths;
 use anyhow::Context as _;
 use clap::Args;
-
-use crate::exit::{Code, Failure};
-use crate::paths;
-use crate::platform::{DataDir, system_env};
 
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use allotment_core::catalog::corrected_date;
 use allotment_machinery::time;
+use allotment_system::duration;
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::Timestamp;
 
 use super::{ExplainFormat, namespace};
-use crate::duration;
 
 /// `allot catalog`
 #[derive(Debug, Subcommand)]

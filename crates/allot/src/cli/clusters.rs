@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
+use allotment_client::role_access::parse_ttl;
+use allotment_client::roles::Role;
+use allotment_system::duration;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
 
 use super::{CreateManifests, Format, InstallArgs, ObjectArgs, SpecArgs, namespace, object_name};
-use crate::duration;
 
 /// `allot create`
 #[derive(Debug, Subcommand)]
@@ -62,10 +65,10 @@ pub(crate) struct CreateCluster {
     #[command(flatten)]
     pub(crate) spec_args: SpecArgs,
     /// Your role. On a shared cluster, it applies in the namespace `PREFIX-default` [default: cluster-admin]
-    #[arg(long, value_name = "ROLE", value_enum)]
+    #[arg(long, value_name = "ROLE", value_parser = role())]
     pub(crate) role: Option<Role>,
     /// Revoke the access after this time. The cluster is kept [default: never]
-    #[arg(long, value_name = "DURATION", value_parser = ttl, allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Duration>,
     /// File to write the kubeconfig to, or `-` for stdout [default: NAME.kubeconfig under ~/.kube/allot]
     #[arg(long, value_name = "FILE")]
@@ -147,10 +150,10 @@ pub(crate) struct ShareCluster {
     #[arg(long = "with", value_name = "PERSON", value_parser = namespace)]
     pub(crate) person: String,
     /// Your colleague's role [default: view]
-    #[arg(long, value_name = "ROLE", value_enum)]
+    #[arg(long, value_name = "ROLE", value_parser = role())]
     pub(crate) role: Option<Role>,
     /// Revoke the access after this time [default: never]
-    #[arg(long, value_name = "DURATION", value_parser = ttl, allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Duration>,
     /// File to write the kubeconfig to, or `-` for stdout [default: NAME.PERSON.kubeconfig]
     #[arg(long, value_name = "FILE")]
@@ -163,29 +166,6 @@ pub(crate) struct ShareCluster {
     pub(crate) timeout: Duration,
 }
 
-/// One of the default user-facing roles of Kubernetes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Role {
-    View,
-    Edit,
-    Admin,
-    ClusterAdmin,
-}
-
-impl Role {
-    /// Returns the name of the ClusterRole.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Role::View => "view",
-            Role::Edit => "edit",
-            Role::Admin => "admin",
-            Role::ClusterAdmin => "cluster-admin",
-        }
-    }
-}
-
-pub(crate) fn ttl(text: &str) -> Result<Duration, String> {
-    let ttl = duration::parse(text)?;
-    let allowed = Duration::from_secs(1)..=Duration::from_secs(3650 * 24 * 3600);
-    allowed.contains(&ttl).then_some(ttl).ok_or_else(|| "must be between 1s and 3650d".to_owned())
+fn role() -> impl TypedValueParser<Value = Role> {
+    PossibleValuesParser::new(Role::ALL.map(Role::as_str)).try_map(|name| Role::from_name(&name))
 }

@@ -2,33 +2,10 @@
 
 use std::net::IpAddr;
 
+use allotment_processes::control_planes::substitute_flags::IGNORED_BY_CONTROLLER_MANAGER;
 use clap::Args;
 
 use super::envtest::ignored;
-
-/// Flags of kube-controller-manager that tune it, or that configure something that the substitute lacks or that
-/// `allot apiserver` does with its own settings.
-pub(crate) const IGNORED_BY_CONTROLLER_MANAGER: &[&str] = &[
-    "authentication-kubeconfig",
-    "authentication-skip-lookup",
-    "authorization-kubeconfig",
-    "client-ca-file",
-    "cluster-name",
-    "cluster-signing-cert-file",
-    "cluster-signing-key-file",
-    "feature-gates",
-    "flex-volume-plugin-dir",
-    "kube-api-burst",
-    "kube-api-qps",
-    "leader-elect",
-    "logging-format",
-    "profiling",
-    "root-ca-file",
-    "service-account-private-key-file",
-    "use-service-account-credentials",
-    "v",
-    "vmodule",
-];
 
 /// `allot controller-manager`
 #[derive(Clone, Debug, Args)]

@@ -8,11 +8,12 @@ use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
 use allotment_core::controlplanes::kubernetes::ServiceType;
 use allotment_core::placement::Strategy;
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_server::control_planes::ControlPlaneSettings;
 use clap::Args;
 
 const HEADING: &str = "Nested control planes";
 
-#[derive(Clone, Debug, Default, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct ControlPlaneFlags {
     /// Runtime of NestedControlPlanes that select none: logical, process or kubernetes [default: logical for `up`,
     /// kubernetes for `controllers`]
@@ -43,6 +44,22 @@ pub(crate) struct ControlPlaneFlags {
     #[arg(long, value_name = "HOST", value_parser = host, help_heading = HEADING)]
     #[arg(required_if_eq("controlplane_service_type", "NodePort"))]
     pub(crate) controlplane_node_address: Option<String>,
+}
+
+impl From<ControlPlaneFlags> for ControlPlaneSettings {
+    fn from(flags: ControlPlaneFlags) -> Self {
+        ControlPlaneSettings {
+            runtime: flags.controlplane_runtime,
+            scheduling_strategy: flags.scheduling_strategy,
+            channels: flags.channels,
+            assets: flags.assets,
+            disabled: flags.disabled,
+            image_registry: flags.image_registry,
+            service_type: flags.controlplane_service_type,
+            node_address: flags.controlplane_node_address,
+            check_flags: super::check_substitute_flags,
+        }
+    }
 }
 
 fn host(text: &str) -> Result<String, &'static str> {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use allotment_system::duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::{ExplainFormat, Format, namespace, object_name};
-use crate::duration;
 
 /// `allot cp`
 #[derive(Debug, Subcommand)]

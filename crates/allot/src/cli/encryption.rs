@@ -5,11 +5,10 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use allotment_store::Keyring;
+use allotment_system::exit::{Code, Failure};
+use allotment_system::paths::resolve;
 use clap::Args;
 use zeroize::Zeroizing;
-
-use crate::exit::{Code, Failure};
-use crate::paths::resolve;
 
 /// Maximum size of a key file, which is enough for hundreds of keys.
 const MAX_KEY_FILE_BYTES: u64 = 64 << 10;

@@ -5,47 +5,12 @@ use std::path::PathBuf;
 
 use allotment_apiserver::server::ServiceRange;
 use allotment_machinery::version::Version;
+use allotment_processes::control_planes::substitute_flags::{IGNORED_BY_APISERVER, KUBERNETES_VERSION};
 use clap::{Arg, ArgAction, Args};
 
 use super::audit::AuditFlags;
 use super::oidc::OidcFlags;
 use super::{EncryptionFlags, EtcdFlags};
-
-/// The version of Kubernetes whose APIs `allot apiserver` serves.
-pub(crate) const KUBERNETES_VERSION: &str = "1.36.3";
-
-/// Flags of kube-apiserver that tune its performance, logs or network setup, or that configure kubelets, bootstrap
-/// tokens and aggregated API servers. Ignoring them grants no access.
-pub(crate) const IGNORED_BY_APISERVER: &[&str] = &[
-    "advertise-address",
-    "delete-collection-workers",
-    "enable-aggregator-routing",
-    "enable-bootstrap-token-auth",
-    "enable-priority-and-fairness",
-    "endpoint-reconciler-type",
-    "event-ttl",
-    "kubelet-client-certificate",
-    "kubelet-client-key",
-    "kubelet-preferred-address-types",
-    "logging-format",
-    "max-mutating-requests-inflight",
-    "max-requests-inflight",
-    "min-request-timeout",
-    "profiling",
-    "proxy-client-cert-file",
-    "proxy-client-key-file",
-    "request-timeout",
-    "requestheader-allowed-names",
-    "requestheader-client-ca-file",
-    "requestheader-extra-headers-prefix",
-    "requestheader-group-headers",
-    "requestheader-username-headers",
-    "shutdown-watch-termination-grace-period",
-    "storage-media-type",
-    "v",
-    "vmodule",
-    "watch-cache",
-];
 
 /// Flags of etcd that have no meaning without storage and peers.
 const IGNORED_BY_ETCD: &[&str] = &[

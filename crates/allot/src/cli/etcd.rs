@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allotment_store::{Etcd, EtcdError, EtcdOptions, Keyring};
+use allotment_store::{EtcdOptions, Keyring};
+use allotment_system::duration;
 use clap::Args;
-
-use crate::exit::{Code, Failure};
 
 /// The etcd flags shared by the commands that open a store.
 #[derive(Clone, Debug, Default, Args)]
@@ -27,7 +26,7 @@ pub(crate) struct EtcdFlags {
     #[arg(long, value_name = "PREFIX", requires = "etcd_servers")]
     pub(crate) etcd_prefix: Option<String>,
     /// Interval between compactions of etcd's whole history, or 0s to leave them to etcd [default: 5m]
-    #[arg(long, value_name = "DURATION", requires = "etcd_servers", value_parser = crate::duration::parse)]
+    #[arg(long, value_name = "DURATION", requires = "etcd_servers", value_parser = duration::parse)]
     pub(crate) etcd_compaction_interval: Option<Duration>,
 }
 
@@ -54,23 +53,4 @@ impl EtcdFlags {
         }
         Some(options)
     }
-
-    /// Opens the store, or returns `None` without `--etcd-servers`.
-    pub(crate) async fn open(&self, keyring: Option<Keyring>) -> Result<Option<Etcd>, Failure> {
-        let Some(options) = self.options(keyring) else { return Ok(None) };
-        open_etcd(options).await.map(Some)
-    }
-}
-
-/// Opens the store, and maps an error to its exit code.
-pub(crate) async fn open_etcd(options: EtcdOptions) -> Result<Etcd, Failure> {
-    Etcd::open(options).await.map_err(|error| {
-        let code = match error {
-            EtcdError::Foreign { .. } => Code::DataDirForeign,
-            EtcdError::NewerFormat { .. } => Code::DataDirNewer,
-            EtcdError::Empty { .. } | EtcdError::Decrypt { .. } | EtcdError::Damaged { .. } => Code::DataDirUnusable,
-            _ => Code::Failed,
-        };
-        Failure { code, error: error.into() }
-    })
 }

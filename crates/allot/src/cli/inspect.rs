@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_system::duration;
 use clap::{ArgGroup, Args, ValueEnum};
 
 use super::requests::SPEC_OPTIONS;
 use super::{ExplainFormat, Format, SpecArgs, namespace, namespaced_name};
-use crate::duration;
 
 /// `allot tree`
 #[derive(Clone, Debug, Args)]

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_system::duration;
 use clap::Args;
 
 use super::ExplainFormat;
-use crate::duration;
 
 /// `allot status`
 #[derive(Clone, Debug, Args)]

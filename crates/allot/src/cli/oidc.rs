@@ -4,10 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use allotment_apiserver::auth::{OidcAuthenticator, OidcConfig};
+use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
 use clap::Args;
-
-use crate::exit::{Code, Failure};
 
 /// OIDC settings shared by `allot up` and `allot apiserver`.
 #[derive(Clone, Debug, Args)]

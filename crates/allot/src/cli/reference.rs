@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
+use allotment_system::exit;
 use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
-use crate::exit;
 
 const REFERENCE: &str = "docs/reference/cli.md";
 const UPDATE_COMMAND: &str = "ALLOTMENT_UPDATE_GENERATED=1 cargo test -p allot --bin allot cli_reference";

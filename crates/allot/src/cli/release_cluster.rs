@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use allotment_system::duration;
 use clap::Args;
 
 use super::{ExplainFormat, PayloadArg, SelectorArgs};
-use crate::duration;
 
 /// `allot release apply`
 #[derive(Clone, Debug, Args)]

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_system::duration;
 use clap::{ArgGroup, Args, Subcommand};
 
 use super::{ExplainFormat, Format, namespace, object_name};
-use crate::duration;
 
 /// The name and namespace of an object.
 #[derive(Clone, Debug, Args)]

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_apiserver::AddressRange;
+use allotment_system::duration;
 use clap::Args;
 
 use super::audit::AuditFlags;
 use super::oidc::OidcFlags;
 use super::{ControlPlaneFlags, EtcdFlags, address, limits, namespace, service, url};
-use crate::duration;
 
 /// `allot up`
 #[derive(Clone, Debug, Args)]

@@ -4,18 +4,19 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::ComponentKind;
 use allotment_api::requests::ClusterProvider;
+use allotment_client::connection::{self, Target};
 use allotment_core::controlplanes::Channels;
 use allotment_machinery::version::{Version, VersionRequest};
+use allotment_processes::assets::{Assets, Installer, Project, Source, default_dir};
+use allotment_system::exit::Outcome;
 use anyhow::{Context, Result, bail};
 use kube::Api;
 use kube::runtime::wait::await_condition;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::assets::{self, Assets, Installer, Project, Source};
-use crate::cli::{AssetsInstall, AssetsList, Target};
-use crate::exit::Outcome;
-use crate::{client, output};
+use crate::cli::{AssetsInstall, AssetsList};
+use crate::output;
 
 /// The default ClusterProvider for nested control planes.
 const PROVIDER: &str = "nested";
@@ -62,7 +63,7 @@ fn install_releases(arguments: AssetsInstall) -> Result<Version> {
     };
     let etcd = resolve(Project::Etcd, &arguments.etcd_version.unwrap_or_default(), &source)?;
     let kubernetes = resolve(Project::Kubernetes, &arguments.version.unwrap_or_default(), &source)?;
-    let dir = arguments.assets.or_else(assets::default_dir).context("there is no home directory; pass --assets")?;
+    let dir = arguments.assets.or_else(default_dir).context("there is no home directory; pass --assets")?;
     let installer = Installer::open(&dir)?;
     // Etcd is last. With etcd alone, a waiting control plane would start with the substitutes and keep them.
     installer.install(Project::Kubernetes, &kubernetes, &source)?;
@@ -95,7 +96,7 @@ fn resolve(project: Project, request: &VersionRequest, source: &Source) -> Resul
 
 /// Waits until a platform on this machine offers `version`, so that the user's next command can request it.
 async fn wait_until_offered(target: &Target, version: &str) {
-    let Some(client) = client::connect_loopback(target) else { return };
+    let Some(client) = connection::connect_loopback(target) else { return };
     let is_settled = |provider: Option<&ClusterProvider>| {
         let profiles =
             provider.and_then(|provider| provider.status.as_ref()).into_iter().flat_map(|status| &status.profiles);

@@ -25,7 +25,20 @@ use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
+use allotment_client::connection::{self, Target};
+use allotment_client::request_status;
 use allotment_controllers::framework::FailureSignal;
+use allotment_processes::control_planes::handover;
+use allotment_server::bootstrap::{Record, State};
+use allotment_server::control_planes::ControlPlaneSettings;
+use allotment_server::embedded::Options;
+use allotment_server::embedded::bootstrap::BootstrapServer;
+use allotment_server::fatal::run_supervised;
+use allotment_system::data_dir::DataDir;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::paths;
+use allotment_system::shell::shell_quote;
+use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt};
@@ -38,15 +51,8 @@ use self::manifests::{Landscape, is_applied_first};
 use self::plan::{Hosting, Key, Obstacle, Placement, Plan, kind_of, needs_admission};
 use self::report::{Controllers, Report};
 use self::transfer::Transfer;
-use super::request_status;
-use super::up::{shell_quote, stop_signal};
-use crate::cli::{Bootstrap, ControlPlaneFlags, Target};
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::{self, Bootstrap};
 use crate::output::note;
-use crate::platform::bootstrap::{BootstrapServer, Record, State};
-use crate::platform::process::handover;
-use crate::platform::{DataDir, Options, run_supervised};
-use crate::{client, paths};
 
 /// Time for a condition that normally holds within seconds, such as a new token or a finished deletion.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -88,9 +94,9 @@ fn options(arguments: &Bootstrap) -> Result<Options> {
     let default = || paths::default_data_dir().map(|dir| dir.with_file_name("allot-bootstrap"));
     let data_dir = arguments.data_dir.clone().or_else(default);
     let data_dir = std::path::absolute(data_dir.context("cannot find your home directory; pass --data-dir")?)?;
-    let defaults = Options::on_loopback(data_dir);
+    let defaults = Options::on_loopback(data_dir, cli::check_substitute_flags);
     Ok(Options {
-        control_planes: ControlPlaneFlags { assets: arguments.assets.clone(), ..ControlPlaneFlags::default() },
+        control_planes: ControlPlaneSettings { assets: arguments.assets.clone(), ..defaults.control_planes },
         provisioning_deadline: defaults.provisioning_deadline.max(arguments.timeout),
         ..defaults
     })
@@ -137,7 +143,7 @@ impl Steps<'_> {
         note(&format!("Preparing: applying the files to the bootstrap server in {}", dir.root().display()));
         Record { state: State::Preparing, cluster: String::new(), server: String::new() }.write(&self.source).await?;
         let target = Target { kubeconfig: Some(self.server.kubeconfig().to_owned()), context: None };
-        let admin = client::Platform::connect(&target).await?;
+        let admin = connection::PlatformClient::connect(&target).await?;
         let (writer, (objects, other_requests)) = (self.faults.layer(admin.client.clone()), self.landscape.stages());
         // The scheduler must not see a request before the Purposes and providers that follow it in the files.
         manifests::apply(&writer, objects).await?;
@@ -171,7 +177,7 @@ impl Steps<'_> {
         Ok(record)
     }
 
-    async fn wait_for_cluster(&self, admin: &client::Platform) -> Result<Cluster, Failure> {
+    async fn wait_for_cluster(&self, admin: &connection::PlatformClient) -> Result<Cluster, Failure> {
         let (Key { namespace, name, .. }, started) = (&self.landscape.request, Instant::now());
         loop {
             let request = request_status::wait(admin, namespace, name, self.arguments.timeout, |_| false).await?;

@@ -6,20 +6,20 @@ mod validate;
 
 use std::collections::BTreeMap;
 
+use allotment_client::catalog::find_parent;
+use allotment_client::connection::{PlatformClient, Target};
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
+use allotment_server::env::system_env;
+use allotment_system::exit::{Code, Failure, Outcome};
 
 use self::validate::{Finding, Level, MergedProfile, Operation, Validation};
-use crate::cli::{CatalogLint, CatalogRender, DocumentFormat, Target};
-use crate::client::Platform;
-use crate::commands::manifests::{self, Kind};
-use crate::commands::{files, profiles};
-use crate::exit::{Code, Failure, Outcome};
+use super::manifests;
+use super::profile_files::{self, Kind};
+use crate::cli::{CatalogLint, CatalogRender, DocumentFormat};
 use crate::output;
-use crate::platform::system_env;
-
-pub(crate) use diff::{Comparison, format_value, run as diff};
-pub(crate) use expiring::{expiring_versions, run as expiring};
+pub(crate) use diff::run as diff;
+pub(crate) use expiring::run as expiring;
 
 /// Prints rendered profiles.
 pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
@@ -47,16 +47,16 @@ pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
 /// Validates the profiles in the files. With `--server`, fetches missing parents from the server.
 async fn validate_files(target: &Target, arguments: &CatalogLint) -> Result<Validation, Failure> {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
-    let (documents, skipped) = manifests::read_with_skipped(&arguments.files, &Kind::PROFILES)?;
+    let (documents, skipped) = profile_files::read_with_skipped(&arguments.files, &Kind::PROFILES)?;
     if documents.is_empty() {
-        skipped.iter().for_each(|text| files::warn(text));
-        return Err(manifests::no_profiles(&arguments.files).into());
+        skipped.iter().for_each(|text| manifests::warn(text));
+        return Err(profile_files::no_profiles(&arguments.files).into());
     }
     let mut parents = None;
     if arguments.server {
-        let (platform, parents) = (Platform::connect(target).await?, parents.insert(BTreeMap::new()));
+        let (platform, parents) = (PlatformClient::connect(target).await?, parents.insert(BTreeMap::new()));
         for name in validate::missing_parents(&documents) {
-            if let Some(found) = profiles::find_parent(&platform, &name).await? {
+            if let Some(found) = find_parent(&platform, &name).await? {
                 parents.insert(name, found.map(|parent| (parent, None)));
             }
         }

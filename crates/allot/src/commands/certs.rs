@@ -1,29 +1,29 @@
 //! `allot certs`: shows and rotates the certificates of control planes.
 
-pub(super) mod inventory;
 mod rotate;
 
 use allotment_api::controlplanes::{NestedControlPlane, names};
 use allotment_api::reasons::{ConditionType, ControlPlaneReason as Reason};
+use allotment_client::certificates::{self, SecretSummary};
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::control_planes::get_control_plane;
+use allotment_client::listing;
+use allotment_system::exit::Outcome;
+use allotment_views::control_plane::condition;
+use allotment_views::format::age;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::cp::objects::{condition, get_control_plane};
-use super::listing;
-use super::top::age;
-use crate::cli::{Certs, Format, Target};
-use crate::client::Platform;
-use crate::exit::Outcome;
+use crate::cli::{Certs, Format};
 use crate::output;
-use inventory::SecretSummary;
 
 /// Maximum number of control planes whose Secrets are read at once.
 const MAX_CONCURRENCY: usize = 4;
 
 /// Prints the certificates, after rotating them if that is requested.
 pub(crate) async fn run(target: &Target, arguments: Certs) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let (client, namespace) = (&platform.client, arguments.namespace.as_deref().unwrap_or(&platform.namespace));
     let planes = match &arguments.name {
         None => listing::all(&platform, (!arguments.all_namespaces).then_some(namespace)).await?,
@@ -36,7 +36,7 @@ pub(crate) async fn run(target: &Target, arguments: Certs) -> Outcome {
         }
     };
     planes.iter().for_each(report_problems);
-    let reads = stream::iter(&planes).map(|ncp| inventory::read(client, ncp));
+    let reads = stream::iter(&planes).map(|ncp| certificates::read_certificates(client, ncp));
     let secrets: Vec<SecretSummary> = reads.buffered(MAX_CONCURRENCY).try_concat().await?;
     if secrets.is_empty() && !matches!(arguments.output, Some(Format::Json | Format::Yaml)) {
         output::note(&match &arguments.name {

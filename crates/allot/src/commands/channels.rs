@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::ComponentKind;
 use allotment_core::controlplanes::Channels;
+use allotment_processes::assets::load_channels;
+use allotment_system::exit::Outcome;
 use anyhow::{Context, anyhow};
 use serde_json::json;
 
-use crate::assets::load_channels;
 use crate::cli::{ChannelsExport, CpTemplates};
-use crate::exit::Outcome;
 use crate::output;
 
 /// Writes the embedded directory. It never overwrites a user's edits.

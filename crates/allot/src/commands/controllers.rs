@@ -1,36 +1,34 @@
 //! `allot controllers`: runs the controllers and admission webhooks against an external API server.
 
-use std::time::Duration;
-
 use allotment_apiserver::audit::AuditLog;
+use allotment_client::connection::{self, Target};
 use allotment_controllers::Settings;
 use allotment_landscape::webhook::WebhookAddress;
+use allotment_server::outputs::check_output_path;
+use allotment_server::rejections::CredentialRejections;
+use allotment_server::replica::{Replica, ReplicaOptions, Role};
 use allotment_store::Keyring;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::files::write_private;
+use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, anyhow};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
-use super::up::{check_lifetimes, remove_own_pid_file, stop_signal};
-use crate::cli::{Controllers, Target};
-use crate::client;
-use crate::exit::{Code, Failure, Outcome};
+use super::up::{check_lease_duration, check_lifetimes, remove_own_pid_file};
+use crate::cli::Controllers;
 use crate::output::note;
-use crate::platform::{Replica, ReplicaOptions, Role, check_output_path, write_private};
-
-/// A shorter Lease would be lost whenever the API server is briefly slow.
-const MIN_LEASE_DURATION: Duration = Duration::from_secs(3);
-/// A longer Lease would delay failover for too long.
-const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 
 /// Runs one replica until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     check(&arguments)?;
     let keyring = arguments.server.encryption.keyring_for(&arguments.data_dir)?;
     let pid_file = arguments.pid_file.clone();
-    let rejections = client::Rejections::default();
+    let rejections = CredentialRejections::default();
     let audit_log = arguments.server.audit.open(Some(&arguments.data_dir))?;
-    let options =
-        options(client::connect_external(target, rejections.clone()).await?, rejections, keyring, audit_log, arguments);
+    let recorder = rejections.clone();
+    let client = connection::connect_external(target, Box::new(move |status| recorder.record(status))).await?;
+    let options = options(client, rejections, keyring, audit_log, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
         biased;
@@ -78,23 +76,14 @@ fn check(arguments: &Controllers) -> Result<(), Failure> {
     arguments.pid_file.as_ref().map_or(Ok(()), |path| check_output_path("--pid-file", path))
 }
 
-pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
-    if !(MIN_LEASE_DURATION..=MAX_LEASE_DURATION).contains(&duration) {
-        return Err(Failure::new(Code::Usage, "--lease-duration must be between 3s and 10m"));
-    }
-    if duration.subsec_nanos() > 0 {
-        return Err(Failure::new(Code::Usage, "--lease-duration must be a whole number of seconds"));
-    }
-    Ok(())
-}
-
 fn options(
     client: Client,
-    rejections: client::Rejections,
+    rejections: CredentialRejections,
     keyring: Option<Keyring>,
     audit_log: Option<AuditLog>,
     arguments: Controllers,
 ) -> ReplicaOptions {
+    let etcd = arguments.etcd.options(keyring.clone());
     let (service, url) = (arguments.webhook_service, arguments.webhook_url);
     let service = service.map(|service| WebhookAddress::Service {
         namespace: service.namespace,
@@ -107,11 +96,11 @@ fn options(
         data_dir: arguments.data_dir,
         keyring,
         listen: arguments.listen,
-        control_planes: arguments.server.control_planes,
+        control_planes: arguments.server.control_planes.into(),
         url: arguments.url,
         webhook_listen: arguments.webhook_listen,
         webhook_address: service.or(url.map(WebhookAddress::Url)),
-        etcd: arguments.etcd,
+        etcd,
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
         audit_log,

@@ -1,7 +1,8 @@
 //! `allot crds`: prints the CustomResourceDefinitions.
 
+use allotment_system::exit::Outcome;
+
 use crate::cli::{Crds, Format};
-use crate::exit::Outcome;
 use crate::output;
 
 pub(crate) fn run(arguments: Crds) -> Outcome {

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::AccessRequest;
+use allotment_client::access::{fetch_secret, is_oidc, text};
+use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_client::errors;
+use allotment_system::exit::Outcome;
 use anyhow::anyhow;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -11,10 +15,7 @@ use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::access::{fetch_secret, is_oidc, text};
-use crate::cli::{Credential, Target};
-use crate::client::{self, Platform};
-use crate::exit::Outcome;
+use crate::cli::Credential;
 use crate::output;
 
 /// How long to wait for a new token. The controller notices within seconds that its machine has woken up.
@@ -23,10 +24,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints an ExecCredential with the current token.
 pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
-    let inline = std::env::var(client::INLINE_KUBECONFIG).ok().filter(|_| target.kubeconfig.is_none());
+    let inline = std::env::var(connection::INLINE_KUBECONFIG).ok().filter(|_| target.kubeconfig.is_none());
     let platform = match &inline {
-        Some(encoded) => Platform::from_inline(encoded)?,
-        None => Platform::connect(target).await?,
+        Some(encoded) => PlatformClient::from_inline(encoded)?,
+        None => PlatformClient::connect(target).await?,
     };
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
@@ -36,7 +37,7 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         kube::Error::Api(status) if inline.is_some() && matches!(status.code, 401 | 403 | 404) => {
             anyhow!("the shared access {namespace}/{name} was revoked; ask the cluster's owner for a new kubeconfig")
         }
-        _ => anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)),
+        _ => anyhow!("AccessRequest {namespace}/{name}: {}", errors::explain(&error)),
     })?;
     let secret = fetch_unexpired(&platform, request, &namespace).await?;
     if is_oidc(&secret) {
@@ -59,7 +60,11 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
 }
 
 /// Fetches the Secret, and waits briefly for the controller if its token has expired.
-async fn fetch_unexpired(platform: &Platform, mut request: AccessRequest, namespace: &str) -> anyhow::Result<Secret> {
+async fn fetch_unexpired(
+    platform: &PlatformClient,
+    mut request: AccessRequest,
+    namespace: &str,
+) -> anyhow::Result<Secret> {
     let (name, deadline) = (request.name_any(), Instant::now() + RENEWAL_TIMEOUT);
     loop {
         let secret = fetch_secret(platform, &request, namespace).await?;
@@ -73,6 +78,6 @@ async fn fetch_unexpired(platform: &Platform, mut request: AccessRequest, namesp
         tokio::time::sleep(POLL_INTERVAL).await;
         // The request itself may have expired instead.
         let latest = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace).get(&name).await;
-        request = latest.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", client::explain(&error)))?;
+        request = latest.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", errors::explain(&error)))?;
     }
 }

@@ -9,7 +9,15 @@ use std::time::Duration;
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
+use allotment_client::wait::{self, WaitStatus};
+use allotment_client::{access, connection};
 use allotment_controllers::framework::FailureSignal;
+use allotment_server::embedded::{Options, PlatformServer};
+use allotment_server::fatal::run_supervised;
+use allotment_system::duration;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::files::private_temp_dir;
+use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::api::{ListParams, ObjectMeta, PostParams};
@@ -17,13 +25,8 @@ use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::up::stop_signal;
-use super::wait::{self, WaitStatus};
-use crate::cli::Demo;
-use crate::client;
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::{self, Demo};
 use crate::output::{data, note};
-use crate::platform::{Options, Platform, private_temp_dir, run_supervised};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const NAMESPACE: &str = "team-a";
@@ -80,29 +83,29 @@ impl Steps {
     }
 
     fn done(&mut self, text: &str) {
-        let took = crate::duration::human(self.last.elapsed());
+        let took = duration::human(self.last.elapsed());
         note(&format!("{took:>9}  {text}"));
         self.last = Instant::now();
     }
 }
 
-async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal) -> Result<Platform, Failure> {
+async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal) -> Result<PlatformServer, Failure> {
     let start = Instant::now();
     let mut steps = Steps { last: start };
     let options = Options {
         simulate_rollouts: arguments.garden,
         leaf_lifetime: Duration::from_secs(24 * 3600),
         environment: "demo".to_owned(),
-        ..Options::on_loopback(dir.join("data"))
+        ..Options::on_loopback(dir.join("data"), cli::check_substitute_flags)
     };
-    let platform = Platform::start(options, failure_signal.clone()).await?;
+    let platform = PlatformServer::start(options, failure_signal.clone()).await?;
     steps.done(&format!("platform ready at {}", platform.url()));
     let result = run_scenario(&platform, dir, arguments, &mut steps).await;
     if let Err(failure) = result {
         platform.stop().await;
         return Err(failure);
     }
-    note(&format!("{:>9}  total", crate::duration::human(start.elapsed())));
+    note(&format!("{:>9}  total", duration::human(start.elapsed())));
     if !arguments.keep {
         // Delete the requests through the API to demonstrate cleanup too.
         delete_requests(&platform, &mut steps).await?;
@@ -110,8 +113,8 @@ async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal)
     Ok(platform)
 }
 
-async fn run_scenario(platform: &Platform, dir: &Path, arguments: &Demo, steps: &mut Steps) -> Outcome {
-    let client = client::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
+async fn run_scenario(platform: &PlatformServer, dir: &Path, arguments: &Demo, steps: &mut Steps) -> Outcome {
+    let client = connection::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
     create_namespace(&client).await?;
     if arguments.garden {
         return garden::run(&client, &release::prepare(dir)?, steps).await;
@@ -152,8 +155,8 @@ async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
     let secret = Api::<Secret>::namespaced(client.clone(), NAMESPACE).get(&secret).await?;
     steps.done("granted: a Secret holds a kubeconfig with exactly those permissions");
 
-    let text = super::access::text(&secret, access_secret::KUBECONFIG)?;
-    let cluster_client = client::from_text(&text)?;
+    let text = access::text(&secret, access_secret::KUBECONFIG)?;
+    let cluster_client = connection::from_text(&text)?;
     let namespaces = Api::<Namespace>::all(cluster_client.clone()).list(&ListParams::default()).await?;
     steps.done("listed the namespaces of the new cluster with that kubeconfig:");
     for namespace in &namespaces.items {
@@ -171,8 +174,8 @@ async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
     }
 }
 
-async fn delete_requests(platform: &Platform, steps: &mut Steps) -> Outcome {
-    let client = client::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
+async fn delete_requests(platform: &PlatformServer, steps: &mut Steps) -> Outcome {
+    let client = connection::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
     let params = kube::api::DeleteParams::default();
     let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
     access.delete("build", &params).await?;
@@ -199,9 +202,9 @@ where
     K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
 {
     let deleted = kube::runtime::wait::await_condition(api, name, |object: Option<&K>| object.is_none());
-    tokio::time::timeout(STEP_TIMEOUT, deleted).await.map_err(|_| {
-        anyhow!("{} {name} still exists after {}", K::kind(&()), crate::duration::human(STEP_TIMEOUT))
-    })??;
+    tokio::time::timeout(STEP_TIMEOUT, deleted)
+        .await
+        .map_err(|_| anyhow!("{} {name} still exists after {}", K::kind(&()), duration::human(STEP_TIMEOUT)))??;
     Ok(())
 }
 

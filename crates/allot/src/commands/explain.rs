@@ -4,34 +4,31 @@
 
 pub(super) mod control_plane;
 mod input;
-pub(super) mod profile;
-pub(super) mod shoot;
+pub(crate) mod profile;
+pub(crate) mod shoot;
 
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::errors;
+use allotment_system::exit::Outcome;
+use allotment_views::rejection::Rejections;
 use anyhow::anyhow;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::dry_run;
-use super::rejection::Rejections;
-use crate::cli::{ExplainFormat, ExplainRequest, Target};
-use crate::client::{self, Platform};
-use crate::exit::Outcome;
+use crate::cli::{ExplainFormat, ExplainRequest};
 use crate::output;
 
 /// Explains one request.
 pub(crate) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
-    if arguments.dry_run {
-        return dry_run::run(target, arguments).await;
-    }
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let namespace = arguments.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     explain_existing(&platform, &namespace, &arguments.name.unwrap_or_default(), arguments.output).await
 }
 
 /// Explains an existing request.
 pub(super) async fn explain_existing(
-    platform: &Platform,
+    platform: &PlatformClient,
     namespace: &str,
     name: &str,
     format: ExplainFormat,
@@ -39,7 +36,7 @@ pub(super) async fn explain_existing(
     let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let grants = Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), namespace);
     let (request, grant) = futures::future::join(requests.get(name), grants.get_opt(name)).await;
-    let request = request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", client::explain(&error)))?;
+    let request = request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?;
     // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -49,7 +46,7 @@ pub(super) async fn explain_existing(
         }
         Ok(grant) => grant.map_or(GrantLookup::NotFound, |grant| GrantLookup::Found(Box::new(grant))),
         Err(error) => {
-            return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", client::explain(&error)).into());
+            return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", errors::explain(&error)).into());
         }
     };
     match format {

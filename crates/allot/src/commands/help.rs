@@ -1,9 +1,9 @@
 //! `allot help` and `allot completion`.
 
+use allotment_system::exit::{self, Code, Failure, Outcome};
 use clap::CommandFactory;
 
 use crate::cli::{Cli, Completion, Help};
-use crate::exit::{self, Code, Failure, Outcome};
 use crate::output;
 
 /// Prints a command's help, or the exit codes.

@@ -4,20 +4,22 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_client::connection::{self, Discovered, PlatformClient, Target};
+use allotment_client::errors;
+use allotment_processes::control_planes;
+use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::paths;
+use allotment_system::shell::shell_quote;
 use anyhow::anyhow;
 use serde::Serialize;
 use tracing::warn;
 
-use super::up::shell_quote;
-use crate::cli::{Down, ExplainFormat, Logs, Status, Target};
-use crate::client::{self, Discovered, Platform};
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::{self, Down, ExplainFormat, Logs, Status};
 use crate::output::{self, note};
-use crate::paths;
-use crate::platform::{Daemon, Start, address_change};
 
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,14 +89,10 @@ fn with_hint(failure: &Failure, hint: &str) -> Failure {
     Failure::new(failure.code, format!("{:#}\nhint: {hint}", failure.error))
 }
 
-/// Returns the command that starts the platform as it last ran.
-pub(crate) fn start_command(daemon: &Daemon) -> String {
-    format!("allot up --detach{}{}", data_dir_flag(daemon), quote_flags(&daemon.flags().unwrap_or_default()))
-}
-
 /// Records the flags of a server that has started, and warns if it lacks any of the `previous` ones.
 pub(super) fn record_flags(daemon: &Daemon, previous: &[String]) {
-    if let Err(failure) = daemon.record_flags() {
+    let flags = cli::restart_flags(std::env::args_os()).map_err(Failure::from);
+    if let Err(failure) = flags.and_then(|flags| daemon.record_flags(&flags)) {
         warn!(error = %format!("{:#}", failure.error), "failed to record the flags, restart only with `allot up`");
     } else if let Some(message) = dropped_flags(daemon, previous) {
         warn!("{message}");
@@ -107,15 +105,6 @@ fn dropped_flags(daemon: &Daemon, previous: &[String]) -> Option<String> {
     let is_kept = |flag: &String| current.iter().any(|other| other.split('=').next() == flag.split('=').next());
     let dropped: Vec<String> = previous.iter().filter(|flag| !is_kept(flag)).cloned().collect();
     (!dropped.is_empty()).then(|| format!("the platform now runs without its previous flags{}", quote_flags(&dropped)))
-}
-
-/// Quotes flags for the shell, with a space before each.
-fn quote_flags(flags: &[String]) -> String {
-    let quote = |flag: &String| match flag.split_once('=') {
-        Some((name, value)) => format!(" {name}={}", shell_quote(Path::new(value))),
-        None => format!(" {flag}"),
-    };
-    flags.iter().map(quote).collect()
 }
 
 /// Starts the platform in the background, and warns if its address has changed or it has lost flags.
@@ -135,7 +124,8 @@ async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failu
 /// Stops the platform.
 pub(super) async fn down(target: &Target, arguments: Down) -> Outcome {
     let daemon = select(target, arguments.data_dir)?;
-    let stopped = daemon.stop(arguments.timeout).await?;
+    let stopped =
+        daemon.stop(arguments.timeout, async { Ok(control_planes::stop_all(daemon.data_dir()).await?) }).await?;
     let (dir, command) = (daemon.data_dir().display(), start_command(&daemon));
     note(&match stopped {
         true => format!("Stopped the platform and kept its data. To start it again, run `{command}`."),
@@ -194,7 +184,7 @@ struct Report {
 pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
     let discovered = match &arguments.data_dir {
         Some(dir) => Discovered::Local(Daemon::new(Some(dir))?),
-        None => client::discover(target).await?,
+        None => connection::discover(target).await?,
     };
     let mut report = Report { status: "Stopped", ..Report::default() };
     if let Discovered::Local(daemon) = &discovered {
@@ -233,12 +223,12 @@ impl Report {
 }
 
 /// Returns why the server is not ready, omitting the checks that pass.
-async fn health_problem(platform: &Platform) -> anyhow::Result<Option<String>> {
+async fn health_problem(platform: &PlatformClient) -> anyhow::Result<Option<String>> {
     let request = http::Request::get("/readyz").body(Vec::new())?;
     Ok(match tokio::time::timeout(HEALTH_TIMEOUT, platform.client.request_text(request)).await {
         Ok(Ok(_)) => None,
         Ok(Err(error)) => {
-            Some(client::explain(&error).lines().filter(|line| !line.starts_with("[+]")).collect::<Vec<_>>().join("; "))
+            Some(errors::explain(&error).lines().filter(|line| !line.starts_with("[+]")).collect::<Vec<_>>().join("; "))
         }
         Err(_) => Some("the server does not respond".to_owned()),
     })
@@ -251,7 +241,7 @@ fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure>
     }
     let daemon = Daemon::new(data_dir.as_deref())?;
     let is_other = |other: &Daemon| data_dir.is_none() && other.data_dir() != paths::resolve(daemon.data_dir());
-    if let Some(other) = client::selected_daemon(target).filter(is_other) {
+    if let Some(other) = connection::selected_daemon(target).filter(is_other) {
         let (other, default) = (shell_quote(other.data_dir()), shell_quote(daemon.data_dir()));
         let message = format!(
             "your kubeconfig selects another platform than the default one; pass --data-dir {other} for it, or \
@@ -260,12 +250,4 @@ fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure>
         return Err(Failure::new(Code::Usage, message));
     }
     Ok(daemon)
-}
-
-/// Returns the flag that selects the platform in a suggested command. The default platform needs none.
-fn data_dir_flag(daemon: &Daemon) -> String {
-    match paths::default_data_dir().as_deref() == Some(daemon.data_dir()) {
-        true => String::new(),
-        false => format!(" --data-dir {}", shell_quote(daemon.data_dir())),
-    }
 }

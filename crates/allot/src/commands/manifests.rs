@@ -1,271 +1,186 @@
-//! Reads profiles and Shoots from files. Corrects and reports formatting errors.
+//! The manifest reader of all commands. It reads files, directories and stdin as `kubectl apply -f` does.
 
-use std::path::PathBuf;
+mod manifest;
+mod select;
 
-use allotment_api::catalog::{GROUP, Shoot, ShootSpec};
-use allotment_core::catalog::correct;
-use allotment_core::kind_schema::KindSchema;
-use allotment_machinery::field::{FieldError, FieldErrorKind};
-use allotment_machinery::json::{Map, Value};
-use allotment_machinery::schema::normalise_numbers;
-use anyhow::anyhow;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Read;
+use std::path::{Path, PathBuf};
 
-use super::files::{self, GroupKind, Input, Manifest, decode_error, display_name, unquoted_error};
+use allotment_core::releases::has_manifest_extension;
+use allotment_machinery::json::Value;
+use allotment_machinery::yaml;
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
-/// Gardener's name for the private profile kind.
-const NAMESPACED: &str = "NamespacedCloudProfile";
+use self::select::Selection;
+use crate::output;
 
-/// A supported kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// A CloudProfile.
-    Public,
-    /// A PrivateCloudProfile.
-    Private,
-    /// A NamespacedCloudProfile, Gardener's equivalent of a PrivateCloudProfile.
-    Namespaced,
-    /// A Shoot, which uses a profile.
-    Shoot,
+pub(crate) use manifest::{Manifest, decode_error, unquoted_error};
+pub(crate) use select::{ALL_KINDS, GroupKind};
+
+/// Maximum number of problems to list. A file that is no manifest at all has one in every document.
+const MAX_PROBLEMS: usize = 100;
+/// Maximum number of mappings in the specs that a command reads from one file. Decoding a free-form mapping, as in
+/// `providerConfig`, takes about two kilobytes, so the parser's limit on nodes would allow several gigabytes.
+const MAX_MAPPINGS: usize = 350_000;
+
+/// The objects that a command needs from its files.
+#[derive(Debug, Default)]
+pub(super) struct Input {
+    manifests: Vec<Manifest>,
+    /// Describes input that was skipped, but that the user probably meant the command to read.
+    problems: Vec<String>,
+    /// The number of skipped objects of each other kind.
+    others: BTreeMap<String, usize>,
 }
 
-impl Kind {
-    pub(super) const PROFILES: [Kind; 3] = [Kind::Public, Kind::Private, Kind::Namespaced];
-    pub(super) const ALL: [Kind; 4] = [Kind::Public, Kind::Private, Kind::Namespaced, Kind::Shoot];
-
-    fn read(kind: &str) -> Option<Self> {
-        match kind {
-            "CloudProfile" => Some(Kind::Public),
-            "PrivateCloudProfile" => Some(Kind::Private),
-            NAMESPACED => Some(Kind::Namespaced),
-            "Shoot" => Some(Kind::Shoot),
-            _ => None,
-        }
-    }
-
-    fn as_str(self) -> &'static str {
-        match self {
-            Kind::Public => "CloudProfile",
-            Kind::Private => "PrivateCloudProfile",
-            Kind::Namespaced => NAMESPACED,
-            Kind::Shoot => "Shoot",
-        }
-    }
-
-    fn group_kind(self) -> GroupKind {
-        (GROUP, self.as_str())
-    }
-
-    fn schema(self) -> Option<&'static KindSchema> {
-        KindSchema::find(GROUP, if self == Kind::Namespaced { Kind::Private } else { self }.as_str())
-    }
-}
-
-/// A profile or Shoot in a file.
-#[derive(Debug)]
-pub(super) struct Document {
-    /// The object, after corrections.
-    pub(super) manifest: Manifest,
-    pub(super) kind: Kind,
-    pub(super) namespace: String,
-    pub(super) name: String,
-    /// The formatting errors that were corrected.
-    pub(super) corrections: Vec<String>,
-    /// Warnings about ignored fields.
-    pub(super) warnings: Vec<String>,
-    /// Errors in the metadata, and unknown fields.
-    pub(super) errors: Vec<String>,
-}
-
-/// Reads the objects of the given kinds in file order, and warns about skipped input. Fails if there are none.
-pub(super) fn read(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let found = read_any(paths, kinds)?;
-    if found.is_empty() {
-        return Err(no_profiles(paths));
-    }
-    Ok(found)
-}
-
-/// Returns the error for files without a profile.
-pub(super) fn no_profiles(paths: &[PathBuf]) -> anyhow::Error {
-    anyhow!("{} contains no CloudProfile or PrivateCloudProfile of {GROUP}", display_names(paths))
-}
-
-/// Reads like [`read`], but allows an empty result.
-pub(super) fn read_any(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let (documents, skipped) = read_with_skipped(paths, kinds)?;
-    skipped.iter().for_each(|text| files::warn(text));
-    Ok(documents)
-}
-
-/// Reads like [`read_any`], but returns the messages about skipped input.
-pub(super) fn read_with_skipped(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<(Vec<Document>, Vec<String>)> {
-    let wanted: Vec<GroupKind> = kinds.iter().map(|kind| kind.group_kind()).collect();
-    let (manifests, skipped) = Input::read(paths, &wanted)?.into_parts();
-    Ok((manifests.into_iter().filter_map(Document::new).collect(), skipped))
-}
-
-/// Parses the objects of the given kinds from one file's text.
-#[cfg(test)]
-pub(super) fn parse_file(file: &str, text: &str, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let mut input = Input::default();
-    input.add(file, text.to_owned(), &kinds.iter().map(|kind| kind.group_kind()).collect::<Vec<_>>())?;
-    Ok(input.strict()?.into_iter().filter_map(Document::new).collect())
-}
-
-/// Joins file names for messages.
-pub(super) fn display_names(paths: &[PathBuf]) -> String {
-    paths.iter().map(|path| display_name(path)).collect::<Vec<_>>().join(", ")
-}
-
-impl Document {
-    fn new(mut manifest: Manifest) -> Option<Self> {
-        let kind = Kind::read(manifest.kind())?;
-        let mut corrections = std::mem::take(&mut manifest.duplicates);
-        corrections.extend(correct(&mut manifest.value).iter().map(ToString::to_string));
-        let [namespace, name] = ["namespace", "name"].map(|field| manifest.text(&["metadata", field]).to_owned());
-        if kind == Kind::Public && !namespace.is_empty() {
-            corrections.push(
-                "metadata.namespace: Forbidden: a CloudProfile is cluster-scoped: remove the namespace".to_owned(),
-            );
-        }
-        let schema = kind.schema()?;
-        let mistakes = schema.mistakes(&manifest.value);
-        let mut warnings = mistakes.misspelled;
-        let errors = if kind == Kind::Namespaced {
-            Vec::new()
-        } else {
-            [manifest.header_errors(schema), mistakes.unknown].concat()
-        };
-        let spec = manifest.value.get_mut("spec").and_then(Value::as_object_mut);
-        if kind == Kind::Namespaced && spec.is_some_and(|spec| spec.remove("providerConfig").is_some()) {
-            warnings.push("spec.providerConfig: is ignored: providerConfig is inherited from the parent".to_owned());
-        }
-        Some(Document { manifest, kind, namespace, name, corrections, warnings, errors })
-    }
-
-    /// Returns the namespace and name.
-    pub(super) fn id(&self) -> (&str, &str) {
-        (&self.namespace, &self.name)
-    }
-
-    /// Adds the file, kind, name and line to a message.
-    pub(super) fn describe(&self, message: &str) -> String {
-        let (origin, slash) = (&self.manifest.origin, if self.namespace.is_empty() { "" } else { "/" });
-        let (kind, message) = (self.kind.as_str(), origin.with_line(message));
-        format!("{}: {kind} {}{slash}{}: {message}", origin.file(), self.namespace, self.name)
-    }
-
-    /// Decodes the metadata.
-    pub(super) fn metadata(&self) -> Result<ObjectMeta, String> {
-        self.manifest.metadata()
-    }
-
-    /// Returns the schema violations. A NamespacedCloudProfile is checked only against the size limits.
-    pub(super) fn violations(&self) -> Vec<String> {
-        let is_size_limit =
-            |error: &FieldError| matches!(error.kind, FieldErrorKind::TooLong | FieldErrorKind::TooMany(_));
-        let all = self.kind.schema().into_iter().flat_map(|schema| schema.violations(&self.manifest.value));
-        all.filter(|error| self.kind != Kind::Namespaced || is_size_limit(error))
-            .map(|error| error.to_string())
-            .collect()
-    }
-
-    /// Fails with the first reason for which the API server would reject the corrected object before admission.
-    pub(super) fn check(&self) -> anyhow::Result<()> {
-        let error = self.errors.first().cloned().or_else(|| self.violations().into_iter().next());
-        error.map_or(Ok(()), |error| Err(anyhow!(self.describe(&error))))
-    }
-
-    /// Checks that the object has a name.
-    pub(super) fn require_name(&self) -> Result<(), String> {
-        match self.name.as_str() {
-            "" => Err(format!("metadata.name: Required value: the {} needs a name", self.kind.as_str())),
-            _ => Ok(()),
-        }
-    }
-
-    /// Decodes a Shoot, which may be unnamed. A NamespacedCloudProfile reference becomes a PrivateCloudProfile
-    /// reference.
-    pub(super) fn shoot(&self) -> Result<Shoot, String> {
-        let (metadata, mut spec) = (self.metadata()?, self.unnamed_spec::<ShootSpec>()?);
-        if let Some(profile) = spec.cloud_profile.as_mut().filter(|profile| profile.kind.as_deref() == Some(NAMESPACED))
-        {
-            profile.kind = Some(Kind::Private.as_str().to_owned());
-        }
-        Ok(Shoot { metadata, spec, status: None })
-    }
-
-    /// Prints the corrections and ignored fields to stderr.
-    pub(super) fn print_warnings(&self) {
-        self.corrections.iter().chain(&self.warnings).for_each(|text| files::warn(&self.describe(text)));
-    }
-
-    /// Prints [`Document::all_warnings`] to stderr.
-    pub(super) fn print_all_warnings(&self) {
-        self.all_warnings().iter().for_each(|text| files::warn(text));
-    }
-
-    /// Returns the corrections, the ignored fields, and anything else that must change before the file can be applied.
-    pub(super) fn all_warnings(&self) -> Vec<String> {
-        let uses = || self.manifest.value.at(&["spec", "cloudProfile", "kind"]).and_then(Value::as_str);
-        let private = Kind::Private.as_str();
-        let other = match self.kind {
-            Kind::Namespaced => Some(format!("is read as a {private}: change the kind before applying")),
-            Kind::Shoot if uses() == Some(NAMESPACED) => Some(format!(
-                "spec.cloudProfile.kind: {NAMESPACED} is read as {private}: change the kind before applying"
-            )),
-            Kind::Public | Kind::Private | Kind::Shoot => None,
-        };
-        let all = self.corrections.iter().chain(&self.warnings).chain(&other);
-        all.map(|text| self.describe(text)).collect()
-    }
-
-    /// Decodes the spec. The error names the invalid field if possible.
-    pub(super) fn spec<T: DeserializeOwned>(&self) -> Result<T, String> {
-        self.require_name()?;
-        self.unnamed_spec()
-    }
-
-    fn unnamed_spec<T: DeserializeOwned>(&self) -> Result<T, String> {
-        if let Some(error) = self.manifest.size_error() {
-            return Err(error);
-        }
-        let spec = self.manifest.value.get("spec").and_then(Value::as_object);
-        let spec = spec.ok_or(match self.kind {
-            Kind::Shoot => "spec: Required value: the Shoot needs a spec",
-            Kind::Public | Kind::Private | Kind::Namespaced => "spec: Required value: the profile needs a spec",
-        })?;
-        // Match kubectl, which sends `5.0` as `5`.
-        let mut spec = spec.clone();
-        normalise_numbers(&mut spec);
-        serde_json::from_slice(&Value::Object(spec.clone()).to_vec()).map_err(|outer_error| {
-            let mistakes = self.kind.schema().map(|schema| schema.mistakes(&self.manifest.value));
-            if let Some(unquoted) = mistakes.unwrap_or_default().unquoted.first() {
-                return unquoted_error(unquoted);
+impl Input {
+    /// Reads the objects of the `wanted` kinds in order, and reports the other kinds on stderr. A path is a file, a
+    /// directory, or `-` for stdin.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable, exceeds a limit, or is neither YAML nor JSON.
+    pub(super) fn read(paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
+        let mut input = Input::default();
+        for path in paths.iter().map(AsRef::as_ref) {
+            let is_directory = path != Path::new("-") && path.is_dir();
+            let files = if is_directory { list(path) } else { Ok(vec![path.to_owned()]) };
+            for file in files.with_context(|| format!("cannot read {}", path.display()))? {
+                let name = display_name(&file);
+                let text = text(&file).with_context(|| format!("cannot read {name}"))?;
+                if input.add(&name, text, wanted)? == 0 {
+                    let problem = format!("{name} contains no objects");
+                    if is_directory { warn(&problem) } else { input.problems.push(problem) }
+                }
             }
-            let fields = spec.iter().filter_map(|(field, value)| field_error::<T>(field, value));
-            fields
-                .map(|(path, cause)| format!("spec.{path}: {cause}"))
-                .next()
-                .unwrap_or_else(|| format!("spec: {}", decode_error(&outer_error)))
-        })
+        }
+        if !input.others.is_empty() {
+            let counts: Vec<String> = input.others.iter().map(|(kind, count)| format!("{kind} ({count})")).collect();
+            output::note(&output::sanitize(&format!("skipped other kinds: {}", counts.join(", "))));
+        }
+        Ok(input)
+    }
+
+    /// Adds the objects in the text of one file, and returns their number.
+    pub(super) fn add(&mut self, file: &str, text: String, wanted: &[GroupKind]) -> Result<usize> {
+        let (mut count, first) = (0, self.manifests.len());
+        let on_manifest = |manifest: Manifest| {
+            count += 1;
+            match select::select(&manifest.value, wanted) {
+                Selection::Wanted => self.manifests.push(manifest),
+                Selection::Other => *self.others.entry(manifest.kind().to_owned()).or_default() += 1,
+                Selection::Mistake(problem) if self.problems.len() < MAX_PROBLEMS => {
+                    self.problems.push(format!("{file}: {}", manifest.origin.with_line(&problem)));
+                }
+                Selection::Mistake(_) => {}
+            }
+        };
+        manifest::parse(file, text, on_manifest).map_err(|error| anyhow!("cannot read {file}: {error}"))?;
+        let specs = self.manifests[first..].iter().filter_map(|manifest| manifest.value.get("spec"));
+        ensure!(
+            specs.map(count_mappings).sum::<usize>() <= MAX_MAPPINGS,
+            "cannot read {file}: its specs have more than {MAX_MAPPINGS} mappings; split it into several files"
+        );
+        Ok(count)
+    }
+
+    /// Returns the objects, and the problems for the caller to report.
+    pub(super) fn into_parts(self) -> (Vec<Manifest>, Vec<String>) {
+        (self.manifests, self.problems)
+    }
+
+    /// Returns the objects. Fails if there is a problem.
+    pub(super) fn strict(self) -> Result<Vec<Manifest>> {
+        ensure!(self.problems.is_empty(), "{}", self.problems.join("; "));
+        Ok(self.manifests)
     }
 }
 
-/// Decodes a single spec field. On failure, returns the path of the field or list entry, and the error.
-fn field_error<T: DeserializeOwned>(field: &str, value: &Value) -> Option<(String, String)> {
-    let decode_only = |value: Value| {
-        let spec = Value::Object(Map::from_iter([(field.to_owned(), value)]));
-        serde_json::from_slice::<T>(&spec.to_vec()).err()
-    };
-    let outer_error = decode_only(value.clone())?;
-    for (index, entry) in value.as_array().unwrap_or_default().iter().enumerate() {
-        if let Some(error) = decode_only(Value::Array(vec![entry.clone()])) {
-            let key = entry.get("name").and_then(Value::as_str).map_or_else(|| index.to_string(), str::to_owned);
-            return Some((format!("{field}[{key}]"), decode_error(&error)));
+/// Prints a warning that may quote the input.
+pub(super) fn warn(text: &str) {
+    output::note(&output::sanitize(&format!("warning: {text}")));
+}
+
+/// Returns the name to use for an input file in messages.
+pub(super) fn display_name(path: &Path) -> String {
+    match path.to_str() {
+        Some("-") => "stdin".to_owned(),
+        _ => path.display().to_string(),
+    }
+}
+
+fn count_mappings(value: &Value) -> usize {
+    match value {
+        Value::Object(fields) => 1 + fields.iter().map(|(_, value)| count_mappings(value)).sum::<usize>(),
+        Value::Array(items) => items.iter().map(count_mappings).sum(),
+        _ => 0,
+    }
+}
+
+/// Lists the manifest files of a directory by name. Like kubectl without `--recursive`, it omits subdirectories.
+fn list(directory: &Path) -> Result<Vec<PathBuf>> {
+    let (subdirectories, mut files): (Vec<_>, Vec<_>) = entries(directory)?.into_iter().partition(|path| path.is_dir());
+    for subdirectory in subdirectories.iter().filter(|path| !file_name(path).starts_with('.')) {
+        if entries(subdirectory).is_ok_and(|paths| paths.iter().any(|path| is_manifest(path))) {
+            output::note(&output::sanitize(&format!("skipped the subdirectory {}", subdirectory.display())));
         }
     }
-    Some((field.to_owned(), decode_error(&outer_error)))
+    files.retain(|path| is_manifest(path));
+    ensure!(!files.is_empty(), "the directory has no .yaml, .yml or .json files");
+    Ok(files)
+}
+
+fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
+    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn is_manifest(path: &Path) -> bool {
+    let name = file_name(path);
+    // macOS stores extended attributes in `._` files.
+    has_manifest_extension(&name) && !name.starts_with("._")
+}
+
+fn text(path: &Path) -> Result<String> {
+    let bytes = match path.to_str() {
+        Some("-") => read_limited(std::io::stdin().lock(), yaml::MAX_LENGTH)?,
+        _ => read_limited(fs::File::open(path)?, yaml::MAX_LENGTH)?,
+    };
+    let (text, replaced) = yaml::decode_lossy(&bytes)?;
+    if let Some(error) = replaced {
+        warn(&format!("{}: {error}; like kubectl, using U+FFFD for the invalid characters", display_name(path)));
+    }
+    Ok(text.into_owned())
+}
+
+fn read_limited(source: impl Read, max_bytes: usize) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    // Read one extra byte to detect input that exceeds the limit.
+    source.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > max_bytes {
+        bail!("the input exceeds {max_bytes} bytes");
+    }
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejects_input_over_the_limit() {
+        let check = |max_bytes: usize, expect: Result<&str, &str>| {
+            let read = read_limited("a: b\n".as_bytes(), max_bytes).map_err(|error| error.to_string());
+            assert_eq!(read, expect.map(Vec::from).map_err(str::to_owned), "{max_bytes}");
+        };
+        check(6, Ok("a: b\n"));
+        check(5, Ok("a: b\n"));
+        check(4, Err("the input exceeds 4 bytes"));
+    }
 }

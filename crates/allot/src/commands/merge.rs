@@ -18,13 +18,14 @@ use std::path::{Path, PathBuf};
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json as value, yaml};
+use allotment_server::outputs::is_written_by_up;
+use allotment_system::exit::Outcome;
+use allotment_system::paths;
 use anyhow::{Context as _, anyhow, bail};
 use serde_json::json;
 
-use crate::exit::Outcome;
-use crate::platform::is_written_by_up;
-use crate::{output, paths};
-use file::{distinct, read_optional};
+use self::file::{distinct, read_optional};
+use crate::output;
 
 /// The name of the kubeconfig extension that marks entries written by this command.
 const EXTENSION_NAME: &str = "allotment";

@@ -1,58 +1,53 @@
 //! The command implementations and their shared helpers.
 
-pub(crate) mod access;
+mod access;
 mod assets;
 mod bootstrap;
 mod catalog;
 mod certs;
 mod channels;
-pub(crate) mod clusters;
-mod controller_manager;
+mod clusters;
+mod console;
 mod controllers;
 mod cp;
 mod crds;
 mod credential;
 mod demo;
-pub(crate) mod dry_run;
+mod dry_run;
 mod envtest;
 mod explain;
-mod files;
 mod help;
-mod listing;
 mod local;
 mod manifests;
 mod merge;
-pub(crate) mod models;
 mod placement;
-mod profiles;
-mod provider_guard;
-mod reader;
-pub(crate) mod rejection;
+mod profile_files;
 mod release;
 mod request;
-pub(crate) mod request_spec;
-mod request_status;
+mod request_spec;
 mod simulate;
 mod store;
-pub(crate) mod top;
+mod substitutes;
+mod top;
 mod traits;
 mod tree;
-pub(crate) mod up;
+mod up;
 mod version;
-mod versions;
-mod wait;
+
+use allotment_client::connection::Target;
+use allotment_client::wait::with_timeout;
+use allotment_processes::providers::guard;
+use allotment_server::standalone::etcd;
+use allotment_system::exit::Outcome;
 
 use crate::cli::{
     AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, PlacementCommand,
     Share, ShootCommand, Store,
 };
-use crate::exit::Outcome;
-pub(crate) use local::start_command;
-use wait::with_timeout;
 
 /// Runs the selected command.
 pub(crate) async fn run(cli: Cli) -> Outcome {
-    let target = &cli.target;
+    let target = &Target::from(cli.target);
     match cli.command {
         Command::Create(Create::Cluster(arguments)) => {
             with_timeout(arguments.timeout, clusters::create::run(target, *arguments)).await
@@ -78,6 +73,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Request(arguments) => with_timeout(arguments.waiting.timeout, request::run(target, arguments)).await,
         Command::Access(arguments) => with_timeout(arguments.waiting.timeout, access::run(target, arguments)).await,
         Command::Credential(arguments) => credential::run(target, arguments).await,
+        Command::Explain(Explain::Request(arguments)) if arguments.dry_run => dry_run::run(target, arguments).await,
         Command::Explain(Explain::Request(arguments)) => explain::run(target, arguments).await,
         Command::Explain(Explain::Ncp(arguments)) => explain::control_plane::run(target, arguments).await,
         Command::Explain(Explain::Shoot(arguments)) => explain::shoot::run(target, arguments).await,
@@ -87,7 +83,7 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         }
         Command::Tree(arguments) => tree::run(target, arguments).await,
         Command::Top(arguments) => top::run(target, arguments).await,
-        Command::Console(arguments) => crate::console::run(target, arguments).await,
+        Command::Console(arguments) => console::run(target, arguments).await,
         Command::Placement(PlacementCommand::Map(arguments)) => placement::map::run(target, arguments).await,
         Command::Shoot(ShootCommand::Migrate(arguments)) => placement::migrate::run(target, arguments).await,
         Command::Simulate(arguments) => simulate::run(target, arguments).await,
@@ -111,15 +107,17 @@ pub(crate) async fn run(cli: Cli) -> Outcome {
         Command::Cp(CpCommand::Backup(arguments)) => Ok(cp::backup::run(target, arguments).await?),
         Command::Cp(CpCommand::Restore(arguments)) => Ok(cp::restore::run(target, arguments).await?),
         Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),
-        Command::Envtest(arguments) => envtest::assets::run(&arguments),
-        Command::Apiserver(arguments) => envtest::apiserver::run(*arguments).await,
-        Command::ControllerManager(arguments) => controller_manager::run(target, arguments).await,
-        Command::EtcdStandIn(arguments) => envtest::etcd::run(arguments).await,
+        Command::Envtest(arguments) => envtest::run(&arguments),
+        Command::Apiserver(arguments) => substitutes::apiserver(*arguments).await,
+        Command::ControllerManager(arguments) => substitutes::controller_manager(target, arguments).await,
+        Command::EtcdStandIn(arguments) => etcd::run(&arguments.listen_client_urls, arguments.data_dir).await,
         Command::Crds(arguments) => crds::run(arguments),
         Command::Traits(arguments) => traits::run(arguments),
         Command::Version(arguments) => version::run(arguments),
         Command::Completion(arguments) => help::completion(arguments),
-        Command::ProviderGuard(arguments) => provider_guard::run(arguments).await,
+        Command::ProviderGuard(arguments) => {
+            guard::run(&arguments.lock, &arguments.program, &arguments.arguments).await
+        }
         Command::Help(arguments) => help::run(&arguments),
     }
 }

@@ -1,20 +1,21 @@
 //! `allot request`: creates a ClusterRequest and optionally waits for the cluster.
 
 use allotment_api::requests::ClusterRequest;
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::{errors, request_status};
 use allotment_controllers::framework::is_conflict;
+use allotment_system::exit::Outcome;
 use anyhow::anyhow;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 
-use super::{request_spec, request_status};
-use crate::cli::{Request, Target};
-use crate::client::{self, Platform};
-use crate::exit::Outcome;
+use super::request_spec;
+use crate::cli::Request;
 use crate::output;
 
 /// Creates the request. Succeeds if a request with the same name and spec already exists.
 pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
     let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace);
@@ -24,14 +25,14 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
         Err(error) if is_conflict(&error) => {
             let read = api.get(name).await;
             let existing =
-                read.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", client::explain(&error)))?;
+                read.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?;
             if existing.spec != desired.spec {
                 return Err(anyhow!(request_status::conflict(&namespace, name)).into());
             }
             existing
         }
         Err(error) => {
-            return Err(anyhow!("ClusterRequest {namespace}/{name}: {}", client::explain(&error)).into());
+            return Err(anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)).into());
         }
         Ok(created) => created,
     };

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use allotment_api::names;
 use allotment_api::requests::{ClusterRequestSpec, KubernetesVersion};
-use allotment_api::traits::TraitEntry;
+use allotment_client::request_spec::{parse_trait, unnamed_manifest};
 use anyhow::bail;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::files::{GroupKind, Input, Manifest, display_name};
+use super::manifests::{GroupKind, Input, Manifest, display_name};
 use crate::cli::SpecArgs;
 
 pub(super) const KIND: GroupKind = (names::GROUP, "ClusterRequest");
@@ -27,10 +27,7 @@ pub(crate) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
 
 /// Returns the ClusterRequest in `file`, or builds one from the flags if there is no file.
 pub(crate) fn manifest(file: Option<&Path>, spec_args: &SpecArgs) -> anyhow::Result<Value> {
-    let Some(path) = file else {
-        let spec = serde_json::to_value(spec(spec_args))?;
-        return Ok(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "metadata": {}, "spec": spec}));
-    };
+    let Some(path) = file else { return unnamed_manifest(&spec(spec_args)) };
     only_request(path, &Input::read(&[path], &[KIND])?.strict()?)?.validated()
 }
 
@@ -41,38 +38,5 @@ pub(super) fn only_request<'a>(path: &Path, manifests: &'a [Manifest]) -> anyhow
         [only] => Ok(only),
         [] => bail!("{} contains no ClusterRequest", display_name(path)),
         _ => bail!("{} contains {} ClusterRequests; pass only one", display_name(path), requests.len()),
-    }
-}
-
-/// Parses `TRAIT`, `not:TRAIT`, `?TRAIT` or `?not:TRAIT`.
-fn parse_trait(text: &str) -> TraitEntry {
-    let (optional, text) = text.strip_prefix('?').map_or((false, text), |rest| (true, rest));
-    let (negated, name) = text.strip_prefix("not:").map_or((false, text), |rest| (true, rest));
-    TraitEntry {
-        trait_: Some(name.to_owned()),
-        optional: optional.then_some(true),
-        negated: negated.then_some(true),
-        ..TraitEntry::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_trait_modifiers() {
-        let check = |text: &str, name: &str, optional: Option<bool>, negated: Option<bool>| {
-            let read = parse_trait(text);
-            assert_eq!(
-                (read.trait_.as_deref(), read.optional, read.negated),
-                (Some(name), optional, negated),
-                "{text}"
-            );
-        };
-        check("a/b", "a/b", None, None);
-        check("?a/b", "a/b", Some(true), None);
-        check("not:a/b", "a/b", None, Some(true));
-        check("?not:a/b", "a/b", Some(true), Some(true));
     }
 }

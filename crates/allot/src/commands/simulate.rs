@@ -1,9 +1,8 @@
 //! `allot simulate`: runs the scheduler from `allotment_core` on a snapshot of the platform. It writes nothing.
 
-use std::sync::Arc;
-
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, review};
 use allotment_api::names;
@@ -11,23 +10,24 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
     Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, Purpose, TraitEquivalence,
 };
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::listing::{self, ListError, ListItem, ListScope, without_managed_fields};
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
 use allotment_core::write::ObjectKey;
+use allotment_server::env::system_env;
+use allotment_system::exit::Outcome;
+use allotment_system::progress::Progress;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::files::{Input, Manifest, decode_error, display_name};
-use super::listing::{self, ListError, ListItem, ListScope, without_managed_fields};
-use super::{placement, request_spec};
-use crate::cli::{ExplainFormat, Simulate, Target};
-use crate::client::Platform;
-use crate::exit::Outcome;
+use super::manifests::{Input, Manifest, decode_error, display_name};
+use super::placement::simulate::{self, Changes, KINDS};
+use super::request_spec;
+use crate::cli::{ExplainFormat, Simulate};
 use crate::output;
-use crate::platform::system_env;
-use crate::progress::Progress;
 
 /// The name prefix of simulated requests.
 const NAME_PREFIX: &str = "simulated";
@@ -38,10 +38,10 @@ const DECISIONS_PER_UPDATE: usize = 100;
 
 /// Runs the simulation and prints its report.
 pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
-    let wanted = [[request_spec::KIND].as_slice(), &placement::simulate::KINDS].concat();
+    let wanted = [[request_spec::KIND].as_slice(), &KINDS].concat();
     let objects = Input::read(arguments.file.as_slice(), &wanted)?.strict()?;
-    if let Some(changes) = placement::simulate::Changes::read(&arguments, &objects)? {
-        return placement::simulate::run(target, &arguments, changes).await;
+    if let Some(changes) = Changes::read(&arguments, &objects)? {
+        return simulate::run(target, &arguments, changes).await;
     }
     let source = arguments.file.as_deref().map(|path| request_spec::only_request(path, &objects)).transpose()?;
     let manifest = match source {
@@ -50,7 +50,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
         None => Some(request_spec::manifest(None, &arguments.spec_args)?),
     };
     let purposes = purposes(&arguments)?;
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let from_file = manifest.as_ref().and_then(|manifest| manifest["metadata"]["namespace"].as_str());
     let namespace = arguments.namespace.as_deref().or(from_file).unwrap_or(&platform.namespace).to_owned();
 
@@ -171,7 +171,7 @@ fn run_admission(
 ///
 /// Lists requests, then Grants, then Clusters, so that a request granted in between does not appear to have lost its
 /// Grant or Cluster.
-async fn read(platform: &Platform, snapshot: Snapshot, progress: &Progress) -> anyhow::Result<CurrentState> {
+async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress) -> anyhow::Result<CurrentState> {
     let mut terminating = BTreeSet::new();
     let mut reader = Reader { platform, snapshot, progress };
     let namespace = |namespace: PartialObjectMeta<Namespace>| {
@@ -214,7 +214,7 @@ struct CurrentState {
 
 /// A loader that adds one kind at a time to a snapshot.
 struct Reader<'a> {
-    platform: &'a Platform,
+    platform: &'a PlatformClient,
     snapshot: Snapshot,
     progress: &'a Progress,
 }

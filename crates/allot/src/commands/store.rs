@@ -8,16 +8,17 @@ pub(super) mod restore;
 
 use std::path::PathBuf;
 
+use allotment_server::store_errors::offline_store_failure;
+use allotment_server::transfer::{DirectoryLocation, EtcdLocation, Location, Side};
 use allotment_store::{Keyring, Repair, Report};
+use allotment_system::data_dir::DataDir;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::paths;
 use anyhow::anyhow;
 use serde_json::json;
 
 use crate::cli::{EncryptionFlags, EtcdFlags, Format, StoreCheck, StoreRepair};
-use crate::exit::{Code, Failure, Outcome};
 use crate::output::{self, note};
-use crate::paths;
-use crate::platform::transfer::{DirectoryLocation, EtcdLocation, Location, Side};
-use crate::platform::{DataDir, offline_store_failure};
 
 const RETURNING_ACCESS_WARNING: &str = "\
 warning: access that was revoked after this copy was made comes back, and its unexpired tokens work again; review \
@@ -137,7 +138,7 @@ async fn location(
     side: Side,
 ) -> Result<Box<dyn Location>, Failure> {
     if etcd.is_set() {
-        return Ok(Box::new(EtcdLocation::connect(etcd, encryption.keyring()?, side).await?));
+        return Ok(Box::new(EtcdLocation::connect(etcd.options(encryption.keyring()?), side).await?));
     }
     Ok(Box::new(DirectoryLocation::new(data_dir(root, encryption)?)))
 }

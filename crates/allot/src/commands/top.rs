@@ -2,32 +2,30 @@
 //!
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
-pub(crate) mod rows;
-pub(crate) mod snapshot;
-pub(crate) mod storage;
+mod rows;
+mod storage;
 mod table;
 mod watch;
 
-pub(crate) use rows::age;
-
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::overview;
+use allotment_server::env::system_env;
+use allotment_system::exit::Outcome;
+use allotment_views::overview::Overview;
 use anyhow::anyhow;
 use k8s_openapi::jiff::Timestamp;
 
-use crate::cli::{Target, Top, TopFormat};
-use crate::client::Platform;
-use crate::exit::Outcome;
+use crate::cli::{Section, Top, TopFormat};
 use crate::output;
-use crate::platform::system_env;
-use snapshot::Snapshot;
 
 /// Prints the overview once, or repeatedly with `--watch`.
 pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     if let Some(interval) = arguments.watch {
         return watch::run(&platform, &arguments, interval).await;
     }
-    let mut snapshot = Snapshot::read(&platform, arguments.namespace.as_deref()).await?;
-    if snapshot.is_all_forbidden(&arguments) {
+    let mut snapshot = overview::read_overview(&platform, arguments.namespace.as_deref()).await?;
+    if snapshot.is_all_forbidden(arguments.section == Some(Section::Purposes)) {
         // Print valid JSON for scripts, but still fail so that an empty result does not look healthy.
         if arguments.output == TopFormat::Json {
             output::data(&render(&snapshot, &arguments, system_env().now())?)?;
@@ -38,7 +36,7 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
     output::data(&render(&snapshot, &arguments, system_env().now())?)
 }
 
-fn render(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {
+fn render(snapshot: &Overview, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {
     let mut sections = rows::sections(snapshot, arguments, now);
     Ok(match (arguments.output, arguments.watch) {
         (TopFormat::Json, Some(_)) => serde_json::to_string(&table::as_value(&sections, &snapshot.omissions))?,

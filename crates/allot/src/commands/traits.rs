@@ -1,9 +1,9 @@
 //! `allot traits`: lists the traits that mean the same for every provider.
 
+use allotment_system::exit::Outcome;
 use serde_json::json;
 
 use crate::cli::{Format, Traits};
-use crate::exit::Outcome;
 use crate::output;
 
 /// Prints the table of known traits.

@@ -1,16 +1,24 @@
 //! `allot up`: runs the API server, controllers and built-in providers in one process.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_client::connection::Target;
 use allotment_controllers::framework::FailureSignal;
+use allotment_server::embedded::{Options, PlatformServer};
+use allotment_server::fatal::run_supervised;
+use allotment_server::outputs::check_output_path;
+use allotment_system::daemon::Daemon;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::files::write_private;
+use allotment_system::shell::shell_quote;
+use allotment_system::signal::stop_signal;
+use allotment_system::{duration, paths};
 use anyhow::anyhow;
 
-use crate::cli::{Lifetimes, Target, Up};
-use crate::exit::{Code, Failure, Outcome};
+use super::local;
+use crate::cli::{Lifetimes, Up};
 use crate::output::note;
-use crate::paths;
-use crate::platform::{Daemon, Options, Platform, check_output_path, run_supervised, write_private};
 
 const MAX_TOKEN_LIFETIME_SECS: u64 = 24 * 3600;
 /// The shortest token lifetime that leaves time for renewal.
@@ -21,12 +29,16 @@ const MIN_PROVISIONING_DEADLINE: Duration = Duration::from_secs(1);
 /// Certificates need time for renewal, and must not outlive the CA.
 const MIN_LEAF_LIFETIME: Duration = Duration::from_secs(60);
 const MAX_LEAF_LIFETIME: Duration = Duration::from_secs(3650 * 24 * 3600);
+/// A shorter Lease would be lost whenever the API server is briefly slow.
+const MIN_LEASE_DURATION: Duration = Duration::from_secs(3);
+/// A longer Lease would delay failover for too long.
+const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 
 /// Runs the platform until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     let started = tokio::time::Instant::now();
     check_lifetimes(arguments.server.lifetimes)?;
-    super::controllers::check_lease_duration(arguments.lease_duration)?;
+    check_lease_duration(arguments.lease_duration)?;
     if arguments.provider_dir.is_some() && !arguments.etcd.etcd_servers.is_empty() {
         let message = "--provider-dir cannot be used with --etcd-servers, because provider processes keep their data \
                        on one machine; run providers as Deployments with `allot controllers`";
@@ -44,15 +56,17 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         // Leave the terminal's session, so that closing the terminal does not stop the platform.
         rustix::process::setsid()?;
     } else if arguments.detach {
-        return super::local::detach(&daemon).await;
+        return local::detach(&daemon).await;
     }
     let stop = stop_signal()?;
     let (oidc, audit_log) = (arguments.server.login.authenticator()?, arguments.server.audit.open(Some(&data_dir))?);
+    let keyring = arguments.server.encryption.keyring_for(&data_dir)?;
     let options = Options {
-        keyring: arguments.server.encryption.keyring_for(&data_dir)?,
+        etcd: arguments.etcd.options(keyring.clone()),
+        keyring,
         data_dir,
         listen: arguments.listen,
-        control_planes: arguments.server.control_planes,
+        control_planes: arguments.server.control_planes.into(),
         access_token_lifetime: arguments.server.lifetimes.access_token_lifetime,
         provisioning_deadline: arguments.server.lifetimes.provisioning_deadline,
         oidc,
@@ -64,7 +78,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         kubeconfig: target.kubeconfig.clone(),
         provider_dir: arguments.provider_dir,
         url: arguments.url,
-        etcd: arguments.etcd,
+
         lease_duration: arguments.lease_duration,
         environment: arguments.environment,
     };
@@ -91,10 +105,10 @@ async fn serve(
     let previous_flags = daemon.flags().unwrap_or_default();
     let platform = tokio::select! {
         biased;
-        platform = Platform::start(options, failure_signal.clone()) => platform?,
+        platform = PlatformServer::start(options, failure_signal.clone()) => platform?,
         () = &mut stop => return Err(Failure::new(Code::Interrupted, "interrupted during startup")),
     };
-    super::local::record_flags(daemon, &previous_flags);
+    local::record_flags(daemon, &previous_flags);
     if let Some(path) = pid_file {
         let written = write_private(path, format!("{}\n", std::process::id()).as_bytes());
         if let Err(error) = written {
@@ -136,7 +150,17 @@ pub(super) fn check_lifetimes(lifetimes: Lifetimes) -> Result<(), Failure> {
     Ok(())
 }
 
-fn announce(platform: &Platform, elapsed: std::time::Duration) {
+pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
+    if !(MIN_LEASE_DURATION..=MAX_LEASE_DURATION).contains(&duration) {
+        return Err(Failure::new(Code::Usage, "--lease-duration must be between 3s and 10m"));
+    }
+    if duration.subsec_nanos() > 0 {
+        return Err(Failure::new(Code::Usage, "--lease-duration must be a whole number of seconds"));
+    }
+    Ok(())
+}
+
+fn announce(platform: &PlatformServer, elapsed: std::time::Duration) {
     // Print an absolute path, so that it works in another terminal.
     let kubeconfig = std::path::absolute(platform.kubeconfig()).unwrap_or_else(|_| platform.kubeconfig().to_owned());
     let kubeconfig = shell_quote(&kubeconfig);
@@ -152,15 +176,8 @@ fn announce(platform: &Platform, elapsed: std::time::Duration) {
     }
     note("  providers    local (logical clusters), nested (control planes); see `allot top providers`");
     note(&format!("  kubeconfig   {kubeconfig}"));
-    note(&format!("ready in {}; press Ctrl-C to stop", crate::duration::human(elapsed)));
+    note(&format!("ready in {}; press Ctrl-C to stop", duration::human(elapsed)));
     note(&format!("\n  export KUBECONFIG={kubeconfig}\n  allot create cluster dev\n"));
-}
-
-/// Quotes a path for the shell if necessary.
-pub(super) fn shell_quote(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+@".contains(c));
-    if plain { text.into_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 pub(super) fn remove_own_pid_file(path: &PathBuf) {
@@ -168,30 +185,5 @@ pub(super) fn remove_own_pid_file(path: &PathBuf) {
     if is_own {
         // Ignore errors during shutdown. A stale PID file is harmless.
         let _ = std::fs::remove_file(path);
-    }
-}
-
-/// Returns a future that completes on SIGINT or SIGTERM.
-pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, Failure> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    Ok(async move {
-        tokio::select! {
-            biased;
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quotes_paths_for_the_shell() {
-        assert_eq!(shell_quote(Path::new("/a/b.c")), "/a/b.c");
-        assert_eq!(shell_quote(Path::new("/a b/it's")), r"'/a b/it'\''s'");
     }
 }

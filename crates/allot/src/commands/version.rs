@@ -1,9 +1,9 @@
 //! `allot version`.
 
+use allotment_system::exit::Outcome;
 use serde_json::json;
 
 use crate::cli::{Format, Version};
-use crate::exit::Outcome;
 use crate::output;
 
 /// Prints the version of this program.

@@ -4,11 +4,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
+use allotment_client::connection::{self, Target};
 use allotment_controllers::client::{ClientConfig, Kubeconfig as LoadedKubeconfig};
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, Term};
 use allotment_controllers::providers::{AdminAccess, Endpoint};
 use allotment_landscape::{DestinationInstaller, LEASE, LandscapeError};
 use allotment_pki::{Kubeconfig, KubeconfigUser};
+use allotment_server::bootstrap::{Record, State};
+use allotment_server::env::system_env;
+use allotment_system::daemon::CLUSTER_NAME;
+use allotment_system::data_dir::DataDir;
+use allotment_system::files::write_private;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -21,10 +27,6 @@ use tokio_util::sync::CancellationToken;
 use super::faults::Faults;
 use super::plan::{Hosting, Placement, decide_placement};
 use super::{manifests, retry};
-use crate::cli::Target;
-use crate::client;
-use crate::platform::bootstrap::{Record, State};
-use crate::platform::{CLUSTER_NAME, DataDir, system_env, write_private};
 
 /// The name of the controllers' Deployment and ClusterRole in deploy/controllers.
 pub(super) const CONTROLLERS: &str = "allot-controllers";
@@ -76,7 +78,8 @@ impl Destination {
 
     /// Connects with the stored credential.
     pub(super) async fn open(dir: &DataDir, faults: &Faults) -> Result<Self> {
-        let client = client::connect_cluster(&Target { kubeconfig: Some(dir.moved_kubeconfig()), context: None }).await;
+        let client =
+            connection::connect_cluster(&Target { kubeconfig: Some(dir.moved_kubeconfig()), context: None }).await;
         Ok(Destination { client: faults.layer(client?), identity: identity(dir)? })
     }
 

@@ -10,7 +10,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
-use crate::commands::files::{ALL_KINDS, Input, decode_error};
+use crate::commands::manifests::{ALL_KINDS, Input, decode_error};
 
 pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
 const PLATFORM_PURPOSE: &str = "platform";

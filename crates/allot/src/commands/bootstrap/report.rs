@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_server::bootstrap::Record;
+use allotment_system::exit::Outcome;
+use allotment_system::net::is_loopback;
+use allotment_system::shell::shell_quote;
 use serde::Serialize;
 
 use super::destination::CONTROLLERS;
 use crate::cli::ExplainFormat;
-use crate::client::is_loopback;
-use crate::commands::up::shell_quote;
-use crate::exit::Outcome;
 use crate::output::{self, note};
-use crate::platform::bootstrap::Record;
 
 /// The output of `-o json`.
 #[derive(Debug, Serialize)]

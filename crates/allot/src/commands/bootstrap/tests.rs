@@ -1,7 +1,13 @@
 //! Tests of the decisions, on a small landscape with one shared Cluster, and of the frozen server.
 
-use allotment_api::names::{ACCESS_REQUEST, API_VERSION, CLUSTER_UID, EXPIRED, LIVE_IN};
+use allotment_api::names::ACCESS_REQUEST;
+use allotment_api::names::{API_VERSION, CLUSTER_UID, EXPIRED, LIVE_IN};
+use allotment_client::connection;
 use allotment_controllers::MOVED_FROM;
+use allotment_server::bootstrap::{Record, State};
+use allotment_server::embedded::PlatformServer;
+use allotment_server::embedded::bootstrap::BootstrapServer;
+use allotment_system::exit::Code;
 use clap::Parser as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{DeleteParams, DynamicObject};
@@ -12,9 +18,6 @@ use super::copies::{Difference, Uids, compare, render_copy, render_ownership, re
 use super::manifests::{self, Landscape};
 use super::plan::{Hosting, Key, Obstacle, Placement, Plan, decide_placement};
 use crate::cli::{Cli, Command};
-use crate::exit::Code;
-use crate::platform::Platform;
-use crate::platform::bootstrap::{BootstrapServer, Record, State};
 
 const PLANES: &str = "controlplane.cluster.x-k8s.io/v1alpha4";
 const RUNTIME: &str = "controlplane.allotment.dev/runtime";
@@ -202,14 +205,16 @@ async fn frozen_server_rejects_users_and_never_starts_as_a_platform() {
     server.freeze().await;
     let record = Record { state: State::Frozen, cluster: "a/b".to_owned(), server: "https://c".to_owned() };
     record.write(server.client()).await.unwrap();
-    let admin = crate::client::from_text(&std::fs::read_to_string(server.kubeconfig()).unwrap()).unwrap();
+    let admin = connection::from_text(&std::fs::read_to_string(server.kubeconfig()).unwrap()).unwrap();
     let maps = Api::<ConfigMap>::namespaced(admin.clone(), "allot-system");
     let error = maps.delete("landscape", &DeleteParams::default()).await.unwrap_err().to_string();
     assert!(error.contains("the landscape is frozen"), "{error}");
     assert_eq!(Record::read(&admin).await.unwrap(), Some(record));
     server.stop().await;
 
-    let Err(failure) = Platform::start(options(), Default::default()).await else { panic!("the platform started") };
+    let Err(failure) = PlatformServer::start(options(), Default::default()).await else {
+        panic!("the platform started")
+    };
     assert_eq!(failure.code, Code::DataDirForeign);
     assert!(failure.error.to_string().contains("Cluster a/b at https://c"), "{failure:?}");
 }

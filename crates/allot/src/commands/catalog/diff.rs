@@ -2,19 +2,19 @@
 
 use std::path::PathBuf;
 
-use allotment_api::catalog::CachedProfile;
-use allotment_core::catalog::{self, Change, Difference, Parent, Rendered};
+use allotment_client::catalog::private_with_parent;
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_core::catalog;
+use allotment_server::env::system_env;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_views::comparison::Comparison;
 use anyhow::anyhow;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::validate::{Operation, Validation};
-use crate::cli::{CatalogDiff, ExplainFormat, Target};
-use crate::client::Platform;
-use crate::commands::profiles;
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::{CatalogDiff, ExplainFormat};
 use crate::output;
-use crate::platform::system_env;
 
 /// Prints the differences.
 pub(crate) async fn run(target: &Target, arguments: &CatalogDiff) -> Outcome {
@@ -83,10 +83,10 @@ async fn compare_on_server(
     namespace: &str,
     names: &[String],
 ) -> anyhow::Result<(Vec<Comparison>, Vec<anyhow::Error>)> {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let (mut compared, mut failed) = (Vec::new(), Vec::new());
     for name in names {
-        let (private, parent) = match profiles::private_with_parent(&platform, namespace, name).await {
+        let (private, parent) = match private_with_parent(&platform, namespace, name).await {
             Ok(found) => found,
             Err(error) => {
                 failed.push(error);
@@ -96,78 +96,6 @@ async fn compare_on_server(
         compared.push(Comparison::new(&private, &parent));
     }
     Ok((compared, failed))
-}
-
-/// The differences between a private profile and its parent.
-pub(crate) struct Comparison {
-    /// Namespace and name.
-    key: (String, String),
-    parent: String,
-    pub(crate) differences: Vec<Difference>,
-    pub(crate) rendered: Rendered,
-}
-
-impl Comparison {
-    /// Renders a stored private profile and compares the result with its parent.
-    pub(crate) fn new(private: &CachedProfile, parent: &Parent) -> Self {
-        let rendered = catalog::render(parent, &private.spec);
-        Comparison {
-            key: (private.namespace().unwrap_or_default(), private.name_any()),
-            parent: parent.name().to_owned(),
-            differences: catalog::diff(parent.spec(), &rendered.spec),
-            rendered,
-        }
-    }
-
-    fn is_same(&self) -> bool {
-        self.differences.is_empty() && self.rendered.conflicts.is_empty() && self.rendered.faults.is_empty()
-    }
-
-    fn title(&self) -> String {
-        let (namespace, name) = &self.key;
-        let slash = if namespace.is_empty() { "" } else { "/" };
-        format!("PrivateCloudProfile {namespace}{slash}{name}")
-    }
-
-    fn lines(&self) -> Vec<String> {
-        let mut lines = vec![format!("--- CloudProfile {}", self.parent), format!("+++ {}", self.title())];
-        lines.extend(self.differences.iter().map(line));
-        lines.extend(self.rendered.conflicts.iter().map(|conflict| {
-            let (path, reason) = (&conflict.path, &conflict.reason);
-            let (parent, child) = (&conflict.parent_value, &conflict.child_value);
-            format!("! {path}: parent value {parent} overrides child value {child}: {reason}")
-        }));
-        lines.extend(self.rendered.faults.iter().map(|fault| format!("! {}: ignored: {}", fault.path, fault.body())));
-        lines
-    }
-}
-
-fn line(difference: &Difference) -> String {
-    let path = &difference.path;
-    match &difference.change {
-        Change::Added { value } => format!("+ {path}{}", scalar(value)),
-        Change::Removed { value } => format!("- {path}{}", scalar(value)),
-        Change::Changed { before, after } => format!("~ {path}: {} -> {}", format_value(before), format_value(after)),
-    }
-}
-
-/// Formats a scalar to follow its path. Objects and lists are identified by the path alone.
-fn scalar(value: &Value) -> String {
-    match value {
-        Value::Object(_) | Value::Array(_) => String::new(),
-        single => format!(": {}", format_value(single)),
-    }
-}
-
-/// Formats a value on one line. Strings lose their quotes, and PEM bundles become a certificate count.
-pub(crate) fn format_value(value: &Value) -> String {
-    match value {
-        Value::String(text) if text.contains("-----BEGIN ") => {
-            output::counted(text.matches("-----BEGIN ").count(), "certificate")
-        }
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
 }
 
 fn as_text(compared: &[Comparison]) -> Outcome {

@@ -2,21 +2,21 @@
 
 use std::path::PathBuf;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Date, PrivateCloudProfileSpec};
-use allotment_core::catalog::{self, CachedShoot, Expiring, IndexedCloudProfile};
+use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec};
+use allotment_client::catalog::read_catalog;
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_core::catalog::{CachedShoot, IndexedCloudProfile};
 use allotment_machinery::time;
+use allotment_server::env::system_env;
+use allotment_system::exit::Outcome;
+use allotment_views::catalog::{CatalogView, expiring_versions};
+use allotment_views::versions;
 use anyhow::{anyhow, bail};
-use jiff::Timestamp;
 use serde_json::json;
 
-use crate::cli::{CatalogExpiring, ExplainFormat, Target};
-use crate::client::Platform;
-use crate::commands::manifests::{self, Kind};
-use crate::commands::profiles::CatalogView;
-use crate::commands::versions;
-use crate::exit::Outcome;
+use crate::cli::{CatalogExpiring, ExplainFormat};
+use crate::commands::profile_files::{self, Kind};
 use crate::output;
-use crate::platform::system_env;
 
 /// Prints the versions that expire before the end of the period.
 pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome {
@@ -24,7 +24,7 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
     let until = now.checked_add(arguments.within).map_err(|_| anyhow!("--within is too large"))?;
     let namespace = arguments.namespace.as_deref();
     let view = match arguments.files.as_slice() {
-        [] => CatalogView::read(&Platform::connect(target).await?, namespace).await?,
+        [] => read_catalog(&PlatformClient::connect(target).await?, namespace).await?,
         files => load_files(files)?,
     };
     view.note_warnings(namespace, output::note);
@@ -46,18 +46,9 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
     }
 }
 
-/// Returns the versions of all profiles that expire by `until`, earliest first.
-pub(crate) fn expiring_versions(view: &CatalogView, now: Timestamp, until: Timestamp) -> Vec<Expiring> {
-    let profiles = view.cloud_profiles.iter().filter_map(|name| view.catalog.profile(name));
-    let mut rows: Vec<Expiring> =
-        profiles.flat_map(|profile| catalog::expiring(&view.catalog, &profile.parent, now, until)).collect();
-    rows.sort_by_key(|row| row.expires.as_ref().and_then(Date::at));
-    rows
-}
-
 fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
     let mut view = CatalogView::default().with_all_private_profiles();
-    for document in manifests::read(files, &Kind::ALL)? {
+    for document in profile_files::read(files, &Kind::ALL)? {
         document.print_warnings();
         let invalid = |cause: String| anyhow!(document.describe(&cause));
         let object = document.metadata().map_err(invalid)?;

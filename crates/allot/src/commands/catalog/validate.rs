@@ -11,11 +11,11 @@ use allotment_core::catalog::{
 };
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_system::exit::{Code, Failure};
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-use crate::commands::manifests::{self, Document, Kind};
-use crate::exit::{Code, Failure};
+use crate::commands::profile_files::{self, Document, Kind};
 use crate::output;
 
 /// The operation that needs the profiles, as worded in error messages.
@@ -152,7 +152,7 @@ impl Validation {
     }
 
     fn from_files(files: &[PathBuf], now: Timestamp) -> Result<Validation, Failure> {
-        Ok(Validation::from_documents(&manifests::read(files, &Kind::PROFILES)?, None, now))
+        Ok(Validation::from_documents(&profile_files::read(files, &Kind::PROFILES)?, None, now))
     }
 
     /// Validates `documents`. Parents come from the documents and, if given, from `server_parents`.

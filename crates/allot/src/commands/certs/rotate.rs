@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{NestedControlPlane, names};
 use allotment_api::reasons::ConditionType;
+use allotment_client::certificates::{self, SecretSummary};
+use allotment_client::control_planes::explain;
+use allotment_client::wait::{self, WaitStatus};
 use allotment_core::controlplanes::SecretKind;
+use allotment_views::control_plane::{condition, not_ready};
 use anyhow::{Context as _, Result, bail, ensure};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::inventory::{self, SecretSummary};
 use crate::cli::Rotation;
-use crate::commands::cp::objects::{condition, explain, not_ready};
-use crate::commands::wait::{self, WaitStatus};
 use crate::output::note;
 
 /// Returns the control plane after the rotation. If the same rotation is in progress, only waits for it.
@@ -28,7 +29,7 @@ pub(super) async fn run(
     let api = Api::<NestedControlPlane>::namespaced(client.clone(), &namespace);
     let mut before = Vec::new();
     if !ncp.annotations().contains_key(names::ROTATE) {
-        before = inventory::read(client, ncp).await?;
+        before = certificates::read_certificates(client, ncp).await?;
         before.retain(|secret| Rotation::of(secret.kind) == rotation);
         let patch = Patch::Merge(json!({"metadata": {"annotations": {names::ROTATE: target}}}));
         api.patch(&name, &PatchParams::default(), &patch).await.map_err(explain)?;
@@ -40,7 +41,7 @@ pub(super) async fn run(
     };
     let ncp = wait::until(api, &name, timeout, check).await;
     let ncp = ncp.map_err(|failure| failure.error.context("stopped waiting, but the rotation continues"))?;
-    let skipped = report_skipped(&before, &inventory::read(client, &ncp).await?);
+    let skipped = report_skipped(&before, &certificates::read_certificates(client, &ncp).await?);
     ensure!(before.is_empty() || skipped < before.len(), "nothing was rotated; replace the supplied Secrets yourself");
     note(&format!("rotated {target} of {namespace}/{name}; {}", rotation.advice()));
     Ok(ncp)

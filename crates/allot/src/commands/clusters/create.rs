@@ -7,8 +7,17 @@ use std::time::Duration;
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
+use allotment_client::connection::{self, Discovered, Target};
+use allotment_client::request_spec::DEFAULT_PURPOSE;
+use allotment_client::role_access::{Granted, RoleAccess};
+use allotment_client::roles::Role;
+use allotment_client::scope::{Scope, post_params};
+use allotment_client::{access, request_status};
 use allotment_core::conditions;
 use allotment_pki::KubeconfigUser;
+use allotment_system::duration;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::shell::shell_quote;
 use anyhow::{anyhow, bail};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
@@ -17,17 +26,11 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::kubeconfig_file::{self, is_stdout};
-use super::role_access::{Granted, RoleAccess};
-use super::scope::{Scope, post_params};
-use crate::cli::{CreateCluster, Role, Target};
-use crate::client::{self, Discovered};
+use crate::cli::CreateCluster;
 use crate::commands::release::Installation;
-use crate::commands::up::shell_quote;
-use crate::commands::{access, local, merge, request_spec, request_status};
-use crate::exit::{Code, Failure, Outcome};
+use crate::commands::{local, merge, request_spec};
 use crate::output::{self, note};
 
-pub(crate) const DEFAULT_PURPOSE: &str = "mcp";
 /// The label on the requests that this command creates.
 const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "allot");
 /// The time that the scheduler has to revise a denial, as it does when a provider has only just started.
@@ -50,7 +53,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         ));
     }
     let installation = Installation::prepare(&arguments.install).await?;
-    let discovered = client::discover(target).await?;
+    let discovered = connection::discover(target).await?;
     if let Discovered::Local(daemon) = &discovered {
         local::ensure_running(daemon).await?;
     }
@@ -73,7 +76,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
 
     let details = granted.describe();
     note(&match is_new {
-        true => format!("Created cluster {name} in {} ({details}).", crate::duration::human(started.elapsed())),
+        true => format!("Created cluster {name} in {} ({details}).", duration::human(started.elapsed())),
         false => format!("Cluster {name} already exists and is ready ({details})."),
     });
     notes.iter().for_each(|line| note(line));
@@ -191,7 +194,7 @@ fn connect(scope: &Scope, granted: &Granted) -> anyhow::Result<kube::Client> {
         bail!("cannot apply --payload, because the cluster is shared; request a dedicated one");
     }
     let user = KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into());
-    client::from_text(&granted.kubeconfig(scope, user)?.to_yaml())
+    connection::from_text(&granted.kubeconfig(scope, user)?.to_yaml())
 }
 
 /// Writes or merges the kubeconfig. Returns the file, unless it was only merged.

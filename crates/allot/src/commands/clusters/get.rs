@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::reasons::{ConditionType, Verdict};
+use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
-use allotment_core::conditions;
+use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_client::listing::{self, ListError};
+use allotment_client::role_access::refers_to;
+use allotment_client::roles;
+use allotment_client::scope::Object;
+use allotment_system::exit::Outcome;
+use allotment_views::format::age;
+use allotment_views::overview::request_state;
 use anyhow::anyhow;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Serialize;
 
-use super::role_access::refers_to;
-use super::roles;
-use super::scope::Object;
-use crate::cli::{Format, GetClusters, Target};
-use crate::client::{self, Platform};
-use crate::commands::listing::{self, ListError};
-use crate::commands::top::age;
-use crate::exit::Outcome;
+use crate::cli::{Format, GetClusters};
 use crate::output::{self, note};
 
 /// Objects by `NAMESPACE/NAME`.
@@ -51,7 +51,7 @@ struct Related {
 
 /// Prints the clusters.
 pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
-    let platform = client::discover(target).await?.connect().await?;
+    let platform = connection::discover(target).await?.connect().await?;
     let namespace = (!arguments.all_namespaces).then(|| arguments.namespace.as_deref().unwrap_or(&platform.namespace));
     let mut requests = listing::all::<ClusterRequest>(&platform, namespace).await?;
     let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
@@ -78,7 +78,7 @@ pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
 }
 
 impl Related {
-    async fn fetch(platform: &Platform, namespace: Option<&str>) -> Result<Self, ListError> {
+    async fn fetch(platform: &PlatformClient, namespace: Option<&str>) -> Result<Self, ListError> {
         let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
         let mut namespaces: Vec<Option<&str>> =
             grants.values().map(|grant| namespace.and(Some(grant.spec.cluster_ref.namespace.as_str()))).collect();
@@ -112,7 +112,7 @@ impl Related {
         Row {
             name: request.name_any(),
             namespace: request.namespace().unwrap_or_default(),
-            status: status(request).to_owned(),
+            status: request_state(request).to_owned(),
             message: request.status.as_ref().map(|status| status.message.clone()).unwrap_or_default(),
             purposes: request.spec.purposes.clone(),
             version: version.and_then(|kubernetes| kubernetes.version),
@@ -126,7 +126,7 @@ impl Related {
 }
 
 /// Lists the objects of a kind. The result is empty if the user may not list them.
-async fn index<K: Object>(platform: &Platform, namespace: Option<&str>) -> Result<Index<K>, ListError> {
+async fn index<K: Object>(platform: &PlatformClient, namespace: Option<&str>) -> Result<Index<K>, ListError> {
     match listing::all::<K>(platform, namespace).await {
         Err(ListError::Forbidden(_)) => Ok(Index::new()),
         listed => Ok(listed?.into_iter().map(|object| (key(&object), object)).collect()),
@@ -135,16 +135,6 @@ async fn index<K: Object>(platform: &Platform, namespace: Option<&str>) -> Resul
 
 fn key(object: &impl Object) -> String {
     format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
-}
-
-/// Returns the request's state in one word, such as `Ready`, `Creating` or `Denied`.
-pub(crate) fn status(request: &ClusterRequest) -> &str {
-    let status = request.status.as_ref();
-    match status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready)) {
-        _ if request.metadata.deletion_timestamp.is_some() => "Deleting",
-        Some(ready) => ready.reason.trim_start_matches("Cluster"),
-        None => status.and_then(|status| status.status).unwrap_or(Verdict::Pending).as_str(),
-    }
 }
 
 fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {

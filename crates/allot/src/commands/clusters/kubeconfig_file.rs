@@ -2,16 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use allotment_client::connection::{CONTEXT_PREFIX, PlatformClient};
+use allotment_client::scope::Scope;
 use allotment_controllers::client::{Kubeconfig, Section};
 use allotment_pki::token_digest;
+use allotment_system::daemon::Daemon;
+use allotment_system::exit::Outcome;
+use allotment_system::paths;
 use anyhow::{Context as _, bail};
 
-use super::scope::Scope;
-use crate::client::{CONTEXT_PREFIX, Platform};
 use crate::commands::merge::file::{read_optional, replace};
-use crate::exit::Outcome;
-use crate::platform::Daemon;
-use crate::{output, paths};
+use crate::output;
 
 /// The ID of the platform in the home directory.
 const LOCAL: &str = "local";
@@ -32,7 +33,7 @@ pub(super) fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf>
 
 /// Identifies a platform in paths and in merged contexts. A platform on this machine is identified by its data
 /// directory, because its URL can change.
-pub(super) fn platform_id(platform: &Platform) -> String {
+pub(super) fn platform_id(platform: &PlatformClient) -> String {
     let mut daemons = Daemon::of_kubeconfig(&platform.kubeconfig).into_iter().chain(Daemon::new(None).ok());
     let Some(daemon) = daemons.find(|daemon| daemon.url().as_ref() == Some(&platform.server)) else {
         return platform.server.clone();

@@ -4,7 +4,4 @@ pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod get;
 mod kubeconfig_file;
-pub(crate) mod role_access;
-pub(crate) mod roles;
-pub(crate) mod scope;
 pub(crate) mod share;

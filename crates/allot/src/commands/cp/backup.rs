@@ -6,17 +6,17 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use allotment_api::controlplanes::RuntimeKind;
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::control_planes::explain_transfer;
 use allotment_controllers::controlplanes::transfer::{Backup, Location};
 use allotment_controllers::framework::ObjectKey;
+use allotment_system::files::write_private;
 use anyhow::{Context as _, Result, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use serde::{Deserialize, Serialize};
 
-use super::objects::explain_transfer;
-use crate::cli::{CpBackup, Target};
-use crate::client::Platform;
+use crate::cli::CpBackup;
 use crate::output::note;
-use crate::platform::write_private;
 
 pub(super) const MANIFEST: &str = "control-plane.json";
 pub(super) const SNAPSHOT: &str = "etcd.db";
@@ -36,7 +36,7 @@ pub(super) struct Manifest {
 pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
     let CpBackup { name, dir, namespace, etcd_endpoint } = arguments;
     ensure!(!dir.exists(), "{} already exists; choose a new directory for the backup", dir.display());
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let namespace = namespace.unwrap_or(platform.namespace);
     let location = Location { client: platform.client, key: ObjectKey::new(&namespace, &name) };
     let objects = Backup::read(&location).await.map_err(explain_transfer)?;

@@ -1,19 +1,20 @@
 //! `allot cp kubeconfig`: prints a control plane's admin kubeconfig.
 
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::control_planes::{entry, get_control_plane, get_secret};
+use allotment_client::wait::{self, WaitStatus};
 use allotment_core::controlplanes::SecretKind;
+use allotment_system::exit::Outcome;
+use allotment_views::control_plane::not_ready;
 use anyhow::anyhow;
 use kube::Api;
 
-use super::objects::{entry, get_control_plane, get_secret, not_ready};
-use crate::cli::{CpKubeconfig, Target};
-use crate::client::Platform;
-use crate::commands::wait::{self, WaitStatus};
-use crate::exit::Outcome;
+use crate::cli::CpKubeconfig;
 use crate::output;
 
 /// Prints the kubeconfig, with a warning if the control plane is not ready.
 pub(crate) async fn run(target: &Target, arguments: CpKubeconfig) -> Outcome {
-    let Platform { client, namespace, .. } = Platform::connect(target).await?;
+    let PlatformClient { client, namespace, .. } = PlatformClient::connect(target).await?;
     let (namespace, name) = (arguments.namespace.unwrap_or(namespace), arguments.name);
     let ncp = if arguments.wait {
         let api = Api::namespaced(client.clone(), &namespace);

@@ -2,5 +2,4 @@
 
 pub(super) mod backup;
 pub(super) mod kubeconfig;
-pub(super) mod objects;
 pub(super) mod restore;

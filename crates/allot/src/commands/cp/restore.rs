@@ -8,24 +8,25 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use allotment_api::reasons::ConditionType;
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::control_planes::explain_transfer;
+use allotment_client::wait::{self, WaitStatus};
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::{Backup, Location, RESTORING, restore_in_pod};
 use allotment_controllers::runtimes::etcd::Snapshot;
+use allotment_processes::assets::Assets;
+use allotment_processes::control_planes::{Ports, Restore};
+use allotment_server::env::system_env;
+use allotment_system::paths;
+use allotment_views::control_plane::{condition, not_ready};
 use anyhow::{Context as _, Result, ensure};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, verify_snapshot};
-use super::objects::{condition, explain_transfer, not_ready};
-use crate::assets::Assets;
-use crate::cli::{CpRestore, Target};
-use crate::client::Platform;
-use crate::commands::wait::{self, WaitStatus};
+use crate::cli::CpRestore;
 use crate::output::note;
-use crate::paths;
-use crate::platform::process::{Ports, Restore};
-use crate::platform::system_env;
 
 /// The annotation with the time of the last restore. Writing it triggers a reconcile.
 const RESTORED_AT: &str = "controlplane.allotment.dev/restored-at";
@@ -43,7 +44,7 @@ pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
     );
     verify_snapshot(&path)?;
     let snapshot = Snapshot::from_file(File::open(path)?, revision);
-    let location = Location { client: Platform::connect(target).await?.client, key: saved.key() };
+    let location = Location { client: PlatformClient::connect(target).await?.client, key: saved.key() };
     let existing = location.find().await.map_err(explain_transfer)?;
     if let Some(existing) = &existing {
         check_replaceable(existing, &backup.control_plane, arguments.force)

@@ -7,13 +7,13 @@ use allotment_api::requests::{ClusterProvider, FleetRelease};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_core::conditions;
 use allotment_machinery::yaml;
+use allotment_system::exit::Outcome;
 use anyhow::{Context as _, anyhow};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::{Steps, request_cluster, use_cluster, wait_until};
-use crate::exit::Outcome;
+use super::{Steps, release, request_cluster, use_cluster, wait_until};
 
 const LANDSCAPE: &str = include_str!("../../../embedded/gardener/landscape.yaml");
 const BINDING: &str = include_str!("../../../embedded/gardener/binding.yaml");
@@ -28,7 +28,7 @@ pub(super) async fn run(client: &Client, release: &FleetRelease, steps: &mut Ste
     let spec = json!({"purposes": ["workload"], "dedicated": true, "traits": traits});
     request_cluster(client, steps, serde_json::from_value(spec)?).await?;
     show_shoot(client, steps).await?;
-    super::release::show(client, release, steps).await?;
+    release::show(client, release, steps).await?;
     use_cluster(client, steps).await?;
     show_exclusion(client, steps).await
 }

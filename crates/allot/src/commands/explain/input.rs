@@ -1,15 +1,15 @@
 //! Loads the files of `allot explain shoot`: one Shoot, and profiles that override those on the server.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec, Shoot};
+use allotment_client::shoot::Overrides;
 use allotment_core::catalog::IndexedCloudProfile;
 use anyhow::{anyhow, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
-use crate::commands::manifests::{self, Document, Kind};
+use crate::commands::profile_files::{self, Document, Kind};
 
 /// The objects in the input files.
 #[derive(Debug)]
@@ -19,21 +19,12 @@ pub(super) struct Files {
     private: Vec<CachedProfile>,
 }
 
-/// Profiles from files, which take precedence over server objects with the same name.
-#[derive(Default)]
-pub(super) struct Overrides {
-    /// CloudProfiles by name.
-    pub(super) cloud: BTreeMap<String, IndexedCloudProfile>,
-    /// The private profiles in the Shoot's namespace, by name.
-    pub(super) private: BTreeMap<String, CachedProfile>,
-}
-
 impl Files {
     /// Reads the files and prints their warnings. They must contain exactly one Shoot.
     pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
-        let documents = manifests::read_any(paths, &Kind::ALL)?;
+        let documents = profile_files::read_any(paths, &Kind::ALL)?;
         documents.iter().for_each(Document::print_all_warnings);
-        Files::from_documents(&documents, &manifests::display_names(paths))
+        Files::from_documents(&documents, &profile_files::display_names(paths))
     }
 
     fn from_documents(documents: &[Document], files: &str) -> anyhow::Result<Files> {
@@ -126,7 +117,7 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
 
     #[test]
     fn corrects_formatting_and_converts_namespaced_profiles() {
-        let documents = manifests::parse_file("all.yaml", FILE, &Kind::ALL).expect("YAML");
+        let documents = profile_files::parse_file("all.yaml", FILE, &Kind::ALL).expect("YAML");
         let warnings: Vec<String> = documents.iter().flat_map(Document::all_warnings).collect();
         let expect = [
             "all.yaml: CloudProfile central: spec.kubernetes.versions[1.30.2].expirationDate: \"2025-06-1T00:00:00Z\": must be an RFC 3339 timestamp",
@@ -154,7 +145,7 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
     #[test]
     fn errors_name_the_invalid_document() {
         let check = |from: &str, to: &str, expect: &str| {
-            let documents = manifests::parse_file("all.yaml", &FILE.replace(from, to), &Kind::ALL).expect("YAML");
+            let documents = profile_files::parse_file("all.yaml", &FILE.replace(from, to), &Kind::ALL).expect("YAML");
             assert_eq!(Files::from_documents(&documents, "all.yaml").expect_err(to).to_string(), expect);
         };
         check("kind: Shoot", "kind: Seed", "all.yaml contains no Shoot");

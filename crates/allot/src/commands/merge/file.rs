@@ -1,16 +1,14 @@
 //! File handling for `--merge`: symlink resolution, kubectl's lock file and atomic replacement.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use allotment_machinery::yaml;
+use allotment_system::files::write_private;
 use anyhow::{Context as _, bail};
-
-use crate::platform::write_private;
 
 /// The delay between lock attempts. All attempts together take one second.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);

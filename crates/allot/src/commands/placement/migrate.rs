@@ -2,25 +2,26 @@
 
 use allotment_api::catalog::{API_VERSION, Shoot};
 use allotment_api::placement::{BINDING_SUBRESOURCE, Seed};
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::errors;
+use allotment_system::exit::{Code, Failure, Outcome};
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, PostParams};
 
-use crate::cli::{ShootMigrate, Target};
-use crate::client::{self, Platform};
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::ShootMigrate;
 use crate::output;
 
 /// Maximum attempts at a conditional write that races with status updates.
 const MAX_ATTEMPTS: usize = 10;
 
 pub(crate) async fn run(target: &Target, ShootMigrate { object, seed, dry_run }: ShootMigrate) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let (namespace, name) = (object.namespace.as_deref().unwrap_or(&platform.namespace), &object.name);
     let label = format!("Shoot {namespace}/{name}");
     let previous = bind(&platform, namespace, name, &seed, dry_run).await.map_err(|error| {
         let (code, cause) = match error {
             kube::Error::Api(status) if matches!(status.code, 403 | 422) => (Code::Denied, status.message),
-            error => (Code::Failed, client::explain(&error)),
+            error => (Code::Failed, errors::explain(&error)),
         };
         Failure::new(code, format!("cannot migrate {label}: {cause}"))
     })?;
@@ -41,7 +42,7 @@ pub(crate) async fn run(target: &Target, ShootMigrate { object, seed, dry_run }:
 /// Sets `spec.seedName` and returns its previous value. An external API server does not serve `shoots/binding`, so
 /// the webhook checks that permission on a write of the Shoot itself.
 async fn bind(
-    platform: &Platform,
+    platform: &PlatformClient,
     namespace: &str,
     name: &str,
     seed: &str,

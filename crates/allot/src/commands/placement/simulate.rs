@@ -7,23 +7,24 @@ use allotment_admission::Denial;
 use allotment_admission::tenancy::check_new_binding;
 use allotment_api::catalog::GROUP;
 use allotment_api::tenancy::{ProjectGroup, SeedBinding};
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::errors;
+use allotment_client::placement::state::{Scope, VisibleState};
 use allotment_core::placement::Policy;
 use allotment_core::placement::views::{Impact, ShootImpact};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_label;
+use allotment_system::exit::Outcome;
+use allotment_views::placement::names;
 use anyhow::{Context as _, Result, bail, ensure};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::names;
-use super::state::{Scope, VisibleState};
-use crate::cli::{ExplainFormat, Simulate, Target};
-use crate::client::{self, Platform};
-use crate::commands::files::{GroupKind, Manifest, decode_error};
+use crate::cli::{ExplainFormat, Simulate};
+use crate::commands::manifests::{GroupKind, Manifest, decode_error};
 use crate::commands::request_spec;
-use crate::exit::Outcome;
 use crate::output;
 
 /// The kinds whose changes can be simulated.
@@ -114,7 +115,7 @@ impl Changes {
 }
 
 pub(crate) async fn run(target: &Target, arguments: &Simulate, mut changes: Changes) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     for binding in &mut changes.bindings {
         let namespace = arguments.namespace.clone().or(binding.namespace());
         binding.metadata.namespace = namespace.or_else(|| Some(platform.namespace.clone()));
@@ -188,7 +189,7 @@ fn objection<T>(name: &str, response: kube::Result<T>) -> Result<Option<String>>
         // The namespace belongs to a group that the same change creates. `Changes::apply_to` checks such a binding.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         Err(kube::Error::Api(status)) if status.code < 500 => Ok(Some(status.message)),
-        Err(error) => bail!("cannot check {name}: {}", client::explain(&error)),
+        Err(error) => bail!("cannot check {name}: {}", errors::explain(&error)),
     }
 }
 

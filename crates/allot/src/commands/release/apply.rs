@@ -4,26 +4,27 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
+use allotment_client::connection::{self, Target};
+use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
 use allotment_core::releases::apply::release_name;
 use allotment_core::releases::{Payload, ProfileOrigin};
+use allotment_server::env::system_env;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::progress::Progress;
+use allotment_system::signal::stop_signal;
 use kube::Client;
 
 use super::load;
-use crate::cli::{ExplainFormat, InstallArgs, ReleaseApply, SelectorArgs, Target};
-use crate::client;
-use crate::commands::up::stop_signal;
-use crate::commands::wait::{STARTUP_TIMEOUT, with_timeout};
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::{ExplainFormat, InstallArgs, ReleaseApply, SelectorArgs};
 use crate::output::{self, counted, note};
-use crate::platform::system_env;
-use crate::progress::Progress;
 
 /// Applies a payload to the selected cluster.
 pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
     let (selector, profile) = arguments.selector.resolve()?;
     let (timeout, started) = (arguments.timeout, tokio::time::Instant::now());
-    let prepare = async { Ok((load(arguments.payload.reference()).await?, client::connect_cluster(target).await?)) };
+    let prepare =
+        async { Ok((load(arguments.payload.reference()).await?, connection::connect_cluster(target).await?)) };
     let (payload, client) = with_timeout(timeout, prepare).await?;
     let options = ApplyOptions {
         selector,

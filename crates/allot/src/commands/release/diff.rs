@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use allotment_core::releases::{ChangeType, ObjectChange, Release, compare_releases};
 use allotment_payload::is_local;
+use allotment_system::exit::{Failure, Outcome};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::load;
 use super::selection::{check_outcome, print};
 use crate::cli::ReleaseDiff;
-use crate::exit::{Failure, Outcome};
 use crate::output;
 
 /// Text output shortens longer values.

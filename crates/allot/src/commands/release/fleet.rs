@@ -1,17 +1,17 @@
 //! `allot release status --all`: shows the rollout of each fleet.
 
-use allotment_api::names::SKIP_ROLLOUT;
 use allotment_api::requests::Cluster;
-use allotment_core::fleet::{ClusterView, FleetView, RolloutState, fleet_views};
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::listing::{self, ListError};
+use allotment_core::fleet::fleet_views;
+use allotment_system::exit::Outcome;
+use allotment_views::fleet::{as_text, rollout_hint};
 
-use crate::cli::{ExplainFormat, Target};
-use crate::client::Platform;
-use crate::commands::listing::{self, ListError};
-use crate::exit::Outcome;
+use crate::cli::ExplainFormat;
 use crate::output;
 
 pub(super) async fn run(target: &Target, namespace: Option<&str>, format: ExplainFormat) -> Outcome {
-    let platform = Platform::connect(target).await?;
+    let platform = PlatformClient::connect(target).await?;
     let clusters = match listing::all::<Cluster>(&platform, namespace).await {
         Err(ListError::Forbidden(_)) if namespace.is_none() => {
             output::note(&format!(
@@ -38,42 +38,4 @@ pub(super) async fn run(target: &Target, namespace: Option<&str>, format: Explai
             Ok(())
         }
     }
-}
-
-/// Describes how far a rollout has come.
-pub(crate) fn rollout_progress(fleet: &FleetView) -> String {
-    match &fleet.desired_version {
-        Some(version) => format!("{} of {} up to date with {version}", fleet.up_to_date, fleet.clusters.len()),
-        None => "the payload is not usable".to_owned(),
-    }
-}
-
-/// Describes how to continue a rollout that has stopped.
-pub(crate) fn rollout_hint(fleet: &FleetView) -> Option<String> {
-    (fleet.state == RolloutState::Stopped).then(|| {
-        format!(
-            "to continue, correct the ProviderConfig's spec.release, repair the failed cluster, or annotate its \
-             Cluster with {SKIP_ROLLOUT}=true"
-        )
-    })
-}
-
-/// Formats a fleet as a summary line and a table.
-fn as_text(fleet: &FleetView) -> String {
-    let FleetView { provider, provider_config, state, clusters, .. } = fleet;
-    let summary = format!("Fleet {provider}/{provider_config}: {state:?}, {}", rollout_progress(fleet));
-    let rows: Vec<_> = clusters.iter().map(row).collect();
-    let table = output::table(&["CLUSTER", "TENANTS", "VERSION", "PROFILE", "STATE", "MESSAGE"], &rows);
-    format!("{}\n{}", output::sanitize(&summary), table.trim_end())
-}
-
-fn row(cluster: &ClusterView) -> Vec<String> {
-    vec![
-        format!("{}/{}", cluster.namespace, cluster.name),
-        if cluster.spare { "spare".to_owned() } else { cluster.tenants.to_string() },
-        cluster.release.version.as_deref().unwrap_or("-").to_owned(),
-        cluster.release.cluster_profile.as_deref().unwrap_or("-").to_owned(),
-        cluster.reason.clone(),
-        cluster.message.clone(),
-    ]
 }

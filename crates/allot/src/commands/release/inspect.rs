@@ -3,12 +3,12 @@
 use allotment_core::releases::{
     ClusterProfile, Decision, Exclusion, Location, Manifest, ObjectId, Payload, ProfileChoice, ReleaseInfo, Selector,
 };
+use allotment_system::exit::Outcome;
 use serde::Serialize;
 
 use super::load;
 use super::selection::print;
 use crate::cli::{ExplainFormat, ReleaseExplain, ReleaseList};
-use crate::exit::Outcome;
 use crate::output::{self, counted};
 
 #[derive(Serialize)]

@@ -1,13 +1,13 @@
 //! `allot release lint`
 
 use allotment_core::releases::{ClusterProfile, LintFinding, LintScope, ProfileOrigin, lint_payload};
+use allotment_system::exit::{Failure, Outcome};
 use serde::Serialize;
 use serde_json::json;
 
 use super::load;
 use super::selection::{check_outcome, print};
 use crate::cli::ReleaseLint;
-use crate::exit::{Failure, Outcome};
 use crate::output::{self, counted};
 
 #[derive(Serialize)]

@@ -11,13 +11,14 @@ mod selection;
 mod status;
 mod updater;
 
+use allotment_client::connection::Target;
+use allotment_system::exit::Outcome;
+
+use crate::cli::Release;
+
 pub(crate) use apply::Installation;
-pub(crate) use fleet::{rollout_hint, rollout_progress};
 pub(crate) use render::create_manifests;
 pub(crate) use selection::load;
-
-use crate::cli::{Release, Target};
-use crate::exit::Outcome;
 
 /// Runs the selected subcommand.
 pub(crate) async fn run(target: &Target, command: Release) -> Outcome {

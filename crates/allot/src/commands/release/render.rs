@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use allotment_core::releases::{Manifest, Release, has_manifest_extension};
 use allotment_machinery::{json, yaml};
+use allotment_system::exit::Outcome;
 use anyhow::{Context as _, Result, ensure};
 use tempfile::NamedTempFile;
 
 use super::load;
 use super::selection::print;
 use crate::cli::{CreateManifests, DocumentFormat, ReleaseRender};
-use crate::exit::Outcome;
 use crate::output::{self, counted};
 
 pub(super) async fn run(arguments: &ReleaseRender) -> Outcome {

@@ -8,12 +8,12 @@ use allotment_core::releases::{
     Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities, intended_capability,
 };
 use allotment_payload::Loader;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::progress::Progress;
 use serde::Serialize;
 
 use crate::cli::{ExplainFormat, SelectorArgs};
-use crate::exit::{Code, Failure, Outcome};
 use crate::output;
-use crate::progress::Progress;
 
 const PROFILE_VARIABLE: &str = "CLUSTER_PROFILE";
 const INSTALLER_VARIABLE: &str = "OPENSHIFT_INSTALL_EXPERIMENTAL_CLUSTER_PROFILE";

@@ -1,15 +1,16 @@
 //! `allot release status` for one cluster.
 
 use allotment_api::releases::UpdateHistory;
+use allotment_client::connection::{self, Target};
 use allotment_controllers::releases::observe_record;
 use allotment_core::releases::apply::{ObjectState, release_name};
 use allotment_core::releases::{ObjectId, ProfileChoice};
+use allotment_system::exit::Outcome;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Serialize;
 
-use crate::cli::{ExplainFormat, ReleaseStatus, SelectorArgs, Target};
-use crate::exit::Outcome;
-use crate::{client, output};
+use crate::cli::{ExplainFormat, ReleaseStatus, SelectorArgs};
+use crate::output;
 
 #[derive(Serialize)]
 struct Status {
@@ -30,7 +31,7 @@ struct Status {
 /// Prints the release of the selected cluster.
 pub(super) async fn run(target: &Target, arguments: &ReleaseStatus) -> Outcome {
     let (_, requested) = SelectorArgs { profile: arguments.profile.clone(), ..SelectorArgs::default() }.resolve()?;
-    let record = observe_record(&client::connect_cluster(target).await?).await?;
+    let record = observe_record(&connection::connect_cluster(target).await?).await?;
     let objects = |state| record.inventory.as_ref().map(|inventory| inventory.in_state(state)).unwrap_or_default();
     let (version, image) = record.current().map(|current| (current.version, current.image)).unzip();
     let reported = record.status().cloned().unwrap_or_default();

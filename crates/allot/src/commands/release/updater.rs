@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use allotment_client::connection::{self, Target};
 use allotment_controllers::framework::{LeaseTiming, Tasks};
 use allotment_controllers::releases::{ApplyOptions, Updater};
 use allotment_payload::Loader;
+use allotment_server::env::system_env;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::signal::stop_signal;
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -12,12 +16,9 @@ use tracing::info;
 
 use super::load;
 use super::metrics::Metrics;
-use crate::cli::{ReleaseRun, Target};
-use crate::client;
-use crate::commands::controllers::check_lease_duration;
-use crate::commands::up::stop_signal;
-use crate::exit::{Code, Failure, Outcome};
-use crate::platform::system_env;
+use crate::cli::ReleaseRun;
+
+use crate::commands::up::check_lease_duration;
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -28,7 +29,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseRun) -> Outcome {
         Some(reference) => Some(load(reference).await?),
         None => None,
     };
-    let (client, env) = (client::connect_external(target, client::Rejections::default()).await?, system_env());
+    let (client, env) = (connection::connect_external(target, Box::new(drop)).await?, system_env());
     let (tasks, metrics, stop) = (Tasks::default(), Metrics::default(), CancellationToken::new());
     if let Some(address) = arguments.metrics_listen {
         let listener =

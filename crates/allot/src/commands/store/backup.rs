@@ -5,8 +5,13 @@ use std::io::{self, BufReader, IsTerminal as _, Seek as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_client::errors;
 use allotment_controllers::client::RequestTimeout;
+use allotment_server::transfer::Side;
 use allotment_store::verify_archive;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::files::sync_dir;
 use anyhow::{Context as _, anyhow, bail};
 use bytes::Bytes;
 use http::StatusCode;
@@ -14,12 +19,8 @@ use http_body_util::BodyExt as _;
 use tempfile::NamedTempFile;
 
 use super::location;
-use crate::cli::{Backup, Target};
-use crate::client::{self, Platform};
-use crate::exit::{Code, Failure, Outcome};
+use crate::cli::Backup;
 use crate::output::note;
-use crate::platform::sync_dir;
-use crate::platform::transfer::Side;
 
 /// Time to download a backup, which is enough for the largest store on a slow network.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -85,12 +86,12 @@ fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
 }
 
 async fn download(target: &Target) -> anyhow::Result<Bytes> {
-    let platform: Platform = client::discover_strictly(target).await?.connect().await?;
+    let platform: PlatformClient = connection::discover_strictly(target).await?.connect().await?;
     let request = http::Request::get("/backup").extension(RequestTimeout(DOWNLOAD_TIMEOUT)).body(Vec::new().into())?;
     let failed = |cause: &str| anyhow!("cannot get a backup from {}: {cause}", platform.server);
-    let response = platform.client.send(request).await.map_err(|error| failed(&client::explain(&error)))?;
+    let response = platform.client.send(request).await.map_err(|error| failed(&errors::explain(&error)))?;
     let status = response.status();
-    let body = response.into_body().collect().await.map_err(|error| failed(&client::explain(&error)))?.to_bytes();
+    let body = response.into_body().collect().await.map_err(|error| failed(&errors::explain(&error)))?.to_bytes();
     match status {
         StatusCode::OK => Ok(body),
         StatusCode::NOT_FOUND => {

@@ -3,11 +3,13 @@
 //! Marking the source is the commit point. Before it, the source can still be served and a repeated command starts
 //! over. After it, a repeated command only activates the target.
 
+use allotment_server::transfer::{Content, DirectoryLocation, EtcdLocation, Location, Side, no_platform};
+use allotment_system::data_dir::marker::Marker;
+use allotment_system::exit::Outcome;
+
 use super::{data_dir, not_empty};
 use crate::cli::{Engine, StoreMigrate};
-use crate::exit::Outcome;
 use crate::output::note;
-use crate::platform::transfer::{Content, DirectoryLocation, EtcdLocation, Location, Marker, Side, no_platform};
 
 /// Runs or resumes a migration.
 pub(crate) async fn run(arguments: StoreMigrate) -> Outcome {
@@ -21,7 +23,7 @@ pub(crate) async fn run(arguments: StoreMigrate) -> Outcome {
             Content::Platform | Content::Marked(_) => dir.check_keyring().map(|()| Side::Target)?,
         },
     };
-    let mut etcd = EtcdLocation::connect(&arguments.etcd, arguments.encryption.keyring()?, etcd_side).await?;
+    let mut etcd = EtcdLocation::connect(arguments.etcd.options(arguments.encryption.keyring()?), etcd_side).await?;
     let (source, target): (&mut dyn Location, &mut dyn Location) = match arguments.to {
         Engine::Etcd => (&mut directory, &mut etcd),
         Engine::Embedded => (&mut etcd, &mut directory),
@@ -41,7 +43,9 @@ async fn migrate(source: &mut dyn Location, target: &mut dyn Location) -> Outcom
         {
             retired
         }
-        (Content::Marked(retired), Content::Platform) if retired.moved_to == Some(target.to_string()) => return Ok(()),
+        (Content::Marked(retired), Content::Platform) if retired.moved_to == Some(target.to_string()) => {
+            return Ok(());
+        }
         (Content::Marked(marker), _) => return Err(marker.failure(&*source)),
         (Content::Empty, _) => return Err(no_platform(source)),
         (Content::Platform, Content::Platform) => return Err(not_empty(target)),
@@ -68,13 +72,13 @@ mod tests {
 
     use allotment_machinery::object::Encoded;
     use allotment_pki::RandomKeys;
+    use allotment_server::transfer::PlatformData;
     use allotment_store::{Embedded, Expect, Key, Keyring, Options, Resource, Store as _, Template, Tenant, Write};
+    use allotment_system::data_dir::DataDir;
+    use allotment_system::exit::{Code, Failure};
     use async_trait::async_trait;
 
     use super::*;
-    use crate::exit::{Code, Failure};
-    use crate::platform::DataDir;
-    use crate::platform::transfer::PlatformData;
 
     /// A location whose process dies after the step `last`.
     struct Interrupted {

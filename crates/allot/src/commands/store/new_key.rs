@@ -1,14 +1,14 @@
 //! `allot store new-key`: creates an encryption key file, or adds a key to one.
 
 use allotment_store::Keyring;
+use allotment_system::exit::Outcome;
+use allotment_system::files::{sync_dir, write_private};
+use allotment_system::paths;
 use anyhow::Context as _;
 use zeroize::Zeroizing;
 
 use crate::cli::{StoreNewKey, read_key_file};
-use crate::exit::Outcome;
 use crate::output::note;
-use crate::paths;
-use crate::platform::{sync_dir, write_private};
 
 /// Adds a new key to the file, and keeps all existing keys.
 pub(crate) fn run(arguments: &StoreNewKey) -> Outcome {

@@ -3,15 +3,15 @@
 use std::fs::File;
 use std::io::BufReader;
 
+use allotment_server::env::system_env;
+use allotment_server::transfer::{Content, Location, PlatformData, Side};
 use allotment_store::Export;
+use allotment_system::exit::Outcome;
 use anyhow::Context as _;
 
 use super::{access, location, not_empty};
 use crate::cli::Restore;
-use crate::exit::Outcome;
 use crate::output::{self, counted, note};
-use crate::platform::system_env;
-use crate::platform::transfer::{Content, Location, PlatformData, Side};
 
 /// Restores a backup. The whole file is read and verified before anything is written.
 pub(crate) async fn run(arguments: Restore) -> Outcome {

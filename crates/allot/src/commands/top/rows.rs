@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use allotment_core::requests::MAX_TENANT_RECORDS;
+use allotment_views::format::age;
+use allotment_views::overview::{
+    ClusterSummary, Overview, ProviderSummary, PurposeSummary, RequestSummary, Requests, Usage, capacity, health_rank,
+    tenant_limits, usage,
+};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use super::snapshot::{ClusterSummary, ProviderSummary, PurposeSummary, RequestSummary, Requests, Snapshot};
 use super::storage;
 use super::table::{Row, Table};
 use crate::cli::{Section, SortBy, Top};
@@ -16,7 +20,7 @@ use crate::output;
 const MAX_NAMES: usize = 3;
 
 /// Builds the selected sections, sorted and truncated.
-pub(super) fn sections(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Vec<Table> {
+pub(super) fn sections(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Vec<Table> {
     let is_selected = |section| arguments.section.is_none_or(|only| only == section);
     let mut tables = Vec::new();
     if is_selected(Section::Clusters) {
@@ -68,20 +72,7 @@ pub(super) fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&
     (sorted, omitted)
 }
 
-/// Returns the maximum number of tenants per Cluster for each Purpose.
-pub(crate) fn tenant_limits(purposes: &[PurposeSummary]) -> BTreeMap<&str, usize> {
-    purposes.iter().map(|purpose| (purpose.name.as_str(), purpose.max_tenants.unwrap_or(MAX_TENANT_RECORDS))).collect()
-}
-
-/// Returns a Cluster's tenant capacity, which is the lowest limit among its Purposes.
-pub(crate) fn capacity(cluster: &ClusterSummary, limits: &BTreeMap<&str, usize>) -> Option<usize> {
-    match cluster.dedicated {
-        true => Some(1),
-        false => cluster.purposes.iter().filter_map(|purpose| limits.get(purpose.as_str()).copied()).min(),
-    }
-}
-
-fn clusters(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+fn clusters(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let Some(items) = &snapshot.clusters else { return forbidden("clusters", "Clusters") };
     let limits = tenant_limits(snapshot.purposes.as_deref().unwrap_or_default());
     let access = |cluster: &ClusterSummary| {
@@ -147,44 +138,7 @@ fn clusters(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
     }
 }
 
-/// Ranks Clusters by health, worst first.
-pub(crate) fn health_rank(cluster: &ClusterSummary) -> i64 {
-    match cluster.health {
-        "Unhealthy" => 0,
-        "DeletionBlocked" => 1,
-        "Withdrawn" => 2,
-        "Creating" => 3,
-        "Deleting" => 4,
-        "Draining" => 5,
-        _ => 6,
-    }
-}
-
-/// A Purpose's usage, counted over the visible Clusters and requests.
-#[derive(Default)]
-pub(crate) struct Usage {
-    pub(crate) tenants: usize,
-    pub(crate) waiting: usize,
-}
-
-/// Counts the tenants and the waiting requests of each Purpose.
-pub(crate) fn usage<'a>(
-    clusters: impl Iterator<Item = &'a ClusterSummary>,
-    not_granted: impl Iterator<Item = &'a RequestSummary>,
-) -> BTreeMap<&'a str, Usage> {
-    let mut uses: BTreeMap<&str, Usage> = BTreeMap::new();
-    for cluster in clusters {
-        for purpose in &cluster.purposes {
-            uses.entry(purpose).or_default().tenants += cluster.tenants;
-        }
-    }
-    for purpose in not_granted.flat_map(|request| &request.purposes) {
-        uses.entry(purpose).or_default().waiting += 1;
-    }
-    uses
-}
-
-fn purposes(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+fn purposes(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let Some(items) = &snapshot.purposes else { return forbidden("purposes", "Purposes") };
     let not_granted = snapshot.requests.iter().flat_map(|requests| &requests.not_granted);
     let uses = usage(snapshot.clusters.iter().flatten(), not_granted);
@@ -240,7 +194,7 @@ fn purposes(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
     }
 }
 
-fn requests(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+fn requests(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let Some(Requests { granted, not_granted }) = &snapshot.requests else {
         return forbidden("requests", "ClusterRequests");
     };
@@ -283,7 +237,7 @@ fn requests(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
     }
 }
 
-fn providers(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> Table {
+fn providers(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let Some(items) = &snapshot.providers else { return forbidden("providers", "ClusterProviders") };
     let count = |provider: &ProviderSummary| {
         snapshot.clusters_by_provider.as_ref().map(|counts| counts.get(&provider.name).copied().unwrap_or(0))
@@ -348,26 +302,15 @@ fn abbreviate(names: &[String]) -> String {
     }
 }
 
-/// Formats an age in a single unit, such as `90s` or `4d`.
-pub(crate) fn age(since: Option<Timestamp>, now: Timestamp) -> String {
-    let Some(since) = since else { return "-".to_owned() };
-    let secs = now.as_second().saturating_sub(since.as_second()).max(0);
-    match secs {
-        0..120 => format!("{secs}s"),
-        120..7200 => format!("{}m", secs / 60),
-        7200..172_800 => format!("{}h", secs / 3600),
-        _ => format!("{}d", secs / 86_400),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
     use serde_json::Value;
 
+    use super::super as top;
+    use super::super::table::{as_text, as_value};
     use super::*;
     use crate::cli::{Cli, Command};
-    use crate::commands::top::table::{as_text, as_value};
 
     fn cluster(name: &str, tenants: usize, health: &'static str) -> ClusterSummary {
         ClusterSummary {
@@ -393,8 +336,8 @@ mod tests {
         Timestamp::from_second(1_800_000_000 + seconds).expect("a time")
     }
 
-    fn snapshot() -> Snapshot {
-        Snapshot {
+    fn snapshot() -> Overview {
+        Overview {
             clusters: Some(vec![
                 cluster("n/a", 5, "Ready"),
                 cluster("n/b", 0, "Ready"),
@@ -473,7 +416,7 @@ p          Ready    AllGood   3          q          -";
     #[test]
     fn shows_dashes_for_forbidden_resources() {
         let mut snapshot = snapshot();
-        let check = |snapshot: &Snapshot, words: &[&str], expect: &str| {
+        let check = |snapshot: &Overview, words: &[&str], expect: &str| {
             assert_eq!(as_text(&sections(snapshot, &arguments(words), at(0)), false), expect, "{words:?}");
         };
         snapshot.access = None;
@@ -505,7 +448,7 @@ p          Ready    AllGood   3          q          -";
         );
         assert_eq!(value["clusters"], json!({"seen": false, "items": null, "omitted": 0}));
         assert_eq!(value["unseen"], json!(["why"]));
-        snapshot = Snapshot::default();
+        snapshot = Overview::default();
         let nothing = ["Clusters", "Purposes", "ClusterRequests", "ClusterProviders"];
         check(&snapshot, &[], &nothing.map(|resource| format!("- {resource}: no permission to list")).join("\n\n"));
     }
@@ -522,7 +465,7 @@ p          Ready    AllGood   3          q          -";
     fn store_problem_comes_first_in_every_section() {
         let mut snapshot = snapshot();
         snapshot.storage.get_or_insert_default().store_problem = Some("the disk is full".to_owned());
-        let text = super::super::render(&snapshot, &arguments(&["purposes"]), at(0)).expect("text");
+        let text = top::render(&snapshot, &arguments(&["purposes"]), at(0)).expect("text");
         assert_eq!(text.lines().next(), Some("WARNING: the disk is full"));
     }
 

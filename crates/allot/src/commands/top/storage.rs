@@ -1,34 +1,13 @@
 //! The storage section of `allot top`: the usage of each quota, and warnings about the store.
 
-use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_core::quota::{FULL_PERCENT, QuotaUsage, USAGE_CONFIG_MAP, USAGE_KEY, UsageReport};
-use anyhow::{Context as _, anyhow};
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, Client};
+use allotment_core::quota::{FULL_PERCENT, QuotaUsage, UsageReport};
+use allotment_views::format::size;
 use serde_json::json;
 
 use super::rows::sort_and_limit;
 use super::table::{Row, Table};
 use crate::cli::{SortBy, Top};
-use crate::{client, output};
-
-/// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
-pub(crate) async fn read(client: &Client) -> anyhow::Result<Option<UsageReport>> {
-    let mut text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
-    if text.is_none() {
-        let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
-        text = optional(config_maps.get(USAGE_CONFIG_MAP).await)?.and_then(|map| map.data?.remove(USAGE_KEY));
-    }
-    text.map(|text| serde_json::from_str(&text)).transpose().context("cannot decode the storage usage")
-}
-
-fn optional<T>(response: kube::Result<T>) -> anyhow::Result<Option<T>> {
-    match response {
-        Ok(value) => Ok(Some(value)),
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(None),
-        Err(error) => Err(anyhow!("cannot read the storage usage: {}", client::explain(&error))),
-    }
-}
+use crate::output;
 
 /// Builds the section. The report is already sorted by utilization, which serves for every order except by name.
 pub(super) fn table(report: &UsageReport, arguments: &Top) -> Table {
@@ -73,18 +52,13 @@ pub(super) fn table(report: &UsageReport, arguments: &Top) -> Table {
     }
 }
 
-/// Formats bytes with a binary suffix and at most one decimal, such as `1.5Mi`.
-pub(crate) fn size(bytes: u64) -> String {
-    let power = (bytes.max(1).ilog2() / 10).min(4);
-    let number = format!("{:.1}", bytes as f64 / (1u64 << (10 * power)) as f64);
-    format!("{}{}", number.trim_end_matches(".0"), ["", "Ki", "Mi", "Gi", "Ti"][power as usize])
-}
-
 #[cfg(test)]
 mod tests {
+    use allotment_views::format;
+
     #[test]
     fn formats_sizes() {
-        let sizes = [0, 1000, 1536, 256 << 20, 5000 << 40].map(super::size);
+        let sizes = [0, 1000, 1536, 256 << 20, 5000 << 40].map(format::size);
         assert_eq!(sizes, ["0", "1000", "1.5Ki", "256Mi", "5000Ti"]);
     }
 }

@@ -10,16 +10,17 @@ use std::io::IsTerminal;
 use std::pin::pin;
 use std::time::Duration;
 
+use allotment_client::connection::PlatformClient;
+use allotment_client::listing::Unauthorized;
+use allotment_client::overview;
+use allotment_server::env::system_env;
+use allotment_system::exit::Outcome;
+use allotment_views::overview::Overview;
 use k8s_openapi::jiff::Timestamp;
 
 use super::render;
-use super::snapshot::Snapshot;
 use crate::cli::{Top, TopFormat};
-use crate::client::Platform;
-use crate::commands::listing::Unauthorized;
-use crate::exit::Outcome;
 use crate::output;
-use crate::platform::system_env;
 
 /// The minimum ratio of pause to refresh time, which limits the load on a large landscape.
 const PAUSE_FACTOR: u32 = 10;
@@ -29,7 +30,7 @@ const REDRAW: &str = "\x1b[H\x1b[J";
 const STDOUT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Refreshes until Ctrl-C, a closed stdout or an authentication error.
-pub(super) async fn run(platform: &Platform, arguments: &Top, interval: Duration) -> Outcome {
+pub(super) async fn run(platform: &PlatformClient, arguments: &Top, interval: Duration) -> Outcome {
     // Reuse one listener, so that no signal is lost between iterations.
     let mut stop = pin!(tokio::signal::ctrl_c());
     let mut screen = Screen::new(std::io::stdout().is_terminal() && arguments.output != TopFormat::Json);
@@ -39,7 +40,7 @@ pub(super) async fn run(platform: &Platform, arguments: &Top, interval: Duration
             biased;
             _ = &mut stop => return Ok(()),
             () = stdout_closed() => return Ok(()),
-            result = Snapshot::read(platform, arguments.namespace.as_deref()) => result,
+            result = overview::read_overview(platform, arguments.namespace.as_deref()) => result,
         };
         let update = match result {
             Ok(snapshot) => screen.on_frame(Frame::of(&snapshot, arguments, system_env().now())?),
@@ -80,7 +81,7 @@ struct Frame {
 }
 
 impl Frame {
-    fn of(snapshot: &Snapshot, arguments: &Top, now: Timestamp) -> anyhow::Result<Self> {
+    fn of(snapshot: &Overview, arguments: &Top, now: Timestamp) -> anyhow::Result<Self> {
         // Rendering at the minimum time makes all ages zero.
         let mut texts = [now, Timestamp::MIN].map(|now| render(snapshot, arguments, now));
         if arguments.output != TopFormat::Json {

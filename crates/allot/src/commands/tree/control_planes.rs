@@ -6,17 +6,16 @@ use allotment_api::controlplanes::{ComponentSummary, NestedControlPlane, names};
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::Cluster;
+use allotment_client::connection::PlatformClient;
+use allotment_client::listing::{self, ListError, NotServed};
 use allotment_controllers::MOVED_FROM;
+use allotment_views::control_plane::condition;
+use allotment_views::tree::key;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::key;
-use crate::client::Platform;
-use crate::commands::cp::objects::condition;
-use crate::commands::listing::{self, ListError, NotServed};
-
 /// Lists the control planes in the selected namespace, and those of Clusters.
-pub(super) async fn list(platform: &Platform, filter: Option<&str>) -> anyhow::Result<Vec<NestedControlPlane>> {
+pub(super) async fn list(platform: &PlatformClient, filter: Option<&str>) -> anyhow::Result<Vec<NestedControlPlane>> {
     let of_clusters = filter.is_some_and(|filter| filter != PLANES_NAMESPACE).then_some(Some(PLANES_NAMESPACE));
     let mut planes = Vec::new();
     for namespace in [filter].into_iter().chain(of_clusters) {
@@ -68,7 +67,8 @@ fn node(ncp: &NestedControlPlane) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::super::render;
+    use allotment_views::tree::render;
+
     use super::*;
 
     #[test]

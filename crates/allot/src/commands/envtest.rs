@@ -1,0 +1,71 @@
+//! `allot envtest`: writes the directory that `KUBEBUILDER_ASSETS` names.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::Path;
+
+use allotment_system::exit::Outcome;
+use allotment_system::shell::shell_quote;
+use anyhow::{Context as _, ensure};
+
+use crate::cli::Envtest;
+use crate::output::{data, note};
+
+/// The start of every script. Only files that have it are replaced.
+const HEADER: &str = "#!/bin/sh\n# Written by `allot envtest`.\n";
+/// The programs that envtest starts, and the commands that they run.
+const PROGRAMS: [(&str, &str); 2] = [("kube-apiserver", "apiserver"), ("etcd", "etcd-stand-in")];
+
+pub(super) fn run(arguments: &Envtest) -> Outcome {
+    let dir = std::path::absolute(&arguments.dir)?;
+    let allot = std::env::current_exe().context("cannot find the path of this executable")?;
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    PROGRAMS.iter().try_for_each(|(name, _)| check_replaceable(&dir.join(name)))?;
+    for (name, command) in PROGRAMS {
+        let script = format!("{HEADER}exec {} {command} \"$@\"\n", shell_quote(&allot));
+        write_script(&dir, name, &script).with_context(|| format!("cannot write {}", dir.join(name).display()))?;
+    }
+    link_kubectl(&dir.join("kubectl")).with_context(|| format!("cannot link kubectl in {}", dir.display()))?;
+    data(&format!("{}\n", dir.display()))
+}
+
+fn check_replaceable(path: &Path) -> anyhow::Result<()> {
+    let mut start = Vec::new();
+    match File::open(path).and_then(|file| file.take(HEADER.len() as u64).read_to_end(&mut start)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        result => result.with_context(|| format!("cannot read {}", path.display()))?,
+    };
+    ensure!(
+        start == HEADER.as_bytes(),
+        "{} exists and was not written by `allot envtest`; choose another directory",
+        path.display()
+    );
+    Ok(())
+}
+
+/// Replaces a script atomically, because other test runs may be starting it.
+fn write_script(dir: &Path, name: &str, script: &str) -> io::Result<()> {
+    let mut file = tempfile::NamedTempFile::new_in(dir)?;
+    file.write_all(script.as_bytes())?;
+    file.as_file().set_permissions(Permissions::from_mode(0o755))?;
+    // Closing the file first matters: a file that is open for writing cannot be executed.
+    Ok(file.into_temp_path().persist(dir.join(name))?)
+}
+
+/// Links the kubectl in `PATH`, unless the directory has one. Few test suites run it.
+fn link_kubectl(link: &Path) -> io::Result<()> {
+    if link.exists() {
+        return Ok(());
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut candidates = std::env::split_paths(&path).filter(|dir| dir.is_absolute()).map(|dir| dir.join("kubectl"));
+    let Some(kubectl) = candidates.find(|candidate| candidate.is_file()) else {
+        note("kubectl is not in PATH; if your tests run it, install it and repeat this command");
+        return Ok(());
+    };
+    if link.is_symlink() {
+        fs::remove_file(link)?;
+    }
+    symlink(kubectl, link).or_else(|error| if link.exists() { Ok(()) } else { Err(error) })
+}

@@ -1,0 +1,100 @@
+//! Measures how long a change in a ProjectGroup takes to reach the copies in all of its projects.
+//!
+//! `PROJECTS` sets the size of the group. Twice as many projects exist outside it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use allotment_api::catalog::API_VERSION;
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding, names};
+use anyhow::{Context, Result};
+use futures::{Stream, StreamExt, TryStreamExt};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::runtime::wait::await_condition;
+use kube::runtime::watcher::{self, Event, watcher};
+use kube::{Api, Client, ResourceExt};
+use serde_json::{from_value, json};
+
+use super::{MAX_CONCURRENCY, ROUNDS, report, start_platform};
+
+const PROJECTS: usize = 1000;
+const NAME: &str = "figures";
+const RUN_TIMEOUT: Duration = Duration::from_secs(300);
+
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let count = std::env::var("PROJECTS").map_or(Ok(PROJECTS), |text| text.parse()).context("invalid PROJECTS")?;
+    let dir = tempfile::tempdir()?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
+    tokio::time::timeout(RUN_TIMEOUT, measure(&client, count)).await??;
+    println!("resident {} KiB, {:.1} CPU seconds", server.resident()?, server.cpu_time()?);
+    Ok(())
+}
+
+async fn measure(client: &Client, count: usize) -> Result<()> {
+    let bindings = Api::<SeedBinding>::namespaced(client.clone(), &create_group(client, count).await?);
+    let config = watcher::Config::default().labels(names::COPIED_FROM);
+    let mut copies = watcher(Api::<SeedBinding>::all(client.clone()), config).boxed();
+    while !matches!(copies.try_next().await?, Some(Event::InitDone) | None) {}
+    let (mut created, mut changed, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        for (region, times) in [("eu", &mut created), ("us", &mut changed)] {
+            let binding: SeedBinding = from_value(json!({"apiVersion": API_VERSION, "kind": "SeedBinding",
+                "metadata": {"name": NAME}, "seedSelector": {"matchLabels": {"region": region}}}))?;
+            let started = Instant::now();
+            bindings.patch(NAME, &PatchParams::apply(NAME), &Patch::Apply(&binding)).await?;
+            let is_current = |copy: &SeedBinding| copy.status.is_some() && copy.selector() == binding.selector();
+            await_objects(&mut copies, count, |copy| copy.is_some_and(is_current)).await?;
+            times.push(started.elapsed());
+        }
+        let started = Instant::now();
+        bindings.delete(NAME, &DeleteParams::default()).await?;
+        await_objects(&mut copies, count, |copy| copy.is_none()).await?;
+        deleted.push(started.elapsed());
+    }
+    for (change, mut times) in [("new", created), ("changed", changed), ("deleted", deleted)] {
+        report(&format!("a {change} binding reaches {count} projects"), &mut times);
+    }
+    Ok(())
+}
+
+/// Creates the projects in three equal batches, and a group of the first batch. Returns the group's namespace.
+async fn create_group(client: &Client, count: usize) -> Result<String> {
+    let (projects, groups) = (Api::<Project>::all(client.clone()), Api::<ProjectGroup>::all(client.clone()));
+    let names: Vec<_> = (0..3 * count).map(|number| format!("p{number}")).collect();
+    let mut events = watcher(projects.clone(), watcher::Config::default()).boxed();
+    let create = async |name: &String| {
+        let spec = from_value(json!({"owner": {"kind": "User", "name": name}}))?;
+        projects.create(&PostParams::default(), &Project::new(name, spec)).await?;
+        anyhow::Ok(())
+    };
+    for batch in names.chunks(count) {
+        let started = Instant::now();
+        let created = futures::stream::iter(batch).map(Ok).try_for_each_concurrent(MAX_CONCURRENCY, &create);
+        let ready = await_objects(&mut events, count, |project| project.is_some_and(|it| it.status.is_some()));
+        tokio::try_join!(created, ready)?;
+        println!("{count} more projects are ready in {:.2?}", started.elapsed());
+    }
+    let (started, spec) = (Instant::now(), from_value(json!({"projects": names[..count]}))?);
+    let group = groups.create(&PostParams::default(), &ProjectGroup::new(NAME, spec)).await?;
+    await_condition(groups, NAME, |group: Option<&ProjectGroup>| group.is_some_and(|it| it.status.is_some())).await?;
+    println!("a group of {count} projects is ready in {:.2?}", started.elapsed());
+    Ok(group.namespace_name())
+}
+
+/// Reads events until `count` different objects have met `condition`, which gets `None` for a deletion.
+async fn await_objects<K: ResourceExt>(
+    events: &mut (impl Stream<Item = watcher::Result<Event<K>>> + Unpin),
+    count: usize,
+    condition: impl Fn(Option<&K>) -> bool,
+) -> Result<()> {
+    let mut done = BTreeSet::new();
+    while done.len() < count {
+        match events.next().await.context("the watch ended")?? {
+            Event::Apply(object) | Event::InitApply(object) if condition(Some(&object)) => done.extend(object.uid()),
+            Event::Delete(object) if condition(None) => done.extend(object.uid()),
+            _ => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! Benchmarks of logical clusters: nested control planes next to the `local` provider, and the cost of quotas.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
+use anyhow::{Context, Result};
+use futures::{StreamExt, TryStreamExt};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use kube::runtime::{WatchStreamExt, watcher};
+use kube::{Client, ResourceExt};
+use serde_json::{Value, from_value, json};
+use tempfile::tempdir;
+
+use super::{
+    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, ROUNDS, Server, report, request_once, sample_latency, start_platform,
+    watch_secrets,
+};
+
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
+const WRITES: u32 = 30_000;
+const READS: u32 = 60_000;
+
+/// Measures the time from the first create to a ready control plane, the memory of each, and the writes while idle.
+pub(crate) async fn control_planes(binary: &Path) -> Result<()> {
+    let dir = tempdir()?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
+    println!("provider local, including access and the first call:");
+    sample_latency(&client, &mut watch_secrets(&client).await?, "local").await?;
+
+    let planes = Api::<NestedControlPlane>::namespaced(client.clone(), NAMESPACE);
+    let mut events = watcher(planes.clone(), watcher::Config::default()).applied_objects().boxed();
+    let mut create_ready = async |name: &str| -> Result<Duration> {
+        let started = Instant::now();
+        let components = ComponentKind::ALL.map(|kind| create(&client, kind.kind(), name, json!({})));
+        futures::future::try_join_all(components).await?;
+        let references = ComponentKind::ALL.iter().map(|kind| (kind.field(), json!({"name": name})));
+        create(&client, "NestedControlPlane", name, references.collect()).await?;
+        loop {
+            let plane = events.try_next().await?.context("the watch ended")?;
+            if plane.is_ready() && plane.name_any() == name {
+                return Ok(started.elapsed());
+            }
+        }
+    };
+    println!("first control plane: {:.1?}", create_ready("first").await?);
+    let before = server.resident()?;
+    let mut times = Vec::new();
+    for count in [100, 1000] {
+        while times.len() < count {
+            times.push(create_ready(&format!("cp{}", times.len())).await?);
+        }
+        report(&format!("{count} control planes, time to ready of the last 100"), &mut times[count - 100..]);
+        tokio::time::sleep(QUIET_PERIOD).await;
+        println!("{count} control planes: {} KiB each", server.resident()?.saturating_sub(before) / count as u64);
+    }
+    let revision = async || -> Result<u64> {
+        Ok(planes.list(&ListParams::default().limit(1)).await?.metadata.resource_version.unwrap_or_default().parse()?)
+    };
+    let settled = revision().await?;
+    tokio::time::sleep(QUIET_PERIOD).await;
+    println!("writes in {QUIET_PERIOD:?} while idle: {}", revision().await? - settled);
+    Ok(())
+}
+
+async fn create(client: &Client, kind: &str, name: &str, spec: Value) -> Result<()> {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(names::GROUP, "v1alpha4", kind));
+    let object = DynamicObject::new(name, &resource).data(json!({"spec": spec}));
+    Api::namespaced_with(client.clone(), NAMESPACE, &resource).create(&PostParams::default(), &object).await?;
+    Ok(())
+}
+
+/// Measures create and GET throughput in a logical cluster. If `ALLOT_BASELINE` names another binary, such as one without
+/// quotas, the rounds alternate between the two.
+pub(crate) async fn quota(binary: &Path) -> Result<()> {
+    let baseline = std::env::var_os("ALLOT_BASELINE");
+    let map = json!({"metadata": {"generateName": "m-"}, "data": {"text": "x".repeat(OBJECT_BYTES)}});
+    let (map, params): (ConfigMap, _) = (from_value(map)?, PostParams::default());
+    for binary in (0..ROUNDS).flat_map(|_| baseline.iter().map(Path::new).chain([binary])) {
+        let dir = tempdir()?;
+        let (server, client) = start_platform(binary, dir.path()).await?;
+        let (_, inside) = request_once(&client, &mut watch_secrets(&client).await?, "quota").await?;
+        let maps = Api::namespaced(inside, "default");
+        let creates = throughput(&server, WRITES, || maps.create(&params, &map)).await?;
+        let gets = throughput(&server, READS, || maps.get("kube-root-ca.crt")).await?;
+        println!("{}: creates {creates}; GETs {gets}", binary.display());
+    }
+    Ok(())
+}
+
+/// Makes `count` concurrent calls, and describes their rate and cost.
+async fn throughput<F>(server: &Server, count: u32, call: impl Fn() -> F) -> Result<String>
+where
+    F: Future<Output = kube::Result<ConfigMap>>,
+{
+    let (started, cpu_before) = (Instant::now(), server.cpu_time()?);
+    let calls = futures::stream::iter(0..count).map(|_| call());
+    calls.buffer_unordered(MAX_CONCURRENCY).map_ok(drop).try_collect::<()>().await?;
+    let rate = f64::from(count) / started.elapsed().as_secs_f64();
+    let cpu = (server.cpu_time()? - cpu_before) * 1e6 / f64::from(count);
+    Ok(format!("{rate:.0}/s, {cpu:.1} µs of server CPU each"))
+}

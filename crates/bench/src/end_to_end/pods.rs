@@ -1,0 +1,109 @@
+//! Measures the kubernetes runtime from request to ready, and a script that applies the same objects in order.
+//!
+//! The script reuses the runtime's certificates, so only the runtime pays for issuing them. Run this benchmark under
+//! `cargo xtask node`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use allotment_api::controlplanes::ComponentKind;
+use allotment_api::controlplanes::names::{API_VERSION, CLUSTER_NAME_LABEL};
+use allotment_core::controlplanes::Channels;
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+
+use super::{Server, report};
+
+const ROUNDS: usize = 3;
+
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    ensure!(std::env::var_os("ALLOTMENT_NODE").is_some(), "run this benchmark under `cargo xtask node`");
+    import_images()?;
+    let dir = tempfile::tempdir()?;
+    let (pid_file, kubeconfig) = (dir.path().join("pid"), PathBuf::from(std::env::var("KUBECONFIG")?));
+    let mut command = Command::new(binary);
+    command.arg("controllers").arg("--pid-file").arg(&pid_file).arg("--data-dir").arg(dir.path().join("data"));
+    let mut server = Server { child: command.arg("--kubeconfig").arg(&kubeconfig).spawn()?, kubeconfig };
+    while !pid_file.exists() {
+        ensure!(server.child.try_wait()?.is_none(), "allot controllers exited");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let (mut runtime, mut script) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        runtime.push(request()?);
+        let objects = export()?;
+        kubectl("delete ncp c")?;
+        script.push(replay(&objects)?);
+    }
+    report("kubernetes runtime, request to ready", &mut runtime);
+    report("script that applies the same objects", &mut script);
+    Ok(())
+}
+
+fn import_images() -> Result<()> {
+    let programs = PathBuf::from(std::env::var("ALLOTMENT_KUBERNETES")?);
+    for kind in ComponentKind::ALL {
+        let version = Channels::embedded().head(kind, "stable")?;
+        let tag = if kind == ComponentKind::Etcd { format!("{version}-0") } else { format!("v{version}") };
+        let mut import = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/node/image.sh"));
+        output(import.arg(format!("registry.k8s.io/{}:{tag}", kind.program())).arg(programs.join(kind.program())))?;
+    }
+    Ok(())
+}
+
+fn request() -> Result<Duration> {
+    let object = |kind: &str, spec: Value| json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": "c"}, "spec": spec});
+    let mut objects = ComponentKind::ALL.map(|kind| object(kind.kind(), json!({}))).to_vec();
+    let references = json!({"etcd": {"name": "c"}, "apiserver": {"name": "c"}, "controllerManager": {"name": "c"}});
+    objects.push(object("NestedControlPlane", references));
+    let started = Instant::now();
+    create(objects.iter())?;
+    kubectl("wait ncp/c --for=condition=Ready --timeout=5m")?;
+    Ok(started.elapsed())
+}
+
+/// Returns the control plane's objects as they were before its first start.
+fn export() -> Result<Vec<Value>> {
+    let list = kubectl(&format!("get secrets,configmaps,services,statefulsets -l {CLUSTER_NAME_LABEL}=c -o json"))?;
+    let mut objects: Vec<Value> = serde_json::from_value(serde_json::from_slice::<Value>(&list)?["items"].take())?;
+    for object in &mut objects {
+        object["metadata"] = json!({"name": object["metadata"]["name"], "labels": {CLUSTER_NAME_LABEL: "c"}});
+        if object["kind"] == "ConfigMap" {
+            object["data"]["ETCD_INITIAL_CLUSTER_STATE"] = json!("new");
+        }
+    }
+    Ok(objects)
+}
+
+fn replay(objects: &[Value]) -> Result<Duration> {
+    let (sets, others): (Vec<_>, Vec<_>) = objects.iter().partition(|object| object["kind"] == "StatefulSet");
+    let started = Instant::now();
+    create(others.into_iter())?;
+    for name in ComponentKind::ALL.map(|kind| format!("c-{}", kind.suffix())) {
+        create(sets.iter().copied().filter(|set| set["metadata"]["name"] == name))?;
+        kubectl(&format!("wait statefulset/{name} --for=jsonpath={{.status.readyReplicas}}=1 --timeout=5m"))?;
+    }
+    let elapsed = started.elapsed();
+    // The API server needs etcd to shut down promptly.
+    kubectl("delete statefulsets c-controller-manager c-apiserver --cascade=foreground")?;
+    kubectl(&format!("delete statefulsets,pvc,services,configmaps,secrets -l {CLUSTER_NAME_LABEL}=c"))?;
+    Ok(elapsed)
+}
+
+fn create<'a>(objects: impl Iterator<Item = &'a Value>) -> Result<()> {
+    let file = tempfile::NamedTempFile::new()?;
+    fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": objects.collect::<Vec<_>>()}).to_string())?;
+    output(Command::new("kubectl").args(["create", "--validate=false", "-f"]).arg(file.path())).map(drop)
+}
+
+fn kubectl(arguments: &str) -> Result<Vec<u8>> {
+    output(Command::new("kubectl").args(arguments.split(' ')))
+}
+
+fn output(command: &mut Command) -> Result<Vec<u8>> {
+    let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(output.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(output.stdout)
+}

@@ -1,0 +1,291 @@
+//! Builds API clients from the user's kubeconfig.
+
+mod discovery;
+mod inline;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry};
+use allotment_system::net::is_loopback;
+use allotment_system::{paths, terminal};
+use anyhow::anyhow;
+use http::response::Parts;
+
+use crate::errors::{request_error, root_cause};
+
+pub use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, selected_daemon};
+pub use inline::INLINE_KUBECONFIG;
+
+/// Timeout for the first request, which costs a working server nothing.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A connection to the platform's API server.
+#[derive(Clone)]
+pub struct PlatformClient {
+    pub client: kube::Client,
+    /// The context's namespace, or `default`.
+    pub namespace: String,
+    /// The kubeconfig file that has the server's address.
+    pub kubeconfig: PathBuf,
+    /// The files that the context needs, in order of precedence.
+    pub files: Vec<PathBuf>,
+    /// The name of the selected context.
+    pub context: String,
+    /// The URL of the API server.
+    pub server: String,
+    config: ClientConfig,
+}
+
+/// The context that the flags and the environment select.
+struct Selection {
+    config: ClientConfig,
+    context: String,
+    /// See [`PlatformClient::kubeconfig`].
+    kubeconfig: PathBuf,
+    /// See [`PlatformClient::files`].
+    files: Vec<PathBuf>,
+}
+
+impl PlatformClient {
+    /// Connects to the platform. Fetches the server version first, so that an unreachable server is reported once, with
+    /// its address.
+    pub async fn connect(target: &Target) -> anyhow::Result<Self> {
+        PlatformClient::connect_with_warnings(target, print_warning).await
+    }
+
+    /// Connects like [`PlatformClient::connect`], but passes API warnings to `on_warning` instead of printing them.
+    pub async fn connect_with_warnings(
+        target: &Target,
+        on_warning: impl Fn(&str) + Clone + Send + Sync + 'static,
+    ) -> anyhow::Result<Self> {
+        let platform = PlatformClient::open(&discovery::follow(target), on_warning)?;
+        check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), "start it with `allot up`")
+            .await?;
+        Ok(platform)
+    }
+
+    /// Returns another connection to the same server, which passes API warnings to `on_warning`.
+    pub(crate) fn with_warnings(&self, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+        let PlatformClient { config, context, kubeconfig, files, .. } = self.clone();
+        PlatformClient::new(Selection { config, context, kubeconfig, files }, on_warning)
+    }
+
+    /// Builds the client without contacting the server.
+    fn open(target: &Target, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+        PlatformClient::new(select(target)?, on_warning)
+    }
+
+    fn new(selection: Selection, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+        let client =
+            selection.client(Retry::ReadsAndWrites, move |response| forward_warnings(response, &on_warning))?;
+        let Selection { config, context, kubeconfig, files } = selection;
+        let (namespace, server) = (config.namespace().to_owned(), config.server());
+        Ok(PlatformClient { client, namespace, kubeconfig, files, context, server, config })
+    }
+}
+
+impl Selection {
+    fn new(kubeconfig: &Kubeconfig, context: Option<&str>) -> Result<Self, ConfigError> {
+        let context = kubeconfig.context(context)?;
+        Ok(Selection {
+            config: ClientConfig::new(&context)?,
+            context: context.name.to_owned(),
+            kubeconfig: context.cluster.file().map(Path::to_owned).unwrap_or_default(),
+            files: context.files.iter().map(|path| path.to_path_buf()).collect(),
+        })
+    }
+
+    fn client(&self, retry: Retry, observe: impl Fn(&Parts) + Send + Sync + 'static) -> anyhow::Result<kube::Client> {
+        let client = self.config.clone().with_retry(retry).client_with_observer(observe);
+        client.map_err(|error| unusable(&self.files, &error))
+    }
+}
+
+fn print_warning(text: &str) {
+    terminal::note(&format!("warning: {text}"));
+}
+
+/// Connects to the external API server, using `--kubeconfig`, `$KUBECONFIG` or the in-cluster configuration.
+///
+/// Default kubeconfig files are ignored, because the caller installs CRDs and webhooks on that server.
+pub async fn connect_external(
+    target: &Target,
+    on_status: Box<dyn Fn(http::StatusCode) + Send + Sync>,
+) -> anyhow::Result<kube::Client> {
+    connect_explicit(target, Retry::Reads, move |response| on_status(response.status)).await
+}
+
+/// Connects to the cluster that kubectl would use, and never to the platform that granted it.
+pub async fn connect_cluster(target: &Target) -> anyhow::Result<kube::Client> {
+    let mut target = target.clone();
+    if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
+        target.kubeconfig = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
+    }
+    connect_explicit(&target, Retry::ReadsAndWrites, |_| {}).await
+}
+
+async fn connect_explicit(
+    target: &Target,
+    retry: Retry,
+    observe: impl Fn(&Parts) + Send + Sync + 'static,
+) -> anyhow::Result<kube::Client> {
+    let (client, server, path) = if target.kubeconfig.is_some() || has_kubeconfig_variable() {
+        let selection = select(target)?;
+        (selection.client(retry, observe)?, selection.config.server(), Some(selection.kubeconfig))
+    } else {
+        let unavailable = |cause: &dyn std::fmt::Display| {
+            anyhow!("no API server configured; pass --kubeconfig (in-cluster configuration is unavailable: {cause})")
+        };
+        let config = ClientConfig::in_cluster().map_err(|error| unavailable(&error))?;
+        let config = config.ok_or_else(|| unavailable(&"KUBERNETES_SERVICE_HOST is not set"))?.with_retry(retry);
+        (config.client_with_observer(observe).map_err(|error| unavailable(&error))?, config.server(), None)
+    };
+    check_reachable(&client, &server, path.as_deref(), "check that the API server is running").await?;
+    Ok(client)
+}
+
+/// Builds a client from the text of a kubeconfig that Allotment wrote.
+pub fn from_text(kubeconfig: &str) -> anyhow::Result<kube::Client> {
+    let selection = Kubeconfig::parse(kubeconfig.as_bytes()).and_then(|parsed| Selection::new(&parsed, None));
+    selection.map_err(|error| unusable(&[], &error))?.client(Retry::ReadsAndWrites, |_| {})
+}
+
+/// Returns a client for the selected API server, which may not be running yet.
+pub fn connect_lazily(target: &Target) -> anyhow::Result<kube::Client> {
+    select(target)?.client(Retry::Reads, |_| {})
+}
+
+/// Returns a client for the selected API server if it is on this machine. The server may not be running.
+pub fn connect_loopback(target: &Target) -> Option<kube::Client> {
+    let selection = select(&discovery::follow(target)).ok()?;
+    is_loopback(&selection.config.server().parse().ok()?).then(|| selection.client(Retry::Reads, |_| {}).ok())?
+}
+
+/// Requests the server's version. Any response will do, because the next request reports rejected credentials.
+async fn check_reachable(client: &kube::Client, server: &str, path: Option<&Path>, hint: &str) -> anyhow::Result<()> {
+    let request = http::Request::get("/version").extension(RequestTimeout(VERSION_TIMEOUT)).body(Vec::new())?;
+    match client.request_text(request).await {
+        Ok(_) | Err(kube::Error::Api(_)) => Ok(()),
+        Err(error) => Err(match request_error(&error) {
+            Some(cause @ (RequestError::Plugin { .. } | RequestError::Config(_))) => anyhow!("{cause}"),
+            Some(cause @ RequestError::Proxy { .. }) => {
+                unreachable(server, path, &cause.to_string(), "check proxy-url, HTTPS_PROXY and NO_PROXY")
+            }
+            Some(_) | None => unreachable(server, path, &root_cause(&error), hint),
+        }),
+    }
+}
+
+/// Builds the error for an unreachable API server.
+fn unreachable(server: &str, kubeconfig: Option<&Path>, cause: &str, hint: &str) -> anyhow::Error {
+    let source = kubeconfig.map(|path| format!(" (from kubeconfig {})", path.display())).unwrap_or_default();
+    // After a certificate error, advice to start the server would be misleading.
+    let hint = match cause.contains("certificate") {
+        true => "check that the kubeconfig's CA signed the server's certificate",
+        false => hint,
+    };
+    let alternative = if kubeconfig.is_some() { ", or select another kubeconfig with --kubeconfig" } else { "" };
+    anyhow!("cannot reach {server}{source}: {cause}; {hint}{alternative}")
+}
+
+/// Loads the given or current context.
+fn select(target: &Target) -> anyhow::Result<Selection> {
+    let files = locate(target)?;
+    Selection::new(&Kubeconfig::load(&files)?, target.context.as_deref()).map_err(|error| unusable(&files, &error))
+}
+
+fn unusable(files: &[PathBuf], error: &ConfigError) -> anyhow::Error {
+    let subject = format!("the kubeconfig {}", file_list(files));
+    anyhow!("{} cannot be used: {error}", subject.trim_end())
+}
+
+/// Joins paths as in `KUBECONFIG`.
+pub fn file_list(files: &[PathBuf]) -> String {
+    files.iter().map(|path| path.to_string_lossy()).collect::<Vec<_>>().join(":")
+}
+
+/// Passes each `Warning` header to `on_warning`.
+fn forward_warnings(response: &Parts, on_warning: &impl Fn(&str)) {
+    for header in response.headers.get_all(http::header::WARNING) {
+        if let Some(text) = std::str::from_utf8(header.as_bytes()).ok().and_then(warning) {
+            on_warning(&text);
+        }
+    }
+}
+
+/// Extracts the text from a `Warning: 299 - "text"` header (RFC 7234, section 5.5).
+fn warning(header: &str) -> Option<String> {
+    let quoted = header.strip_prefix("299 ")?.split_once('"')?.1;
+    let mut text = String::new();
+    let mut characters = quoted.chars();
+    loop {
+        match characters.next()? {
+            '"' => return Some(text),
+            '\\' => text.push(characters.next()?),
+            plain => text.push(plain),
+        }
+    }
+}
+
+pub fn has_kubeconfig_variable() -> bool {
+    std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty())
+}
+
+/// Finds the kubeconfig files to merge. Tries `--kubeconfig`, `$KUBECONFIG`, the one from `allot up` and
+/// `~/.kube/config`, in order.
+fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
+    if let Some(path) = &target.kubeconfig {
+        // The flag also takes a list, which credential plugins need for a context that spans files.
+        return Ok(if path.exists() { vec![path.clone()] } else { std::env::split_paths(path).collect() });
+    }
+    if let Some(list) = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
+        let files: Vec<PathBuf> = std::env::split_paths(&list).filter(|path| path.exists()).collect();
+        let list = list.to_string_lossy();
+        anyhow::ensure!(
+            !files.is_empty(),
+            "none of the files in KUBECONFIG={list} exists; correct or unset the variable"
+        );
+        return Ok(files);
+    }
+    let from_up = paths::default_data_dir().map(|dir| paths::kubeconfig(&dir));
+    let from_kubectl = std::env::home_dir().map(|home| home.join(".kube/config"));
+    let found = [from_up, from_kubectl].into_iter().flatten().find(|path| path.exists());
+    Ok(vec![found.ok_or_else(|| anyhow!("no platform found; start one with `allot up`, or pass --kubeconfig"))?])
+}
+
+/// Selects an API server. The fields are the flags `--kubeconfig` and `--context`.
+#[derive(Clone, Debug)]
+pub struct Target {
+    pub kubeconfig: Option<PathBuf>,
+    pub context: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreachable_error_names_kubeconfig_and_fix() {
+        let check = |path: Option<&str>, cause: &str, expect: &str| {
+            let message = unreachable("https://s", path.map(std::path::Path::new), cause, "start it").to_string();
+            assert_eq!(message, expect);
+        };
+        let (at, alternative) =
+            ("cannot reach https://s (from kubeconfig f): ", ", or select another kubeconfig with --kubeconfig");
+        check(Some("f"), "Connection refused", &format!("{at}Connection refused; start it{alternative}"));
+        let tls_error = "invalid peer certificate: UnknownIssuer";
+        let next = "check that the kubeconfig's CA signed the server's certificate";
+        check(Some("f"), tls_error, &format!("{at}{tls_error}; {next}{alternative}"));
+        check(None, "gone", "cannot reach https://s: gone; start it");
+    }
+
+    #[test]
+    fn parses_warning_headers() {
+        let check = |header: &str, expect: Option<&str>| assert_eq!(warning(header).as_deref(), expect, "{header}");
+        check(r#"299 - "plain""#, Some("plain"));
+        check(r#"299 - "no profile publishes \"a\\b\"""#, Some(r#"no profile publishes "a\b""#));
+        check(r#"299 - "not ended"#, None);
+        check(r#"199 - "of a proxy""#, None);
+    }
+}

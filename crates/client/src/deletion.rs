@@ -1,0 +1,86 @@
+//! Deletes a ClusterRequest with its access and its dedicated Cluster.
+
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy};
+use kube::ResourceExt;
+
+use crate::listing::{self, ListError};
+use crate::request_status;
+use crate::role_access::is_owned_by;
+use crate::scope::{Object, Scope};
+
+const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its AccessRequests; the garbage collector \
+    deletes those that it owns, so wait for that before you reuse the name";
+
+/// Deletes one cluster, and describes the result.
+pub async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<String> {
+    let grant = scope.grant(request).await.ok();
+    let cluster = request_status::cluster(&scope.platform, request).await;
+    scope.delete(request).await?;
+    let has_revoked_all = delete_access(scope, request).await?;
+    let result = release(scope, request, grant, cluster).await?;
+    Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
+}
+
+/// Deletes the request's access. Returns `false` if the user may not find or delete all of it.
+///
+/// Until the garbage collector runs, this access would apply to a new cluster with the same name.
+async fn delete_access(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
+    let (all, mut is_complete) = match listing::all::<AccessRequest>(&scope.platform, Some(&scope.namespace)).await {
+        Ok(all) => (all, true),
+        // The requester's own access has the name of the request.
+        Err(ListError::Forbidden(_)) => {
+            (Vec::from_iter(scope.get::<AccessRequest>(&request.name_any()).await.ok().flatten()), false)
+        }
+        Err(ListError::Failed(error)) => return Err(error),
+    };
+    for access in all.iter().filter(|access| is_owned_by(access, request)) {
+        is_complete &= delete_if_allowed(scope, access).await?;
+    }
+    Ok(is_complete)
+}
+
+/// Deletes the Cluster of a deleted request if its policy allows that, and describes the result.
+async fn release(
+    scope: &Scope,
+    request: &ClusterRequest,
+    grant: Option<ClusterRequestGrant>,
+    cluster: Option<Cluster>,
+) -> anyhow::Result<String> {
+    let name = request.name_any();
+    let Some(grant) = grant else { return Ok(format!("Deleted the request for cluster {name}.")) };
+    let resolved = &grant.spec.resolved;
+    if !resolved.dedicated {
+        return Ok(format!("Released cluster {name}. It is shared, so your namespaces remain in it."));
+    }
+    let policy = cluster.as_ref().map_or(Some(resolved.deletion_policy), |cluster| cluster.spec.deletion_policy);
+    let caveat = "\nwarning: ServiceAccounts that you created in it keep working while it exists";
+    if policy != Some(DeletionPolicy::WhenIdle) {
+        return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data.{caveat}"));
+    }
+    let caveat = if cluster.as_ref().is_none_or(request_status::is_logical) { "" } else { caveat };
+    if let Some(cluster) = cluster
+        && delete_now(scope, &cluster, request).await?
+    {
+        return Ok(format!("Deleted cluster {name}."));
+    }
+    let grace = &resolved.idle_grace;
+    Ok(format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.{caveat}"))
+}
+
+/// Deletes the request's own Cluster without waiting for the idle period. Returns `false` if the user may not.
+async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ClusterRequest) -> anyhow::Result<bool> {
+    // Only the Cluster can confirm that it belongs to this request.
+    if !matches!(&cluster.spec.tenants[..], [tenant] if Some(&tenant.request_uid) == request.metadata.uid.as_ref()) {
+        return Ok(false);
+    }
+    delete_if_allowed(&scope.with_namespace(&cluster.namespace().unwrap_or_default()), cluster).await
+}
+
+/// Deletes an object and waits until it is gone. Returns `false` if the user may not delete it.
+async fn delete_if_allowed<K: Object>(scope: &Scope, object: &K) -> anyhow::Result<bool> {
+    match scope.start_deletion(object).await {
+        Ok(()) => scope.wait_for_deletion(object).await.map(|()| true),
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(false),
+        Err(error) => Err(scope.error::<K>(&object.name_any(), &error)),
+    }
+}

@@ -1,0 +1,105 @@
+//! Previews the decision for a new or changed ClusterRequest with a dry run.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use allotment_api::names;
+use allotment_api::requests::ClusterRequest;
+use allotment_views::preview::{Preview, describe};
+use anyhow::anyhow;
+use kube::{Api, Resource};
+use serde_json::{Value, json};
+
+use crate::connection::PlatformClient;
+use crate::errors;
+
+/// The `generateName` prefix for requests without a name.
+const GENERATE_NAME: &str = "dry-run-";
+
+/// A connection that collects the warnings of one dry run at a time.
+pub struct DryRun {
+    pub platform: PlatformClient,
+    pub received: Arc<Mutex<Vec<String>>>,
+}
+
+impl DryRun {
+    pub fn new(platform: &PlatformClient) -> anyhow::Result<Self> {
+        let received = Arc::default();
+        Ok(DryRun { platform: platform.with_warnings(collect_into(&received))?, received })
+    }
+
+    /// Returns the predicted decision and the request's Purposes, or `None` if an identical request exists.
+    pub async fn preview(
+        &mut self,
+        namespace: &str,
+        name: Option<&str>,
+        mut manifest: Value,
+    ) -> anyhow::Result<Option<(Preview, Value)>> {
+        manifest["metadata"]["namespace"] = json!(namespace);
+        match name {
+            Some(name) => manifest["metadata"]["name"] = json!(name),
+            None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
+        }
+        let submitted = submit(&self.platform, &self.received, namespace, name, &manifest).await;
+        let warnings = std::mem::take(&mut *self.received.lock().unwrap_or_else(PoisonError::into_inner));
+        let Some(stored) = submitted? else { return Ok(None) };
+        let preview = Preview::parse(warnings).ok_or_else(|| {
+            anyhow!(
+                "the server returned no scheduling preview: admission is not configured, or its cache has not \
+                 synced; check that the controllers are running, then retry"
+            )
+        })?;
+        Ok(Some((preview, stored["spec"]["purposes"].clone())))
+    }
+}
+
+pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> impl Fn(&str) + Clone + Send + Sync + use<> {
+    let sink = received.clone();
+    move |text: &str| sink.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned())
+}
+
+/// Dry-runs a create, or an update if the request exists. Returns the object that would be stored, or `None` if the
+/// existing request has the same spec.
+async fn submit(
+    platform: &PlatformClient,
+    received: &Mutex<Vec<String>>,
+    namespace: &str,
+    name: Option<&str>,
+    manifest: &Value,
+) -> anyhow::Result<Option<Value>> {
+    let api_error = |error: &kube::Error| anyhow!("{}: {}", describe(namespace, name), errors::explain(error));
+    let created = send(platform, "POST", namespace, None, manifest).await;
+    let Some(name) = name.filter(|_| matches!(&created, Err(kube::Error::Api(status)) if status.code == 409)) else {
+        return created.map(Some).map_err(|error| api_error(&error));
+    };
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let existing = requests.get(name).await.map_err(|error| api_error(&error))?;
+    let mut changed = serde_json::to_value(&existing)?;
+    changed["spec"] = manifest["spec"].clone();
+    let same =
+        serde_json::from_value::<ClusterRequest>(changed.clone()).is_ok_and(|changed| changed.spec == existing.spec);
+    if same {
+        return Ok(None);
+    }
+    // Discard the warnings from the failed create.
+    received.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    send(platform, "PUT", namespace, Some(name), &changed).await.map(Some).map_err(|error| api_error(&error))
+}
+
+/// Sends a dry run with strict field validation, so that a misspelled field cannot silently change the result.
+async fn send(
+    platform: &PlatformClient,
+    method: &str,
+    namespace: &str,
+    name: Option<&str>,
+    object: &Value,
+) -> kube::Result<Value> {
+    let mut url = format!("/apis/{}/namespaces/{namespace}/{}", names::API_VERSION, ClusterRequest::plural(&()));
+    if let Some(name) = name {
+        url = format!("{url}/{name}");
+    }
+    let url = format!("{url}?dryRun=All&fieldManager=allot&fieldValidation=Strict");
+    let body = serde_json::to_vec(object).map_err(kube::Error::SerdeError)?;
+    let request =
+        http::Request::builder().method(method).uri(url).header("content-type", "application/json").body(body);
+    platform.client.request(request.map_err(kube::Error::HttpError)?).await
+}

@@ -1,0 +1,73 @@
+//! Turns client errors into readable messages.
+
+use allotment_controllers::client::RequestError;
+
+pub(crate) fn request_error(error: &kube::Error) -> Option<&RequestError> {
+    let first: &(dyn std::error::Error + 'static) = error;
+    std::iter::successors(Some(first), |cause| cause.source()).find_map(|cause| cause.downcast_ref())
+}
+
+/// Formats a client error for the user, with a hint for common causes.
+pub fn explain(error: &kube::Error) -> String {
+    match error {
+        kube::Error::Api(status) if status.code == 404 && is_unknown_resource(&status.message) => {
+            format!(
+                "{}: this server does not serve the Allotment API; select the platform with --kubeconfig or \
+                 --context",
+                status.message.trim()
+            )
+        }
+        kube::Error::Api(status) if status.code == 401 => {
+            format!(
+                "{}: the kubeconfig's credentials are invalid or expired; select another file with --kubeconfig",
+                status.message.trim()
+            )
+        }
+        kube::Error::Api(status) if status.code == 404 && is_about(status, "namespaces") => {
+            format!("{}; create it first, or select another namespace with -n", status.message)
+        }
+        // A proxy or load balancer can respond without any text.
+        kube::Error::Api(status) if status.message.trim().is_empty() => {
+            format!("the server responded with status {}; check that the API server is running", status.code)
+        }
+        kube::Error::Api(status) => status.message.clone(),
+        kube::Error::Service(_) | kube::Error::HyperError(_) => match request_error(error) {
+            Some(cause @ (RequestError::Plugin { .. } | RequestError::Config(_))) => cause.to_string(),
+            Some(_) | None => format!("lost the connection to the server: {}", root_cause(error)),
+        },
+        other => chain(other),
+    }
+}
+
+/// Returns whether `status` refers to an object of this kind.
+fn is_about(status: &kube::core::Status, kind: &str) -> bool {
+    status.details.as_ref().is_some_and(|details| details.kind == kind)
+}
+
+/// Returns whether a 404 message refers to a resource type rather than an object.
+fn is_unknown_resource(message: &str) -> bool {
+    message.contains("page not found") || message.contains("could not find the requested resource")
+}
+
+/// Joins an error and its sources, skipping sources that the text already includes.
+fn chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        let message = cause.to_string();
+        if !text.contains(&message) {
+            text = format!("{text}: {message}");
+        }
+        source = cause.source();
+    }
+    text
+}
+
+/// Returns the root cause, which is the only informative part of a connection error.
+pub(crate) fn root_cause(error: &kube::Error) -> String {
+    let mut cause: &dyn std::error::Error = error;
+    while let Some(deeper) = cause.source() {
+        cause = deeper;
+    }
+    cause.to_string()
+}

@@ -1,0 +1,25 @@
+//! Internal to Allotment: finds a platform, reads its objects, and runs the actions that the commands and the
+//! console share.
+//!
+//! The compatibility promise does not cover this crate.
+
+pub mod access;
+pub mod catalog;
+pub mod certificates;
+pub mod connection;
+pub mod control_planes;
+pub mod deletion;
+pub mod dry_run;
+pub mod errors;
+pub mod listing;
+pub mod overview;
+pub mod placement;
+pub mod reader;
+pub mod request_spec;
+pub mod request_status;
+pub mod role_access;
+pub mod roles;
+pub mod scope;
+pub mod sharing;
+pub mod shoot;
+pub mod wait;

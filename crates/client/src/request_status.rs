@@ -1,0 +1,129 @@
+//! Waits for a ClusterRequest and describes its outcome. Details that the user may not read are omitted.
+
+use std::time::Duration;
+
+use allotment_api::reasons::{ConditionType, Verdict};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
+use allotment_core::conditions;
+use allotment_system::exit::{Code, Failure, Outcome};
+use kube::{Api, ResourceExt};
+
+use crate::connection::PlatformClient;
+use crate::wait::{WaitStatus, until_with};
+
+const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
+pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
+
+/// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
+pub async fn wait(
+    platform: &PlatformClient,
+    namespace: &str,
+    name: &str,
+    timeout: Duration,
+    give_up: fn(&ClusterRequest) -> bool,
+) -> Result<ClusterRequest, Failure> {
+    let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let check = |request: &ClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
+    let inspect = async |request: &ClusterRequest| {
+        let cluster = cluster(platform, request).await?;
+        let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
+        let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
+        (health.status != "True" && !health.message.is_empty()).then_some(WaitStatus::Pending(text))
+    };
+    let waited = until_with(api, name, timeout, check, inspect).await;
+    waited.map_err(|failure| Failure {
+        error: failure.error.context(format!("ClusterRequest {namespace}/{name}")),
+        ..failure
+    })
+}
+
+/// Returns the status if it denies the current spec.
+pub fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> {
+    let status = request.status.as_ref()?;
+    (status.status == Some(Verdict::Denied) && status.observed_generation == request.metadata.generation)
+        .then_some(status)
+}
+
+/// Fails with [`Code::Denied`] and the reason if the request is denied.
+pub fn check_not_denied(request: &ClusterRequest) -> Outcome {
+    let Some(status) = denial(request) else { return Ok(()) };
+    let (namespace, name) = (request.namespace().unwrap_or_default(), request.name_any());
+    let hint = format!("for details, run `allot explain request {name} -n {namespace}`");
+    let message =
+        format!("ClusterRequest {namespace}/{name} is Denied: {}: {}\nhint: {hint}", status.reason, status.message);
+    Err(Failure::new(Code::Denied, message))
+}
+
+/// Returns the error message for a request that exists with another spec.
+pub fn conflict(namespace: &str, name: &str) -> String {
+    format!(
+        "ClusterRequest {namespace}/{name} already exists with a different spec; choose another name, or delete it \
+         with `allot delete cluster {name} -n {namespace}`"
+    )
+}
+
+/// Returns what a user must know about a granted request: its caveats, its prefix and whether it runs Pods.
+pub async fn notes(platform: &PlatformClient, request: &ClusterRequest) -> Vec<String> {
+    let Some(status) = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted)) else {
+        return Vec::new();
+    };
+    let caveats = [
+        (ConditionType::PrefixHonored, "False"),
+        (ConditionType::VersionDeprecated, "True"),
+        (ConditionType::TraitsOverridden, "True"),
+    ];
+    let mut notes: Vec<String> = caveats
+        .into_iter()
+        .filter_map(|(kind, value)| conditions::find(&status.conditions, kind).filter(|found| found.status == value))
+        .map(|condition| format!("warning: {}", condition.message))
+        .collect();
+    let grants =
+        Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), &request.namespace().unwrap_or_default());
+    if let Ok(grant) = grants.get(&request.name_any()).await
+        && !grant.spec.prefix.is_empty()
+    {
+        notes.push(format!(
+            "This cluster is shared. Your namespaces must start with the prefix {:?}.",
+            grant.spec.prefix
+        ));
+    }
+    if is_workerless(platform, request).await == Some(true) {
+        notes.push("This cluster has no nodes and runs no Pods. For workloads, use the `kind` provider.".to_owned());
+    }
+    notes
+}
+
+/// Returns the Cluster that the request is bound to.
+pub async fn cluster(platform: &PlatformClient, request: &ClusterRequest) -> Option<Cluster> {
+    let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
+    Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
+}
+
+/// Returns whether the `local` provider serves the Cluster.
+pub(crate) fn is_logical(cluster: &Cluster) -> bool {
+    cluster.finalizers().iter().any(|finalizer| finalizer == LOCAL_FINALIZER)
+}
+
+async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> Option<bool> {
+    let reference = cluster(platform, request).await?.spec.cluster_provider_ref;
+    let Ok(provider) = Api::<ClusterProvider>::all(platform.client.clone()).get(&reference.name).await else {
+        // Requesters cannot read providers, but the default one has a known name.
+        return Some(reference.name == "local");
+    };
+    let profile = provider.status?.profiles.into_iter().find(|profile| profile.name == reference.profile)?;
+    Some(profile.supported_traits.iter().any(|supported| supported.key() == Some(WORKERLESS)))
+}
+
+fn readiness(request: &ClusterRequest) -> WaitStatus {
+    let status = request.status.clone().unwrap_or_default();
+    if status.observed_generation != request.metadata.generation {
+        return WaitStatus::Pending("waiting for a decision".to_owned());
+    }
+    match status.status {
+        Some(Verdict::Denied) => WaitStatus::Done,
+        Some(Verdict::Granted) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
+        Some(Verdict::Granted) => WaitStatus::Pending(format!("Granted: {}", status.message)),
+        Some(Verdict::Pending) => WaitStatus::Pending(format!("Pending: {}: {}", status.reason, status.message)),
+        None => WaitStatus::Pending("waiting for a decision".to_owned()),
+    }
+}

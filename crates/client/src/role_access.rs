@@ -1,0 +1,214 @@
+//! Ensures an AccessRequest with a named role, owned by its ClusterRequest.
+
+use std::time::Duration;
+
+use allotment_api::names::access_secret;
+use allotment_api::reasons::{AccessReason, Verdict};
+use allotment_api::requests::{
+    AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
+};
+use allotment_controllers::framework::is_conflict;
+use allotment_pki::{Kubeconfig, KubeconfigUser};
+use allotment_system::daemon::Daemon;
+use allotment_system::duration;
+use allotment_system::exit::{Code, Failure};
+use anyhow::{Context as _, bail};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, Resource, ResourceExt};
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::roles::{self, Role};
+use crate::scope::{Scope, post_params};
+use crate::{access, request_status};
+
+/// The time that a restarted platform has to write its new address to a Secret.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(10);
+const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The requested access. An unset role or TTL keeps its current value, so that repeating a command never widens it.
+pub struct RoleAccess<'a> {
+    pub name: &'a str,
+    pub request: &'a ClusterRequest,
+    pub role: Option<Role>,
+    pub default_role: Role,
+    pub ttl: Option<Duration>,
+}
+
+/// Access that is ready to use.
+pub struct Granted {
+    pub access: AccessRequest,
+    pub grant: ClusterRequestGrant,
+    pub secret: Secret,
+}
+
+impl RoleAccess<'_> {
+    /// Creates or updates the AccessRequest. Returns the Grant of its ClusterRequest.
+    pub async fn submit(&self, scope: &Scope) -> anyhow::Result<ClusterRequestGrant> {
+        let grant = scope.grant(self.request).await?;
+        self.apply(scope, self.desired(scope, &grant).await, &grant.spec.prefix).await?;
+        Ok(grant)
+    }
+
+    /// Submits the AccessRequest, and waits for its credentials.
+    pub async fn ensure(&self, scope: &Scope) -> Result<Granted, Failure> {
+        let grant = self.submit(scope).await?;
+        let access = access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
+        if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
+            let message = format!(
+                "AccessRequest {}/{} is Denied: {}: {}\nhint: to change it, run this command again with --role or --ttl",
+                scope.namespace, self.name, status.reason, status.message
+            );
+            return Err(Failure::new(Code::Denied, message));
+        }
+        let mut secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+        let deadline = Instant::now() + ADDRESS_TIMEOUT.min(scope.remaining());
+        while self.has_old_address(scope, &secret).await && Instant::now() < deadline {
+            tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
+            secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+        }
+        Ok(Granted { access, grant, secret })
+    }
+
+    /// Returns whether the Secret predates a move of the local platform that serves the cluster.
+    async fn has_old_address(&self, scope: &Scope, secret: &Secret) -> bool {
+        let platform = &scope.platform;
+        access::text(secret, access_secret::HOST).is_ok_and(|host| !host.starts_with(&format!("{}/", platform.server)))
+            && Daemon::of_kubeconfig(&platform.kubeconfig).is_some()
+            && request_status::cluster(platform, self.request).await.as_ref().is_some_and(request_status::is_logical)
+    }
+
+    async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {
+        let role = self.role.unwrap_or(self.default_role);
+        let spec = AccessRequestSpec {
+            request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
+            permissions: roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await),
+            ttl: self.ttl.map(go_duration),
+            ..AccessRequestSpec::default()
+        };
+        let mut access = AccessRequest::new(self.name, spec);
+        access.owner_references_mut().extend(self.request.owner_ref(&()));
+        access
+    }
+
+    async fn apply(&self, scope: &Scope, mut desired: AccessRequest, prefix: &str) -> anyhow::Result<()> {
+        // Read first, because admission checks a create and charges it to a quota even if the name is taken.
+        let existing = match scope.get::<AccessRequest>(self.name).await {
+            Ok(Some(existing)) => existing,
+            Ok(None) | Err(_) => scope.ensure(&desired).await?,
+        };
+        if !refers_to(&existing, self.request) || existing.spec.type_ == Some(AccessType::Oidc) {
+            bail!(
+                "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
+                scope.namespace,
+                self.name
+            );
+        }
+        // The garbage collector may not have removed the access to an earlier cluster with this name yet.
+        let is_orphan = existing.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()))
+            && !is_owned_by(&existing, self.request);
+        let is_obsolete = is_orphan || existing.metadata.deletion_timestamp.is_some();
+        let spec = &mut desired.spec;
+        if !is_obsolete {
+            if self.role.is_none() {
+                spec.permissions.clone_from(&existing.spec.permissions);
+            }
+            spec.ttl = spec.ttl.take().or_else(|| existing.spec.ttl.clone());
+        }
+        let is_expired = existing.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str());
+        // A TTL counts from the first grant, so a new TTL needs a new AccessRequest.
+        if is_obsolete || is_expired || spec.ttl != existing.spec.ttl {
+            // The caller becomes the requester, and may have a higher ceiling than the author of these permissions.
+            let is_denied =
+                !is_expired && existing.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
+            let is_inherited = !is_obsolete && self.role.is_none();
+            if is_inherited && (is_denied || roles::name_of(&spec.permissions, prefix) == "custom") {
+                bail!(
+                    "AccessRequest {}/{} has custom or denied permissions; pass --role to replace them",
+                    scope.namespace,
+                    self.name
+                );
+            }
+            if is_obsolete || is_expired {
+                scope.delete(&existing).await?;
+                scope.ensure(&desired).await?;
+            } else {
+                replace(scope, &existing, &desired).await?;
+            }
+        } else if spec.permissions != existing.spec.permissions {
+            let patch = Patch::Merge(json!({"spec": {"permissions": spec.permissions}}));
+            let patched = scope.api::<AccessRequest>().patch(self.name, &PatchParams::default(), &patch).await;
+            patched.map_err(|error| scope.error::<AccessRequest>(self.name, &error))?;
+        }
+        Ok(())
+    }
+}
+
+impl Granted {
+    pub fn role(&self) -> &'static str {
+        roles::name_of(&self.access.spec.permissions, &self.grant.spec.prefix)
+    }
+
+    /// Describes the access, such as `role edit in namespace shop-default, TTL 8h`.
+    pub fn describe(&self) -> String {
+        let namespace = self.namespace().map(|name| format!(" in namespace {name}")).unwrap_or_default();
+        let ttl = self.access.spec.ttl.as_ref().map(|ttl| format!(", TTL {ttl}")).unwrap_or_default();
+        format!("role {}{namespace}{ttl}", self.role())
+    }
+
+    /// Returns the namespace in the target cluster, unless the access is only cluster-wide.
+    pub fn namespace(&self) -> Option<String> {
+        self.access.spec.permissions.iter().find_map(|permission| permission.namespace.clone())
+    }
+
+    pub fn kubeconfig(&self, scope: &Scope, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
+        let name = scope.context_name(&self.access.name_any());
+        Ok(Kubeconfig { namespace: self.namespace(), ..access::cluster_kubeconfig(name, &self.secret, user)? })
+    }
+}
+
+/// Replaces access that may be in use, but only if the API server would accept the replacement.
+async fn replace(scope: &Scope, existing: &AccessRequest, desired: &AccessRequest) -> anyhow::Result<()> {
+    let dry_run = PostParams { dry_run: true, ..post_params() };
+    // The server reports that the name is taken only after authorization and admission.
+    if let Err(error) = scope.api::<AccessRequest>().create(&dry_run, desired).await
+        && !is_conflict(&error)
+    {
+        return Err(scope.error::<AccessRequest>(&desired.name_any(), &error).context("the access was not changed"));
+    }
+    scope.delete(existing).await?;
+    scope.ensure(desired).await.map(drop).context("the earlier access has ended; request it again with a role")
+}
+
+pub(crate) fn is_owned_by(access: &AccessRequest, request: &ClusterRequest) -> bool {
+    access.owner_references().iter().any(|owner| Some(&owner.uid) == request.metadata.uid.as_ref())
+}
+
+pub fn refers_to(access: &AccessRequest, request: &ClusterRequest) -> bool {
+    access.spec.request_ref.as_ref().is_some_and(|target| {
+        target.name == request.name_any() && (target.namespace.is_none() || target.namespace == request.namespace())
+    })
+}
+
+/// Returns whether a Purpose limits permissions. Even a ceiling that allows all resources rarely lists URLs.
+async fn has_ceiling(scope: &Scope, grant: &ClusterRequestGrant) -> bool {
+    let api = Api::<Purpose>::all(scope.platform.client.clone());
+    let purposes = futures::future::join_all(grant.spec.resolved.purposes.iter().map(|name| api.get(name))).await;
+    purposes.iter().flatten().any(|purpose| purpose.spec.permission_ceiling.is_some())
+}
+
+fn go_duration(duration: Duration) -> String {
+    match duration.as_secs() {
+        secs if secs.is_multiple_of(3600) => format!("{}h", secs / 3600),
+        secs if secs.is_multiple_of(60) => format!("{}m", secs / 60),
+        secs => format!("{secs}s"),
+    }
+}
+
+/// Parses the lifetime of an access.
+pub fn parse_ttl(text: &str) -> Result<Duration, String> {
+    let ttl = duration::parse(text)?;
+    let allowed = Duration::from_secs(1)..=Duration::from_secs(3650 * 24 * 3600);
+    allowed.contains(&ttl).then_some(ttl).ok_or_else(|| "must be between 1s and 3650d".to_owned())
+}

@@ -1,0 +1,136 @@
+//! API calls in one namespace of the platform, with errors that name the object.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
+use allotment_controllers::framework::is_conflict;
+use allotment_system::progress::Progress;
+use anyhow::{Context as _, anyhow, bail};
+use kube::api::{DeleteParams, PostParams, Preconditions};
+use kube::core::NamespaceResourceScope;
+use kube::{Api, Resource, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::Instant;
+
+use crate::connection::{CONTEXT_PREFIX, PlatformClient};
+use crate::errors;
+
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A namespaced API type.
+pub trait Object:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+{
+}
+
+impl<K> Object for K where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+{
+}
+
+/// The platform, namespace and deadline of one command.
+#[derive(Clone)]
+pub struct Scope {
+    pub platform: PlatformClient,
+    pub namespace: String,
+    started: Instant,
+    timeout: Duration,
+}
+
+impl Scope {
+    pub fn new(platform: PlatformClient, namespace: Option<&str>, timeout: Duration) -> Self {
+        let namespace = namespace.unwrap_or(&platform.namespace).to_owned();
+        Scope { platform, namespace, started: Instant::now(), timeout }
+    }
+
+    pub(crate) fn with_namespace(&self, namespace: &str) -> Self {
+        Scope { namespace: namespace.to_owned(), ..self.clone() }
+    }
+
+    /// Returns the time until `--timeout` elapses.
+    pub fn remaining(&self) -> Duration {
+        self.timeout.saturating_sub(self.started.elapsed())
+    }
+
+    /// Returns the name of the kubeconfig context for an AccessRequest.
+    pub fn context_name(&self, name: &str) -> String {
+        format!("{CONTEXT_PREFIX}{}/{name}", self.namespace)
+    }
+
+    /// Returns the arguments that select a cluster in a suggested command.
+    pub fn arguments(&self, name: &str) -> String {
+        if self.namespace == self.platform.namespace {
+            name.to_owned()
+        } else {
+            format!("{name} -n {}", self.namespace)
+        }
+    }
+
+    pub fn api<K: Object>(&self) -> Api<K> {
+        Api::namespaced(self.platform.client.clone(), &self.namespace)
+    }
+
+    pub fn error<K: Object>(&self, name: &str, error: &kube::Error) -> anyhow::Error {
+        anyhow!("{} {}/{name}: {}", K::kind(&()), self.namespace, errors::explain(error))
+    }
+
+    pub async fn get<K: Object>(&self, name: &str) -> anyhow::Result<Option<K>> {
+        self.api().get_opt(name).await.map_err(|error| self.error::<K>(name, &error))
+    }
+
+    /// Returns the Grant of a granted request.
+    pub async fn grant(&self, request: &ClusterRequest) -> anyhow::Result<ClusterRequestGrant> {
+        let name = request.name_any();
+        let hint = || format!("cluster {name} is not granted; run `allot explain request {}`", self.arguments(&name));
+        self.get(&name).await?.with_context(hint)
+    }
+
+    /// Creates the object, or returns the existing one with its name.
+    pub async fn ensure<K: Object>(&self, object: &K) -> anyhow::Result<K> {
+        let name = object.name_any();
+        let result = match self.api().create(&post_params(), object).await {
+            Err(error) if is_conflict(&error) => self.api().get(&name).await,
+            result => result,
+        };
+        result.map_err(|error| self.error::<K>(&name, &error))
+    }
+
+    /// Deletes this instance of the object and waits until it is gone.
+    pub async fn delete<K: Object>(&self, object: &K) -> anyhow::Result<()> {
+        self.start_deletion(object).await.map_err(|error| self.error::<K>(&object.name_any(), &error))?;
+        self.wait_for_deletion(object).await
+    }
+
+    pub(crate) async fn start_deletion<K: Object>(&self, object: &K) -> kube::Result<()> {
+        let params = DeleteParams::default().preconditions(Preconditions { uid: object.uid(), resource_version: None });
+        match self.api::<K>().delete(&object.name_any(), &params).await {
+            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    pub async fn wait_for_deletion<K: Object>(&self, object: &K) -> anyhow::Result<()> {
+        let (kind, namespace, name) = (K::kind(&()), &self.namespace, object.name_any());
+        let mut progress = Progress::start();
+        let mut interval = MIN_POLL_INTERVAL;
+        while self.get::<K>(&name).await?.is_some_and(|current| current.uid() == object.uid()) {
+            if self.remaining().is_zero() {
+                bail!("timed out: {kind} {namespace}/{name} is still being deleted; run `allot tree` to see its users");
+            }
+            if interval == MAX_POLL_INTERVAL {
+                progress.set_status(&format!("waiting for {kind} {namespace}/{name} to be deleted"));
+            }
+            tokio::time::sleep(interval).await;
+            interval = MAX_POLL_INTERVAL.min(interval * 2);
+        }
+        progress.end();
+        Ok(())
+    }
+}
+
+pub fn post_params() -> PostParams {
+    PostParams { field_manager: Some("allot".to_owned()), ..PostParams::default() }
+}

@@ -1,0 +1,150 @@
+//! The watch cache. A watch starts when a view first reads its kind, and all views share it.
+
+mod reflector;
+pub(crate) mod store;
+
+use std::any::{Any, TypeId};
+use std::collections::HashMap;
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use allotment_core::write::ObjectKey;
+use kube::Resource;
+use kube::core::{ApiResource, NamespaceResourceScope};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::store::{Items, Store};
+use crate::problem::Problem;
+
+/// The time after which a watch that no view reads is stopped.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+
+/// A form in which objects are cached: a complete object, or a summary of a kind with many objects.
+pub(crate) trait Cached: Send + Sync + Sized + 'static {
+    type Object: Resource<DynamicType = ()> + DeserializeOwned + Send + 'static;
+
+    fn from_object(object: Self::Object) -> Self;
+}
+
+impl<K: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static> Cached for K {
+    type Object = K;
+
+    fn from_object(object: K) -> K {
+        object
+    }
+}
+
+/// A snapshot of the cached objects of one kind, sorted by namespace and name. It is cheap to take.
+pub(crate) struct Objects<T> {
+    parts: Vec<Arc<Items>>,
+    namespace: Option<String>,
+    /// Whether the user can read all requested objects, and not only those in some namespaces.
+    pub(crate) is_complete: bool,
+    form: PhantomData<T>,
+}
+
+impl<T: Cached> Objects<T> {
+    pub(crate) fn new(parts: Vec<Arc<Items>>, namespace: Option<&str>, is_complete: bool) -> Self {
+        Objects { parts, namespace: namespace.map(str::to_owned), is_complete, form: PhantomData }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.entries().map(|(_, object)| object)
+    }
+
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&ObjectKey, &T)> {
+        let all = self.parts.iter().flat_map(|part| &part.objects);
+        all.filter(|(key, _)| self.namespace.as_ref().is_none_or(|namespace| key.namespace == *namespace))
+            .filter_map(|(key, object)| Some((key, object.downcast_ref::<T>()?)))
+    }
+
+    /// Returns one object. `namespace` is empty for a cluster-scoped kind.
+    pub(crate) fn get(&self, namespace: &str, name: &str) -> Option<Arc<T>> {
+        let key = ObjectKey::new(namespace, name);
+        self.parts.iter().find_map(|part| part.objects.get(&key))?.clone().downcast().ok()
+    }
+}
+
+/// A cached object of any form.
+pub(crate) type Erased = Arc<dyn Any + Send + Sync>;
+
+/// A description of a [`Cached`] type, so that the watch code is not compiled for each kind.
+#[derive(Clone)]
+pub(crate) struct Kind {
+    form: TypeId,
+    pub(crate) resource: ApiResource,
+    pub(crate) is_namespaced: bool,
+    pub(crate) is_metadata_only: bool,
+    pub(crate) decode: fn(Value) -> Option<Erased>,
+}
+
+impl Kind {
+    pub(crate) fn of<T: Cached>() -> Self {
+        Kind {
+            form: TypeId::of::<T>(),
+            resource: ApiResource::erase::<T::Object>(&()),
+            is_namespaced: TypeId::of::<<T::Object as Resource>::Scope>() == TypeId::of::<NamespaceResourceScope>(),
+            is_metadata_only: T::Object::metadata_api(),
+            decode: |value| Some(Arc::new(T::from_object(serde_json::from_value(value).ok()?)) as Erased),
+        }
+    }
+}
+
+/// The running watches, by form and namespace.
+pub(crate) struct Cache {
+    client: kube::Client,
+    watches: Mutex<HashMap<(TypeId, Option<String>), Watch>>,
+    namespaces: Mutex<Vec<String>>,
+}
+
+struct Watch {
+    store: Arc<Store>,
+    last_read: Instant,
+    task: AbortOnDropHandle<()>,
+}
+
+impl Cache {
+    /// Creates an empty cache. It tries `namespaces` for kinds that the user cannot list in all namespaces.
+    pub(crate) fn new(client: kube::Client, namespaces: &[String]) -> Self {
+        let cache = Cache { client, watches: Mutex::default(), namespaces: Mutex::default() };
+        namespaces.iter().for_each(|namespace| cache.remember_namespace(namespace));
+        cache
+    }
+
+    /// Returns the store of a kind in one namespace or all, and starts its watch if necessary.
+    pub(crate) fn store(&self, kind: &Kind, namespace: Option<&str>) -> Result<Arc<Store>, Problem> {
+        if kind.resource.plural == "secrets" {
+            return Err(Problem::Failed("the console does not cache Secrets".to_owned()));
+        }
+        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let watch = watches.entry((kind.form, namespace.map(str::to_owned))).or_insert_with(|| {
+            let store = Arc::new(Store::default());
+            let task = reflector::spawn(self.client.clone(), kind.clone(), namespace, store.clone());
+            Watch { store, last_read: Instant::now(), task: AbortOnDropHandle::new(task) }
+        });
+        watch.last_read = Instant::now();
+        Ok(watch.store.clone())
+    }
+
+    /// Stops the watches that no view has read for a while, and frees their objects.
+    pub(crate) fn stop_idle_watches(&self) {
+        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        watches.retain(|_, watch| watch.last_read.elapsed() < IDLE_TIMEOUT && !watch.task.is_finished());
+    }
+
+    pub(crate) fn known_namespaces(&self) -> Vec<String> {
+        self.namespaces.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Adds a namespace in which the user has permissions. Kubernetes has no API that lists these.
+    pub(crate) fn remember_namespace(&self, namespace: &str) {
+        let mut namespaces = self.namespaces.lock().unwrap_or_else(PoisonError::into_inner);
+        if !namespaces.iter().any(|known| known == namespace) {
+            namespaces.push(namespace.to_owned());
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The inputs of one rendering of a view: its URL, the time, and the objects that the user can read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use allotment_client::connection::PlatformClient;
+use allotment_machinery::names::dns1123_label;
+use allotment_system::env;
+use futures::future::{join_all, select_all};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::jiff::Timestamp;
+use kube::Resource;
+use kube::core::PartialObjectMeta;
+
+use crate::cache::store::{Items, Store};
+use crate::cache::{Cache, Cached, Kind, Objects};
+use crate::certificates::Certificates;
+use crate::location::{Location, url};
+use crate::problem::Problem;
+use crate::shell::Shell;
+use crate::state::Console;
+
+/// Maximum number of namespaces to watch for a kind that the user cannot list in all namespaces.
+const MAX_NAMESPACES: usize = 32;
+
+/// The inputs of a view. It records what the view reads, so that the view runs again when that changes.
+pub(crate) struct Context {
+    /// The user's connection, for reads that must not be cached.
+    pub(crate) platform: PlatformClient,
+    pub(crate) location: Location,
+    pub(crate) now: Timestamp,
+    pub(crate) shell: Arc<Shell>,
+    pub(crate) certificates: Arc<Certificates>,
+    cache: Arc<Cache>,
+    reads: Mutex<Reads>,
+}
+
+/// What a view has read.
+#[derive(Default)]
+pub(crate) struct Reads {
+    /// Each store with the version that the view saw.
+    stores: Vec<(Arc<Store>, u64)>,
+    /// The namespaces that were read, for each kind that the user cannot list in all namespaces.
+    pub(crate) only_namespaces: BTreeMap<String, BTreeSet<String>>,
+    /// Why some objects may be out of date.
+    pub(crate) stale: Option<String>,
+    /// The objects that are left out because they cannot be decoded.
+    pub(crate) undecodable: BTreeSet<String>,
+}
+
+impl Context {
+    pub(crate) fn new(console: &Console, location: Location) -> Self {
+        Context {
+            platform: console.platform.clone(),
+            location,
+            now: env::now(),
+            shell: console.shell.clone(),
+            certificates: console.certificates.clone(),
+            cache: console.cache.clone(),
+            reads: Mutex::default(),
+        }
+    }
+
+    /// Returns a query parameter, or an empty string.
+    pub(crate) fn param(&self, name: &str) -> &str {
+        self.location.param(name)
+    }
+
+    /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.
+    pub(crate) async fn list<T: Cached>(&self) -> Result<Objects<T>, Problem> {
+        self.list_kind(Kind::of::<T>()).await.map(|(parts, is_complete)| Objects::new(parts, None, is_complete))
+    }
+
+    /// Returns the objects in all namespaces, or fails.
+    pub(crate) async fn list_all<T: Cached>(&self) -> Result<Objects<T>, Problem> {
+        Ok(Objects::new(vec![self.read(&Kind::of::<T>(), None).await?], None, true))
+    }
+
+    /// Returns the objects in one namespace.
+    pub(crate) async fn list_in<T: Cached>(&self, namespace: &str) -> Result<Objects<T>, Problem> {
+        let items = self.covering(&Kind::of::<T>(), namespace).await?;
+        Ok(Objects::new(vec![items], Some(namespace), true))
+    }
+
+    /// Returns one object, also if the user may get it but not list its kind. `namespace` is empty if it has none.
+    pub(crate) async fn get<T: Cached>(&self, namespace: &str, name: &str) -> Result<Arc<T>, Problem> {
+        let kind = Kind::of::<T>();
+        match self.covering(&kind, namespace).await {
+            Ok(items) => {
+                let objects = Objects::<T>::new(vec![items], None, true);
+                objects.get(namespace, name).ok_or_else(|| not_found(&kind.resource.kind, namespace, name))
+            }
+            Err(Problem::Forbidden(_)) => Ok(Arc::new(T::from_object(self.fetch(namespace, name).await?))),
+            Err(problem) => Err(problem),
+        }
+    }
+
+    /// Reads the complete object behind a cached summary. The view runs again when the object changes.
+    pub(crate) async fn get_complete<T: Cached>(&self, namespace: &str, name: &str) -> Result<T::Object, Problem> {
+        // If the kind cannot be listed, the periodic refresh shows the changes.
+        let _ = self.covering(&Kind::of::<T>(), namespace).await;
+        self.fetch(namespace, name).await
+    }
+
+    /// Reads one object from the API server, without caching it.
+    pub(crate) async fn fetch<K>(&self, namespace: &str, name: &str) -> Result<K, Problem>
+    where
+        K: Resource<DynamicType = ()> + serde::de::DeserializeOwned,
+    {
+        let missing = || not_found(&K::kind(&()), namespace, name);
+        if matches!(name, "" | "." | "..") || !(namespace.is_empty() || is_namespace(namespace)) {
+            return Err(missing());
+        }
+        let collection = K::url_path(&(), Some(namespace).filter(|namespace| !namespace.is_empty()));
+        let request = http::Request::get(collection + &url(&[name], &[])).body(Vec::new());
+        match self.platform.client.request(request.map_err(kube::Error::HttpError)?).await.map_err(Problem::from) {
+            Err(Problem::NotFound(_)) => Err(missing()),
+            result => result,
+        }
+    }
+
+    /// Returns the namespaces in which the user may have permissions, starting with the most likely ones.
+    pub(crate) async fn namespaces(&self) -> Vec<String> {
+        let mut names = self.cache.known_namespaces();
+        if let Ok(items) = self.read(&Kind::of::<PartialObjectMeta<Namespace>>(), None).await {
+            let listed = items.objects.keys().map(|key| &key.name);
+            let others: Vec<String> = listed.filter(|name| !names.contains(name)).cloned().collect();
+            names.extend(others);
+        }
+        names
+    }
+
+    /// Records that the view covers `namespace` for a kind that the user cannot list in all namespaces.
+    pub(crate) fn record_namespace(&self, kind: &str, namespace: String) {
+        self.reads().only_namespaces.entry(kind.to_owned()).or_default().insert(namespace);
+    }
+
+    /// Ends the rendering.
+    pub(crate) fn into_reads(self) -> Reads {
+        self.reads.into_inner().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn list_kind(&self, kind: Kind) -> Result<(Vec<Arc<Items>>, bool), Problem> {
+        let mut forbidden = match self.read(&kind, None).await {
+            Err(problem @ Problem::Forbidden(_)) if kind.is_namespaced => problem,
+            result => return result.map(|items| (vec![items], true)),
+        };
+        let namespaces: BTreeSet<String> = self.namespaces().await.into_iter().take(MAX_NAMESPACES).collect();
+        let results = join_all(namespaces.iter().map(|namespace| self.read(&kind, Some(namespace.as_str())))).await;
+        let mut parts = Vec::new();
+        for (namespace, result) in namespaces.into_iter().zip(results) {
+            match result {
+                Ok(items) => {
+                    parts.push(items);
+                    self.record_namespace(&kind.resource.kind, namespace);
+                }
+                // This message names the smallest permission that would help.
+                Err(problem @ Problem::Forbidden(_)) if namespace == self.platform.namespace => forbidden = problem,
+                Err(Problem::Forbidden(_)) => {}
+                Err(problem) => return Err(problem),
+            }
+        }
+        if parts.is_empty() { Err(forbidden) } else { Ok((parts, false)) }
+    }
+
+    /// Returns the cached objects of all namespaces if possible, and otherwise those of `namespace`.
+    async fn covering(&self, kind: &Kind, namespace: &str) -> Result<Arc<Items>, Problem> {
+        match self.read(kind, None).await {
+            Err(Problem::Forbidden(_)) if kind.is_namespaced && is_namespace(namespace) => {
+                let items = self.read(kind, Some(namespace)).await?;
+                self.cache.remember_namespace(namespace);
+                Ok(items)
+            }
+            result => result,
+        }
+    }
+
+    async fn read(&self, kind: &Kind, namespace: Option<&str>) -> Result<Arc<Items>, Problem> {
+        let store = self.cache.store(kind, namespace)?;
+        let (version, result) = store.read().await;
+        let mut reads = self.reads();
+        reads.stores.push((store, version));
+        let items = result?;
+        reads.stale = reads.stale.take().or_else(|| items.stale.clone());
+        reads.undecodable.extend(items.undecodable.iter().map(|key| format!("{} {key}", kind.resource.kind)));
+        Ok(items)
+    }
+
+    fn reads(&self) -> MutexGuard<'_, Reads> {
+        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Reads {
+    /// Waits until something that the view has read changes.
+    pub(crate) async fn changed(&self) {
+        if self.stores.is_empty() {
+            return std::future::pending().await;
+        }
+        select_all(self.stores.iter().map(|(store, version)| Box::pin(store.changed_since(*version)))).await;
+    }
+}
+
+pub(crate) fn is_namespace(name: &str) -> bool {
+    dns1123_label(name).is_empty()
+}
+
+fn not_found(kind: &str, namespace: &str, name: &str) -> Problem {
+    let separator = if namespace.is_empty() { "" } else { "/" };
+    Problem::NotFound(format!("{kind} {namespace}{separator}{name} does not exist. It may have been deleted."))
+}
+
+impl Console {
+    pub(crate) fn context(&self, location: Location) -> Context {
+        Context::new(self, location)
+    }
+}

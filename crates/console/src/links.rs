@@ -1,0 +1,38 @@
+//! Links to the pages of objects.
+
+use maud::{Markup, html};
+
+use crate::location::url;
+
+pub(crate) fn request(namespace: &str, name: &str) -> Markup {
+    object(&["requests"], namespace, name)
+}
+
+pub(crate) fn cluster(namespace: &str, name: &str) -> Markup {
+    object(&["clusters"], namespace, name)
+}
+
+pub(crate) fn control_plane(namespace: &str, name: &str) -> Markup {
+    object(&["control-planes"], namespace, name)
+}
+
+pub(crate) fn shoot(namespace: &str, name: &str) -> Markup {
+    object(&["placement", "shoots"], namespace, name)
+}
+
+/// Links to a PrivateCloudProfile, or to a CloudProfile if `namespace` is empty.
+pub(crate) fn profile(namespace: &str, name: &str) -> Markup {
+    object(&["profiles"], namespace, name)
+}
+
+/// Links to `/SECTION/NAMESPACE/NAME`. The namespace of a cluster-scoped object is empty.
+pub(crate) fn object(section: &[&str], namespace: &str, name: &str) -> Markup {
+    let segments: Vec<&str> =
+        section.iter().copied().chain([namespace, name]).filter(|part| !part.is_empty()).collect();
+    html! {
+        a.object href=(url(&segments, &[])) {
+            @if !namespace.is_empty() { span.muted { (namespace) "/" } wbr; }
+            (name)
+        }
+    }
+}

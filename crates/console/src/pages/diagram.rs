@@ -1,0 +1,206 @@
+//! Draws groups, projects and Seeds as three columns of boxes.
+//!
+//! Seeds that the same projects reach share a box, so the size of the picture depends only on the bindings.
+
+use std::collections::BTreeMap;
+
+use allotment_core::placement::views::SeedSummary;
+use allotment_machinery::printable::counted;
+use maud::{Markup, html};
+
+use super::placement::Row;
+use crate::ui::Tone;
+
+/// Maximum number of boxes of projects.
+pub(super) const MAX_ROWS: usize = 8;
+/// Maximum number of names in a box.
+const MAX_LINES: usize = 5;
+// Lengths in SVG units. Text is cut to fit, which assumes a monospace font.
+const WIDTH: usize = 1040;
+const CHAR_WIDTH: usize = 8;
+const LINE_HEIGHT: usize = 20;
+const PADDING: usize = 12;
+const GAP: usize = 14;
+const TOP: usize = 28;
+const GROUPS: Column = Column { x: 1, width: 230 };
+const PROJECTS: Column = Column { x: 281, width: 250 };
+const SEEDS: Column = Column { x: 679, width: 360 };
+
+#[derive(Clone, Copy)]
+struct Column {
+    x: usize,
+    width: usize,
+}
+
+struct Node {
+    column: Column,
+    y: usize,
+    height: usize,
+    tone: Tone,
+    title: String,
+    /// A name at the start of each line, and a remark at its end.
+    lines: Vec<(String, String)>,
+}
+
+/// Renders the picture. Rows of the same group must be adjacent.
+pub(super) fn render(rows: &[Row<'_>], seeds: &[SeedSummary]) -> Markup {
+    let mut projects: Vec<Node> = Vec::new();
+    for row in rows {
+        projects.push(Node { y: next_y(&projects), ..Node::of_projects(row) });
+    }
+    let (groups, seeds) = (group_nodes(rows, &projects), seed_nodes(rows, &projects, seeds));
+    let height = projects.iter().chain(seeds.iter().map(|(node, _)| node)).map(Node::bottom).max().unwrap_or(TOP) + 1;
+    let headings = [(GROUPS, "Groups"), (PROJECTS, "Projects"), (SEEDS, "Seeds")];
+    let (headings, left) = if groups.is_empty() { (&headings[1..], PROJECTS.x - 1) } else { (&headings[..], 0) };
+    html! {
+        div.diagram.scroll tabindex="0" role="group" aria-label="Placement map" {
+            svg role="img" viewBox={ (left) " 0 " (WIDTH - left) " " (height) } width=(WIDTH - left)
+                aria-label="The Seeds that each group and project can reach. The table below has the same content." {
+                @for (column, heading) in headings { text.heading x=(column.x) y="14" { (heading) } }
+                @for (group, members) in &groups {
+                    @for member in members { (edge(group, member.center(), member, group.tone)) }
+                }
+                @for (seed, users) in &seeds {
+                    @for user in users {
+                        (edge(user, user.center(), seed, if seed.tone == Tone::Neutral { user.tone } else { seed.tone }))
+                    }
+                }
+                @for (node, _) in groups.iter().chain(&seeds) { (node.draw()) }
+                @for node in &projects { (node.draw()) }
+            }
+        }
+    }
+}
+
+/// Returns a box for each group, which spans the boxes of its projects.
+fn group_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node]) -> Vec<(Node, Vec<&'a Node>)> {
+    let mut groups: Vec<(Node, Vec<&Node>)> = Vec::new();
+    for (row, project) in rows.iter().zip(projects) {
+        let Some(name) = row.group else { continue };
+        if let Some((group, members)) = groups.last_mut().filter(|(group, _)| group.title == name) {
+            group.height = project.bottom() - group.y;
+            members.push(project);
+            continue;
+        }
+        let bindings = bindings(row, "ProjectGroup");
+        let tone = if bindings.is_some() { Tone::Info } else { Tone::Neutral };
+        let lines = vec![(bindings.unwrap_or_else(|| "no SeedBinding".to_owned()), String::new())];
+        let node = Node::new(GROUPS, tone, name.to_owned(), lines);
+        groups.push((Node { y: project.y, height: project.height, ..node }, vec![project]));
+    }
+    groups
+}
+
+/// Returns the boxes of Seeds, each with the boxes of the projects that reach it.
+fn seed_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node], seeds: &[SeedSummary]) -> Vec<(Node, Vec<&'a Node>)> {
+    let mut classes = BTreeMap::<(Vec<usize>, Option<&str>), Vec<&SeedSummary>>::new();
+    for seed in seeds {
+        let users: Vec<usize> =
+            (0..rows.len()).filter(|index| rows[*index].reach.seeds.binary_search(&seed.name).is_ok()).collect();
+        let holder = seed.reserved_by.as_deref().filter(|_| !users.is_empty());
+        classes.entry((users, holder)).or_default().push(seed);
+    }
+    // Placing each box at the mean height of its neighbors avoids most crossings.
+    let mean =
+        |users: &[usize]| users.iter().map(|user| projects[*user].center()).sum::<usize>().checked_div(users.len());
+    let mut classes = Vec::from_iter(classes);
+    classes.sort_by_key(|((users, _), _)| mean(users).unwrap_or(usize::MAX));
+    let (mut nodes, mut free) = (Vec::new(), TOP);
+    for ((users, holder), members) in classes {
+        let (title, tone) = match holder {
+            Some(holder) => (format!("Reserved by {holder}"), Tone::Warning),
+            None if users.is_empty() => ("Out of reach".to_owned(), Tone::Neutral),
+            None => ("Shared".to_owned(), Tone::Neutral),
+        };
+        let line = |seed: &&SeedSummary| {
+            let state = if seed.available { seed.load() } else { "unavailable".to_owned() };
+            (seed.name.clone(), format!("{} · {state}", seed.region))
+        };
+        let mut node = Node::new(SEEDS, tone, title, truncated(members.iter().map(line).collect()));
+        node.y = mean(&users).unwrap_or(0).saturating_sub(node.height / 2).max(free);
+        free = node.bottom() + GAP;
+        nodes.push((node, users.iter().map(|user| &projects[*user]).collect()));
+    }
+    nodes
+}
+
+impl Node {
+    fn new(column: Column, tone: Tone, title: String, lines: Vec<(String, String)>) -> Self {
+        Node { column, y: TOP, height: (lines.len() + 1) * LINE_HEIGHT + 2 * PADDING, tone, title, lines }
+    }
+
+    fn of_projects(row: &Row<'_>) -> Self {
+        let plain = |text: &str| (text.to_owned(), String::new());
+        let (title, mut lines) = match row.projects[..] {
+            [] => ("Outside any project".to_owned(), Vec::new()),
+            [only] => (only.to_owned(), Vec::new()),
+            _ => (counted(row.projects.len(), "project"), truncated(row.projects.iter().copied().map(plain).collect())),
+        };
+        lines.extend(bindings(row, "Project").as_deref().map(plain));
+        let tone = match (row.reach.seeds.is_empty(), row.reach.sources.is_empty()) {
+            (true, _) => Tone::Bad,
+            (false, true) => Tone::Neutral,
+            (false, false) => Tone::Info,
+        };
+        lines.push(plain(&format!("{} in reach", counted(row.reach.seeds.len(), "Seed"))));
+        Node::new(PROJECTS, tone, title, lines)
+    }
+
+    fn bottom(&self) -> usize {
+        self.y + self.height
+    }
+
+    fn center(&self) -> usize {
+        self.y + self.height / 2
+    }
+
+    fn draw(&self) -> Markup {
+        let Column { x, width } = self.column;
+        let (start, end, room) = (x + PADDING, x + width - PADDING, (width - 2 * PADDING) / CHAR_WIDTH);
+        let baseline = |line: usize| self.y + PADDING + line * LINE_HEIGHT + LINE_HEIGHT * 3 / 4;
+        html! {
+            g class=(self.tone.class()) {
+                rect x=(x) y=(self.y) width=(width) height=(self.height) rx="8" {}
+                text.title x=(start) y=(baseline(0)) { (cut(&self.title, room)) }
+                @for (index, (name, remark)) in self.lines.iter().enumerate() {
+                    @let remark = cut(remark, room * 2 / 3);
+                    text x=(start) y=(baseline(index + 1)) { (cut(name, room - remark.chars().count())) }
+                    @if !remark.is_empty() { text.remark x=(end) y=(baseline(index + 1)) { (remark) } }
+                }
+            }
+        }
+    }
+}
+
+/// Draws a curve from the right side of one box, at the height `start`, to the middle of the left side of another.
+fn edge(from: &Node, start: usize, to: &Node, tone: Tone) -> Markup {
+    let (left, right, end) = (from.column.x + from.column.width, to.column.x, to.center());
+    let middle = left.midpoint(right);
+    html! { path class=(tone.class()) d=(format!("M{left},{start} C{middle},{start} {middle},{end} {right},{end}")) {} }
+}
+
+fn next_y(column: &[Node]) -> usize {
+    column.last().map_or(TOP, |node| node.bottom() + GAP)
+}
+
+/// Describes the bindings of the row's `Project` or `ProjectGroup`.
+fn bindings(row: &Row<'_>, kind: &str) -> Option<String> {
+    let source = row.reach.sources.iter().find(|source| source.kind == kind)?;
+    Some(format!("bound by {}", source.bindings.join(" or ")))
+}
+
+fn truncated(mut lines: Vec<(String, String)>) -> Vec<(String, String)> {
+    if lines.len() > MAX_LINES {
+        let omitted = lines.split_off(MAX_LINES - 1).len();
+        lines.push((format!("and {omitted} more"), String::new()));
+    }
+    lines
+}
+
+/// Shortens a text to `limit` characters.
+fn cut(text: &str, limit: usize) -> String {
+    match text.chars().count() > limit {
+        true => text.chars().take(limit.saturating_sub(1)).chain(['…']).collect(),
+        false => text.to_owned(),
+    }
+}

@@ -1,0 +1,213 @@
+//! The cached forms of the kinds that have many objects. They wrap the models of `allot top`.
+
+use allotment_api::catalog::CloudProfile;
+use allotment_api::names;
+use allotment_api::reasons::{ConditionType, Verdict};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, DeletionPolicy, ObjectRef, Purpose};
+use allotment_client::roles;
+use allotment_core::catalog::IndexedCloudProfile;
+use allotment_core::conditions;
+use allotment_core::write::ObjectKey;
+use allotment_machinery::duration::Duration;
+use allotment_views::overview::{self, ClusterCounts, ClusterSummary, NamespaceLabels, PurposeSummary, RequestSummary};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt as _;
+use kube::core::PartialObjectMeta;
+use maud::{Markup, html};
+
+use crate::cache::{Cached, Objects};
+use crate::context::Context;
+use crate::links;
+use crate::problem::Problem;
+use crate::ui::{self, Tone};
+
+pub(super) struct ClusterRow {
+    pub(super) summary: ClusterSummary,
+    /// Why the Cluster is not ready.
+    pub(super) message: String,
+    /// When the platform deletes the Cluster, if it stays idle.
+    pub(super) deleted_at: Option<Timestamp>,
+}
+
+impl Cached for ClusterRow {
+    type Object = Cluster;
+
+    fn from_object(cluster: Cluster) -> Self {
+        let summary = ClusterSummary::new(&cluster);
+        let all = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+        let mut causes = [ConditionType::ClusterHealthy, ConditionType::Ready].into_iter();
+        let cause = causes.find_map(|kind| conditions::find(all, kind).filter(|found| found.status != "True"));
+        let idle_since = summary.idle_since.filter(|_| cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle));
+        ClusterRow {
+            message: cause.map(|condition| condition.message.clone()).unwrap_or_default(),
+            deleted_at: after(idle_since, cluster.spec.idle_grace.as_deref()),
+            summary,
+        }
+    }
+}
+
+impl ClusterRow {
+    pub(super) fn needs_attention(&self) -> bool {
+        tone(self.summary.health) == Tone::Bad
+    }
+}
+
+pub(super) struct RequestRow {
+    /// The state that `allot get clusters` shows.
+    pub(super) state: String,
+    pub(super) purposes: Vec<String>,
+    pub(super) cluster: Option<ObjectKey>,
+    pub(super) created: Option<Timestamp>,
+    /// The reason, unless the request is granted.
+    pub(super) not_granted: Option<Box<RequestSummary>>,
+}
+
+impl Cached for RequestRow {
+    type Object = ClusterRequest;
+
+    fn from_object(request: ClusterRequest) -> Self {
+        let cluster = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+        RequestRow {
+            state: overview::request_state(&request).to_owned(),
+            purposes: request.spec.purposes.clone(),
+            cluster: cluster.map(|cluster| resolve(cluster, request.namespace())),
+            created: request.creation_timestamp().map(|time| time.0),
+            not_granted: RequestSummary::new(request).map(Box::new),
+        }
+    }
+}
+
+impl RequestRow {
+    /// Returns `Granted`, `Pending` or `Denied`.
+    pub(super) fn verdict(&self) -> &'static str {
+        self.not_granted.as_ref().map_or(Verdict::Granted.as_str(), |summary| summary.status)
+    }
+
+    pub(super) fn reason(&self) -> &str {
+        self.not_granted.as_ref().map_or("", |summary| &summary.reason)
+    }
+}
+
+pub(super) struct AccessRow {
+    pub(super) uid: String,
+    pub(super) request: Option<ObjectKey>,
+    /// The Cluster that the access names, or in which it is live.
+    pub(super) cluster: Option<ObjectKey>,
+    /// The UID of the Cluster in which the access is live.
+    pub(super) live_in: Option<String>,
+    pub(super) requested_by: String,
+    /// The name of a default role, or `custom`.
+    pub(super) role: &'static str,
+    /// The namespace of each permission, or `None` for a cluster-wide one.
+    pub(super) namespaces: Vec<Option<String>>,
+    pub(super) state: &'static str,
+    /// The reason and message, unless the access is granted.
+    pub(super) cause: String,
+    pub(super) ttl: Option<String>,
+    /// When `spec.ttl` elapses.
+    pub(super) ends: Option<Timestamp>,
+    /// When the current token expires.
+    pub(super) not_after: Option<Timestamp>,
+}
+
+impl Cached for AccessRow {
+    type Object = AccessRequest;
+
+    fn from_object(access: AccessRequest) -> Self {
+        let annotation = |name: &str| access.annotations().get(name);
+        let target = |target: &ObjectRef| resolve(target, access.namespace());
+        let (spec, status) = (&access.spec, access.status.clone().unwrap_or_default());
+        let namespaces: Vec<_> = spec.permissions.iter().map(|permission| permission.namespace.clone()).collect();
+        // On a shared Cluster, a default role applies in the namespace `PREFIX-default`.
+        let prefix = namespaces.iter().flatten().find_map(|namespace| namespace.strip_suffix("default"));
+        let has_cause = status.status.is_some_and(|verdict| verdict != Verdict::Granted);
+        let live_in_name = annotation(names::LIVE_IN_NAME).and_then(|key| ObjectKey::parse(key));
+        AccessRow {
+            uid: access.uid().unwrap_or_default(),
+            request: spec.request_ref.as_ref().map(target),
+            cluster: live_in_name.or_else(|| spec.cluster_ref.as_ref().map(target)),
+            live_in: annotation(names::LIVE_IN).cloned(),
+            requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()).unwrap_or_default(),
+            role: roles::name_of(&spec.permissions, prefix.unwrap_or_default()),
+            namespaces,
+            state: match access.metadata.deletion_timestamp {
+                Some(_) => "Revoking",
+                None => status.status.unwrap_or(Verdict::Pending).as_str(),
+            },
+            cause: if has_cause { format!("{}: {}", status.reason, status.message) } else { String::new() },
+            ttl: spec.ttl.clone(),
+            ends: after(annotation(names::GRANTED_AT).and_then(|time| time.parse().ok()), spec.ttl.as_deref()),
+            not_after: status.access.and_then(|access| access.not_after).map(|time| time.0),
+        }
+    }
+}
+
+impl AccessRow {
+    pub(super) fn is_granted(&self) -> bool {
+        self.state == Verdict::Granted.as_str()
+    }
+}
+
+pub(super) struct ProfileRow(pub(super) IndexedCloudProfile);
+
+impl Cached for ProfileRow {
+    type Object = CloudProfile;
+
+    fn from_object(profile: CloudProfile) -> Self {
+        ProfileRow(IndexedCloudProfile::new(profile))
+    }
+}
+
+fn resolve(reference: &ObjectRef, default_namespace: Option<String>) -> ObjectKey {
+    ObjectKey::new(reference.namespace.clone().or(default_namespace).unwrap_or_default(), &reference.name)
+}
+
+/// Adds a duration in Go's syntax to a time.
+fn after(start: Option<Timestamp>, duration: Option<&str>) -> Option<Timestamp> {
+    let duration: Duration = duration?.parse().ok()?;
+    Some(start?.saturating_add(SignedDuration::from_nanos(duration.as_nanos())).unwrap_or(Timestamp::MAX))
+}
+
+/// Summarizes the Purposes. Counts their Clusters if `clusters` has all of them, and otherwise uses their status.
+pub(super) async fn purposes(
+    cx: &Context,
+    clusters: Option<&Objects<ClusterRow>>,
+) -> Result<Vec<PurposeSummary>, Problem> {
+    let purposes: Vec<Purpose> = cx.list::<Purpose>().await?.iter().cloned().collect();
+    let counts = async {
+        let clusters = clusters.filter(|clusters| clusters.is_complete)?;
+        let counted = ClusterCounts::new(clusters.iter().map(|cluster| &cluster.summary));
+        let mut labels = NamespaceLabels::new();
+        if counted.needs_labels(&purposes) {
+            let namespaces = cx.list::<PartialObjectMeta<Namespace>>().await.ok()?;
+            labels.extend(namespaces.iter().map(|namespace| (namespace.name_any(), namespace.labels().clone())));
+        }
+        Some(counted.by_purpose(&purposes, &labels))
+    };
+    let counts = counts.await;
+    Ok(purposes.iter().map(|purpose| PurposeSummary::new(purpose, counts.as_ref())).collect())
+}
+
+/// Renders the state of a request, a Cluster or an access.
+pub(super) fn state(state: &str) -> Markup {
+    ui::badge(tone(state), state)
+}
+
+pub(super) fn tone(state: &str) -> Tone {
+    match state {
+        "Ready" | "Granted" => Tone::Good,
+        "Pending" => Tone::Warning,
+        "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" => Tone::Bad,
+        "Creating" | "WaitingForRelease" => Tone::Info,
+        _ => Tone::Neutral,
+    }
+}
+
+/// Links to a Cluster if the user can read it. A tenant usually cannot read a shared one.
+pub(super) fn cluster_link(clusters: Option<&Objects<ClusterRow>>, key: &ObjectKey) -> Markup {
+    match clusters.and_then(|clusters| clusters.get(&key.namespace, &key.name)) {
+        Some(_) => links::cluster(&key.namespace, &key.name),
+        None => html! { (key.to_string()) },
+    }
+}

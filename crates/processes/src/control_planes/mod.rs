@@ -1,0 +1,40 @@
+//! The process runtime: runs a control plane's rendered pod templates as supervised local processes.
+//!
+//! `launch` translates a template, a `supervisor` keeps each member running, and `etcd` decides which etcd
+//! members exist. `directory` describes what is stored on disk.
+//!
+//! # Guarantees
+//! - The processes outlive the server, which adopts them when it starts again. [`stop_all`] stops them.
+//! - Etcd never starts with empty storage for an initialized control plane.
+//! - A control plane never switches between the upstream `programs` and their built-in substitutes.
+//! - A member's data is deleted only after etcd has removed the member, or with the control plane.
+
+mod cgroup;
+mod child;
+mod directory;
+mod etcd;
+pub mod handover;
+mod launch;
+mod log;
+mod members;
+mod ports;
+mod probe;
+mod programs;
+mod restore;
+mod runtime;
+pub mod substitute;
+pub mod substitute_flags;
+mod supervisor;
+mod unsupported;
+mod volumes;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use ports::Ports;
+pub use restore::Restore;
+pub use runtime::{ProcessRuntime, stop_all};
+
+/// Locks a mutex whose content is valid after every single assignment, and therefore also after a panic.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

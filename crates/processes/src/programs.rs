@@ -1,0 +1,162 @@
+//! Runs local programs, such as `kind`, for built-in providers.
+//!
+//! # Guarantees
+//! Each program gets its own process group, which is killed on timeout or cancellation. It runs in an empty private
+//! directory that is removed afterwards.
+
+use std::io;
+use std::process::Stdio;
+use std::time::Duration;
+
+use allotment_controllers::providers::kind::{MAX_OUTPUT_BYTES, ProgramError, ProgramOutput, Programs};
+use allotment_system::files::private_temp_dir;
+use async_trait::async_trait;
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+/// The [`Programs`] of a replica on etcd. The next leader could not find what they create on this machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RefusedPrograms;
+
+#[async_trait]
+impl Programs for RefusedPrograms {
+    async fn run(&self, program: &str, _: &[String], _: &str, _: Duration) -> Result<ProgramOutput, ProgramError> {
+        let why = "it is disabled with --etcd-servers, because its clusters exist on only one machine".to_owned();
+        Err(ProgramError::NotRun { program: program.to_owned(), why })
+    }
+}
+
+/// A [`Programs`] implementation that starts real processes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MachinePrograms;
+
+#[async_trait]
+impl Programs for MachinePrograms {
+    async fn run(
+        &self,
+        program: &str,
+        arguments: &[String],
+        input: &str,
+        limit: Duration,
+    ) -> Result<ProgramOutput, ProgramError> {
+        let failed = |error: &io::Error| not_run(program, error);
+        let dir = private_temp_dir("allot-run-").map_err(|error| failed(&error))?;
+        let mut command = Command::new(program);
+        command.args(arguments).current_dir(dir.path()).process_group(0).kill_on_drop(true);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let child = match command.spawn() {
+            Ok(child) => child,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(ProgramError::NotFound { program: program.to_owned() });
+            }
+            Err(error) => return Err(failed(&error)),
+        };
+        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        match timeout(limit, run_to_completion(child, input)).await {
+            Ok(Ok(output)) => {
+                group.0 = None;
+                Ok(output)
+            }
+            Ok(Err(error)) => Err(failed(&error)),
+            Err(_) => Err(ProgramError::TooSlow { program: program.to_owned(), limit_secs: limit.as_secs() }),
+        }
+    }
+}
+
+fn not_run(program: &str, error: &io::Error) -> ProgramError {
+    ProgramError::NotRun { program: program.to_owned(), why: error.to_string() }
+}
+
+async fn run_to_completion(mut child: Child, input: &str) -> io::Result<ProgramOutput> {
+    let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let write_input = async {
+        if let Some(mut stdin) = stdin {
+            // The program may exit without reading its input.
+            let _ = stdin.write_all(input.as_bytes()).await;
+        }
+    };
+    let ((), stdout, stderr) = tokio::join!(write_input, read_capped(stdout), read_capped(stderr));
+    let status = child.wait().await?;
+    Ok(ProgramOutput { success: status.success(), stdout: stdout?, stderr: stderr? })
+}
+
+/// Reads a stream to its end, discarding everything beyond the output limit.
+async fn read_capped(stream: Option<impl AsyncRead + Unpin>) -> io::Result<String> {
+    let Some(mut stream) = stream else { return Ok(String::new()) };
+    let mut kept = Vec::new();
+    let mut chunk = [0; 8192];
+    loop {
+        let count = stream.read(&mut chunk).await?;
+        if count == 0 {
+            return Ok(String::from_utf8_lossy(&kept).into_owned());
+        }
+        let remaining = MAX_OUTPUT_BYTES.saturating_sub(kept.len());
+        kept.extend_from_slice(&chunk[..count.min(remaining)]);
+    }
+}
+
+/// A process group that is killed on drop.
+struct ProcessGroup(Option<Pid>);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(group) = self.0 {
+            // The group may have exited already.
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(20);
+
+    async fn sh(script: &str, input: &str, limit: Duration) -> Result<ProgramOutput, ProgramError> {
+        MachinePrograms.run("sh", &["-c".to_owned(), script.to_owned()], input, limit).await
+    }
+
+    #[tokio::test]
+    async fn passes_input_and_captures_output() {
+        let output = sh("cat; echo oh >&2; ls -A; exit 3", "text", TIMEOUT).await.expect("the process exits");
+        assert_eq!((output.success, output.stdout.as_str(), output.stderr.as_str()), (false, "text", "oh\n"));
+        assert!(
+            sh("true", &"x".repeat(1 << 20), TIMEOUT).await.expect("the process exits").success,
+            "unread input is not an error"
+        );
+    }
+
+    #[tokio::test]
+    async fn reports_missing_program() {
+        let error = MachinePrograms.run("no-such-program", &[], "", TIMEOUT).await.expect_err("the program is missing");
+        assert_eq!(error, ProgramError::NotFound { program: "no-such-program".to_owned() });
+    }
+
+    #[tokio::test]
+    async fn timeout_kills_the_process_group() {
+        let temp = tempfile::tempdir().unwrap();
+        let pid_file = temp.path().join("pid");
+        let script = format!("(sleep 600; true) & echo $! > {}; wait", pid_file.display());
+        let error = sh(&script, "", Duration::from_millis(500)).await.expect_err("a timeout");
+        assert!(matches!(error, ProgramError::TooSlow { .. }), "{error}");
+        let id = std::fs::read_to_string(&pid_file).expect("the PID file");
+        let start = tokio::time::Instant::now();
+        let has_exited = |id: &str| {
+            !std::fs::read_to_string(format!("/proc/{}/stat", id.trim())).is_ok_and(|stat| !stat.contains(") Z "))
+        };
+        while !has_exited(&id) {
+            assert!(start.elapsed() < TIMEOUT, "process {id} outlived the program that started it");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn truncates_large_output() {
+        let output = sh("head -c 3000000 /dev/zero", "", TIMEOUT).await.expect("the process exits");
+        assert!(output.success);
+        assert_eq!(output.stdout.len(), MAX_OUTPUT_BYTES);
+    }
+}

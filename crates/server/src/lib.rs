@@ -1,0 +1,26 @@
+//! Internal to Allotment: the servers behind `allot up`, `allot controllers` and `allot apiserver`.
+//!
+//! This crate connects `allotment-landscape` to stores, TLS listeners and local programs. It takes plain options. The
+//! compatibility promise does not cover it.
+
+pub mod bootstrap;
+mod certificates;
+pub mod control_planes;
+pub mod embedded;
+pub mod env;
+mod etcd;
+pub mod fatal;
+mod fleets;
+mod listen;
+mod metrics;
+pub mod outputs;
+pub mod rejections;
+pub mod replica;
+mod service;
+mod shared_identity;
+pub mod standalone;
+mod storage;
+pub mod store_errors;
+pub mod transfer;
+mod usage;
+mod webhooks;

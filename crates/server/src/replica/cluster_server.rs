@@ -1,0 +1,165 @@
+//! The store and the listener with which an `allot controllers` replica serves logical clusters.
+
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
+use allotment_apiserver::tls::{ServingCertificates, server_config};
+use allotment_controllers::framework::Tasks;
+use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
+use allotment_pki::RandomKeys;
+use allotment_system::data_dir::DataDir;
+use allotment_system::exit::{Code, Failure};
+use anyhow::Context as _;
+use tokio::net::TcpListener;
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::{Replica, check_reachable};
+use crate::certificates::{self, Issuer};
+use crate::env::system_env;
+use crate::metrics::Metrics;
+use crate::storage::{Claimed, Storage, local_address};
+use crate::{fatal, fleets, listen, service};
+
+/// Delay between attempts to acquire a data directory or address that the previous leader still holds.
+const CLAIM_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The server for logical clusters.
+pub(super) struct ClusterServer {
+    pub(super) clusters: LogicalClusters,
+    store: Storage,
+    /// The tasks for the listener and its connections.
+    tasks: Tasks,
+    /// The listener, until it starts accepting connections.
+    pending: Mutex<Option<PendingListener>>,
+}
+
+/// A bound listener that does not accept connections yet, and its certificates.
+struct PendingListener {
+    listener: TcpListener,
+    tls: Arc<rustls::ServerConfig>,
+    certificates: Arc<ServingCertificates>,
+    issuer: Issuer,
+    since: jiff::Timestamp,
+}
+
+impl Replica {
+    /// Starts the logical cluster server, without accepting connections yet.
+    pub(super) fn start_server(&self, claimed: Claimed) -> Result<ClusterServer, Failure> {
+        let Claimed { listener, storage: store, identity, url } = claimed;
+        let env = system_env();
+        let since = env.now();
+        let names = certificates::server_names(&url, local_address(&listener)?);
+        let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
+        let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
+        let config = LogicalClustersConfig {
+            store: store.store(),
+            seams: env,
+            keys: Arc::new(RandomKeys),
+            root_ca_pem: identity.authority.certificate().to_pem().into(),
+            created: identity.created()?,
+            url,
+            home: identity.authority.certificate().fingerprint(),
+            programs: store.programs(),
+        };
+        let clusters = LogicalClusters::serve(config, None, Vec::new());
+        clusters.set_tenant_limits(self.tenant_limits);
+        clusters.set_simulate_rollouts(self.simulate_rollouts);
+        clusters.server().set_webhook_allowed_addresses(self.webhook_allowed_addresses.clone());
+        clusters.server().set_audit_log(self.audit_log.clone());
+        self.metrics.set_server(clusters.server());
+        clusters.set_fleet_options(fleets::options());
+        clusters.set_serving_certificates(certificates.clone());
+        let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
+        fatal::monitor(&tasks, clusters.server(), &store);
+        let tls = server_config(certificates.clone())?;
+        let pending = Mutex::new(Some(PendingListener { listener, tls, certificates, issuer, since }));
+        Ok(ClusterServer { clusters, store, tasks, pending })
+    }
+
+    /// Acquires the data directory and address, retrying while the previous leader shuts down.
+    ///
+    /// Gives up eventually, because a leader that cannot work would block the other replicas.
+    pub(super) async fn claim(&self) -> Result<Claimed, Failure> {
+        let (mut logged, start, limit) = (false, Instant::now(), self.lease_duration * 2 + fatal::SHUTDOWN_TIMEOUT);
+        loop {
+            let dir = DataDir::inspect(&self.dir)?.with_keyring(self.keyring.clone());
+            dir.check_platform(Some(&self.platform))?;
+            match listen::claim(&dir, self.listen, listen::PortConflict::Fail).await {
+                Ok((listener, store)) => {
+                    dir.set_platform(&self.platform)?;
+                    let address = local_address(&listener)?;
+                    dir.set_address(address)?;
+                    if self.url.is_none() {
+                        check_reachable("the previous listen address", address, "--url")?;
+                    }
+                    return Claimed::embedded(&dir, (listener, store), dir.identity()?, self.url.clone());
+                }
+                Err(failure)
+                    if matches!(failure.code, Code::DataDirInUse | Code::AddressInUse) && start.elapsed() < limit =>
+                {
+                    if !std::mem::replace(&mut logged, true) {
+                        warn!(error = %format!("{:#}", failure.error), "waiting for another process to release the data directory or address");
+                    }
+                    tokio::time::sleep(CLAIM_RETRY_INTERVAL).await;
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+    }
+}
+
+impl ClusterServer {
+    pub(super) async fn expect_stored_clusters(&self) -> anyhow::Result<()> {
+        self.clusters.server().expect_stored_tenants().await.context("cannot list the stored clusters")
+    }
+
+    /// Starts accepting connections, unless the server already does.
+    pub(super) fn listen(&self, metrics: &Metrics) {
+        let pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some(PendingListener { listener, tls, certificates, issuer, since }) = pending else { return };
+        service::serve(&self.tasks, listener, tls, self.clusters.server());
+        // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.
+        let renewed = |_| std::future::ready(Ok(()));
+        metrics.set_serving(true);
+        self.tasks.spawn(certificates::renew(issuer, certificates, system_env(), since, renewed));
+    }
+}
+
+/// Stops serving logical clusters and unlocks the data directory.
+pub(super) async fn close(served: Option<ClusterServer>) {
+    let Some(ClusterServer { clusters, store, tasks, pending }) = served else { return };
+    drop(pending);
+    // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
+    tokio::join!(tasks.stop(), clusters.server().stop());
+    store.close().await;
+}
+
+/// Returns the CA fingerprint that identifies a data directory, or `None` if the directory is new or unreadable.
+pub(super) fn data_dir_id(dir: &DataDir) -> Option<String> {
+    let identity = dir.identity().ok()??;
+    Some(identity.authority.certificate().fingerprint())
+}
+
+pub(super) fn wrong_etcd_message(expected: &str) -> String {
+    format!(
+        "etcd does not hold this platform's clusters ({expected}, according to annotation {DATA_DIR_ID} on Lease \
+         {SYSTEM_NAMESPACE}/{LEASE}). Check --etcd-servers and --etcd-prefix, or move the clusters with \
+         `allot store migrate`"
+    )
+}
+
+pub(super) fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<&str>) -> String {
+    let path = dir.display();
+    let problem = match actual {
+        Some(actual) => format!("--data-dir {path} contains the clusters of another installation ({actual})"),
+        None => format!("--data-dir {path} contains no clusters"),
+    };
+    format!(
+        "{problem}. Use this platform's data directory ({expected}, according to annotation {DATA_DIR_ID} on Lease \
+         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation; the Clusters \
+         that it stored then stay unhealthy until you delete them"
+    )
+}

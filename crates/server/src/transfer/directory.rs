@@ -1,0 +1,225 @@
+//! A data directory as the source or target of a transfer.
+//!
+//! The marker is a file. Earlier releases do not know it, so a marked directory also lacks `store/`: an import writes
+//! to `incoming/`, and a migration moves its source to `migrated/`.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use allotment_store::{Embedded, OpenError, Options, Store as _};
+use allotment_system::data_dir::marker::{MARKER_FILE, Marker};
+use allotment_system::data_dir::{DataDir, unusable};
+use allotment_system::exit::Failure;
+use allotment_system::files::{create_private_dir, private_temp_dir, sync_dir};
+use allotment_system::paths;
+use anyhow::Context as _;
+use async_trait::async_trait;
+
+use super::{Content, Location, PlatformData, cannot_write, no_platform, taken};
+use crate::listen::DEFAULT_ADDRESS;
+use crate::shared_identity::SharedIdentity;
+use crate::store_errors::{offline_store_failure, store_failure};
+
+const INCOMING: &str = "incoming";
+const MIGRATED: &str = "migrated";
+
+/// A copy of a running store is rarely inconsistent, so repeated failures mean that the store is damaged.
+const MAX_COPY_ATTEMPTS: usize = 5;
+
+/// A data directory, which may not exist yet.
+pub struct DirectoryLocation {
+    dir: DataDir,
+    /// The store, while it is kept open to hold its lock.
+    source: Option<Embedded>,
+    /// The lock that excludes other imports.
+    import_lock: Option<File>,
+}
+
+impl DirectoryLocation {
+    pub fn new(dir: DataDir) -> Self {
+        DirectoryLocation { dir, source: None, import_lock: None }
+    }
+
+    fn identity(&self) -> Result<SharedIdentity, Failure> {
+        let (Some(identity), Some(address)) = (self.dir.identity()?, self.dir.address()?) else {
+            return Err(no_platform(self));
+        };
+        let url = self.dir.url()?.unwrap_or_else(|| format!("https://{address}"));
+        Ok(SharedIdentity { identity, url, listen: Some(address), platform: self.dir.platform()? })
+    }
+
+    fn lock_for_import(&mut self) -> Result<(), Failure> {
+        let root = self.dir.root();
+        create_private_dir(root).map_err(|error| unusable("create", root, &error))?;
+        let lock = File::open(root).map_err(|error| unusable("read", root, &error))?;
+        if lock.try_lock().is_err() || (self.dir.has_platform() && self.dir.marker()?.is_none()) {
+            return Err(taken(self));
+        }
+        self.import_lock = Some(lock);
+        Ok(())
+    }
+
+    /// Opens a copy of the store in `copy`. Like a crash, a running writer leaves at most a torn write at its end.
+    async fn open_copy(&self, copy: &Path) -> Result<Embedded, OpenError> {
+        let store = self.dir.store();
+        let copied = copy_store(&store, copy);
+        copied.map_err(|source| OpenError::Io { action: "copy", path: store.display().to_string(), source })?;
+        Embedded::open_with(copy, Options::default(), self.dir.keyring().cloned()).await
+    }
+}
+
+impl fmt::Display for DirectoryLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "data directory {}", paths::resolve(self.dir.root()).display())
+    }
+}
+
+#[async_trait(?Send)]
+impl Location for DirectoryLocation {
+    async fn content(&self) -> Result<Content, Failure> {
+        let unmarked = if self.dir.has_platform() { Content::Platform } else { Content::Empty };
+        Ok(self.dir.marker()?.map_or(unmarked, Content::Marked))
+    }
+
+    async fn read(&self) -> Result<PlatformData, Failure> {
+        let identity = self.identity()?;
+        let mut attempts = 1;
+        loop {
+            let copy = private_temp_dir("allot-backup-").context("cannot create a temporary directory")?;
+            match self.open_copy(copy.path()).await {
+                Ok(store) => {
+                    store.close().await;
+                    return Ok(PlatformData { objects: store.export().await?, identity });
+                }
+                Err(_) if attempts < MAX_COPY_ATTEMPTS => attempts += 1,
+                Err(error) => return Err(store_failure(error)),
+            }
+        }
+    }
+
+    async fn read_exclusively(&mut self) -> Result<PlatformData, Failure> {
+        let identity = self.identity()?;
+        if !self.dir.has_initialized_store() {
+            return Err(no_platform(self));
+        }
+        // A keyring would encrypt a plain store for good, even if the migration then fails.
+        let (path, keyring) = (self.dir.store(), self.dir.keyring().cloned());
+        let opened = match Embedded::open(&path, Options::default()).await {
+            Err(OpenError::Io { .. }) if keyring.is_some() => {
+                Embedded::open_with(&path, Options::default(), keyring).await
+            }
+            opened => opened,
+        };
+        let store = self.source.insert(opened.map_err(offline_store_failure)?);
+        Ok(PlatformData { objects: store.export().await?, identity })
+    }
+
+    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure> {
+        self.lock_for_import()?;
+        self.dir.set_marker(marker)?;
+        let incoming = self.dir.root().join(INCOMING);
+        for dir in [&incoming, &self.dir.store(), &self.dir.pki()] {
+            ignore_missing(fs::remove_dir_all(dir)).map_err(|error| unusable("remove", dir, &error))?;
+        }
+        let (keyring, revision) = (self.dir.keyring().cloned(), data.objects.import_revision());
+        let store = Embedded::open_above(&incoming, Options::default(), keyring, revision).await;
+        let store = store.map_err(store_failure)?;
+        let imported = data.objects.import_into(&store).await;
+        store.close().await;
+        imported.with_context(|| cannot_write(self))?;
+
+        let SharedIdentity { identity, url, listen, platform } = &data.identity;
+        self.dir.save_identity(identity)?;
+        let address = listen.unwrap_or_else(|| listen_address(url));
+        self.dir.set_address(address)?;
+        self.dir.set_url((*url != format!("https://{address}")).then_some(url))?;
+        // The directory may have belonged to a replica. Its next restart must use the embedded store.
+        if let Ok(mut flags) = self.dir.flags() {
+            flags.retain(|flag| !flag.starts_with("--etcd-"));
+            self.dir.set_flags(&flags)?;
+        }
+        if let Some(uid) = platform {
+            self.dir.set_platform(uid)?;
+        }
+        let synced = sync_dir(&self.dir.pki()).and_then(|()| sync_dir(self.dir.root()));
+        synced.map_err(|error| unusable("write", self.dir.root(), &error))
+    }
+
+    async fn activate(&mut self) -> Result<(), Failure> {
+        let root = self.dir.root();
+        let activate = || {
+            ignore_missing(fs::rename(root.join(INCOMING), self.dir.store()))?;
+            sync_dir(root)?;
+            fs::remove_file(root.join(MARKER_FILE))?;
+            sync_dir(root)
+        };
+        activate().map_err(|error| unusable("write", root, &error))
+    }
+
+    async fn retire(&mut self, marker: &Marker) -> Result<(), Failure> {
+        self.dir.set_marker(marker)?;
+        // A replica that reuses this directory gets the URL from etcd.
+        self.dir.set_url(None)?;
+        let (root, migrated) = (self.dir.root(), self.dir.root().join(MIGRATED));
+        let move_aside = || {
+            if self.dir.has_initialized_store() {
+                ignore_missing(fs::remove_dir_all(&migrated))?;
+                create_private_dir(&migrated)?;
+                fs::rename(self.dir.store(), migrated.join("store"))?;
+            }
+            ignore_missing(fs::rename(self.dir.pki(), migrated.join("pki")))?;
+            sync_dir(root)
+        };
+        move_aside().map_err(|error| unusable("write", root, &error))
+    }
+
+    async fn close(&mut self) {
+        if let Some(store) = self.source.take() {
+            store.close().await;
+        }
+        self.import_lock = None;
+    }
+}
+
+/// Derives a listen address from a URL. A host name yields loopback, so that a guess never exposes the server.
+fn listen_address(url: &str) -> SocketAddr {
+    let authority = url.trim_start_matches("https://");
+    let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+    authority.parse().unwrap_or(SocketAddr::new(DEFAULT_ADDRESS.ip(), port.unwrap_or(DEFAULT_ADDRESS.port())))
+}
+
+/// Copies the format marker, the log and the snapshots.
+fn copy_store(from: &Path, to: &Path) -> io::Result<()> {
+    fs::copy(from.join("FORMAT"), to.join("FORMAT"))?;
+    let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    for name in names {
+        if ["log-", "snapshot-"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            fs::copy(from.join(&name), to.join(&name))?;
+        }
+    }
+    Ok(())
+}
+
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derives_a_listen_address_from_any_url() {
+        for (url, expect) in [
+            ("https://192.0.2.1:8443", "192.0.2.1:8443"),
+            ("https://[::1]:8443", "[::1]:8443"),
+            ("https://allot.example:8443", "127.0.0.1:8443"),
+            ("https://allot.example", "127.0.0.1:7443"),
+        ] {
+            assert_eq!(listen_address(url).to_string(), expect);
+        }
+    }
+}

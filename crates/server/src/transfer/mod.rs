@@ -1,0 +1,130 @@
+//! Moves a platform's data into and out of a [`Location`], for backup, restore and migration.
+//!
+//! # Guarantees
+//! A location with a [`Marker`] is never served. A transfer marks its target before the first write, and removes that
+//! marker last. In between, a migration marks its source. At most one side can therefore be served at any time.
+
+mod directory;
+mod etcd;
+
+use std::fmt;
+
+use allotment_machinery::object::Encoded;
+use allotment_store::{Export, Key, Tenant};
+use allotment_system::data_dir::marker::Marker;
+use allotment_system::exit::{Code, Failure};
+use anyhow::Context as _;
+use async_trait::async_trait;
+
+use crate::env;
+use crate::shared_identity::{self, SharedIdentity};
+
+pub use directory::DirectoryLocation;
+pub use etcd::EtcdLocation;
+pub(crate) use etcd::{check_servable, wait_until_marked};
+
+/// Everything that a backup holds.
+pub struct PlatformData {
+    /// The objects of the platform and its logical clusters.
+    pub objects: Export,
+    pub identity: SharedIdentity,
+}
+
+/// The content of a location.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Content {
+    Empty,
+    /// A platform that can be served.
+    Platform,
+    Marked(Marker),
+}
+
+/// The role of a location in a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Source,
+    Target,
+}
+
+/// A data directory or an etcd prefix.
+#[async_trait(?Send)]
+pub trait Location: fmt::Display {
+    async fn content(&self) -> Result<Content, Failure>;
+
+    /// Reads the data while servers may be running.
+    async fn read(&self) -> Result<PlatformData, Failure>;
+
+    /// Reads the data and keeps servers out until the location is closed. Fails if a server is running.
+    async fn read_exclusively(&mut self) -> Result<PlatformData, Failure>;
+
+    /// Sets `marker`, then replaces any data with `data`, at higher revisions.
+    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure>;
+
+    /// Makes imported data servable. It can be repeated.
+    async fn activate(&mut self) -> Result<(), Failure>;
+
+    /// Marks the location as the source of a migration. It can be repeated.
+    async fn retire(&mut self, marker: &Marker) -> Result<(), Failure>;
+
+    /// Releases the location's locks.
+    async fn close(&mut self);
+}
+
+impl PlatformData {
+    /// Separates the identity from the objects, and discards the state that replicas rebuild.
+    pub fn from_export(mut objects: Export) -> anyhow::Result<Self> {
+        let key = shared_identity::key();
+        let identity = SharedIdentity::decode(objects.get(&key).context("the platform's keys are missing")?)?;
+        let internal: Vec<Tenant> = objects.tenants().filter(|tenant| is_internal(tenant)).cloned().collect();
+        for tenant in &internal {
+            objects.remove_tenant(tenant);
+        }
+        Ok(PlatformData { objects, identity })
+    }
+
+    /// Returns the objects together with the identity.
+    pub fn into_export(mut self) -> anyhow::Result<Export> {
+        let (key, body) = identity_object(&self.identity)?;
+        self.objects.put(key, body);
+        Ok(self.objects)
+    }
+
+    /// Returns how to start the server, so that issued kubeconfigs keep working.
+    pub fn start_hint(&self) -> String {
+        let SharedIdentity { url, listen, .. } = &self.identity;
+        let flags = match listen {
+            Some(listen) if *url == format!("https://{listen}") => format!("--listen {listen}"),
+            Some(listen) => format!("--listen {listen} --url {url}"),
+            None => format!("--url {url}"),
+        };
+        format!("Start the server with its usual flags and {flags}.")
+    }
+
+    /// Returns the marker for the target of a new transfer.
+    pub fn new_marker(&self) -> Marker {
+        let platform = self.identity.identity.authority.certificate().fingerprint();
+        Marker { transfer_id: env::system_env().entropy.uid(), platform, moved_to: None }
+    }
+}
+
+/// Returns whether `tenant` is neither the platform nor a logical cluster.
+fn is_internal(tenant: &Tenant) -> bool {
+    tenant.as_str().starts_with('_')
+}
+
+/// Returns the object that holds the identity in a backup.
+pub(crate) fn identity_object(identity: &SharedIdentity) -> anyhow::Result<(Key, Encoded)> {
+    Ok((shared_identity::key(), identity.encode()?))
+}
+
+pub fn no_platform(location: &dyn Location) -> Failure {
+    Failure::new(Code::DataDirUnusable, format!("{location} contains no platform"))
+}
+
+fn taken(location: &dyn Location) -> Failure {
+    Failure::new(Code::DataDirInUse, format!("{location} is in use by another allot command"))
+}
+
+fn cannot_write(location: &dyn Location) -> String {
+    format!("cannot write to {location}")
+}

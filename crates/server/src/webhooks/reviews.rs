@@ -1,0 +1,257 @@
+//! The HTTP handler for admission reviews, health probes and metrics.
+//!
+//! Clients are unauthenticated, so total memory is limited. The connection and stream limits cover small bodies,
+//! [`MAX_BUFFERED_BYTES`] covers the rest of large bodies, and [`MAX_CONCURRENCY`] covers processing. The listener
+//! treats a connection as known once it has sent a valid review.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_apiserver::ResponseBody;
+use allotment_apiserver::listener::{ConnectionState, Limits, RequestHandler};
+use allotment_landscape::webhook::{MUTATE_PATH, Stage, VALIDATE_PATH, Webhook};
+use bytes::{Bytes, BytesMut};
+use futures::FutureExt as _;
+use http::{Method, Request, Response, StatusCode};
+use http_body::Body;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::CancellationToken;
+use tracing::error;
+
+use crate::metrics::Metrics;
+
+/// The largest review: the new and old object at the API server's size limit, plus the envelope.
+const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
+/// The part of each body that needs no permit. Most reviews are smaller, so they never wait for large ones.
+const SMALL_BODY_BYTES: usize = 64 * 1024;
+/// The total bytes that all bodies can buffer beyond [`SMALL_BODY_BYTES`].
+const MAX_BUFFERED_BYTES: usize = 128 * 1024 * 1024;
+/// Processing a review takes several times the memory of its body.
+const MAX_CONCURRENCY: usize = 4;
+/// The timeout for a handshake, request headers or a body. The API server gives up after the same time.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the listener limits. An API server opens few connections and multiplexes requests over them.
+pub(super) fn limits() -> Limits {
+    Limits {
+        connections: 128,
+        streams: 16,
+        handshake: REQUEST_TIMEOUT,
+        first_request: REQUEST_TIMEOUT,
+        body: REQUEST_TIMEOUT,
+        stalled: REQUEST_TIMEOUT,
+        unread: REQUEST_TIMEOUT,
+        ..Limits::default()
+    }
+}
+
+/// The request handler of the webhook listener.
+#[derive(Clone)]
+pub(super) struct Reviews {
+    webhook: Webhook,
+    /// Cancelled when the process starts shutting down.
+    shutdown: CancellationToken,
+    budget: Arc<Semaphore>,
+    concurrency: Arc<Semaphore>,
+    metrics: Metrics,
+}
+
+impl Reviews {
+    pub(super) fn new(webhook: Webhook, shutdown: CancellationToken, metrics: Metrics) -> Self {
+        let (budget, concurrency) =
+            (Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)), Arc::new(Semaphore::new(MAX_CONCURRENCY)));
+        Reviews { webhook, shutdown, budget, concurrency, metrics }
+    }
+
+    async fn review(&self, stage: Stage, request: Request<Incoming>) -> Response<ResponseBody> {
+        let connection = request.extensions().get::<Arc<ConnectionState>>().cloned();
+        let read = tokio::time::timeout(REQUEST_TIMEOUT, read_body(request.into_body(), &self.budget)).await;
+        let (body, _memory) = match read {
+            Ok(Ok(read)) => read,
+            Ok(Err(error)) => return plain(error.status(), error.to_string()),
+            Err(_) => return plain(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
+        };
+        let Ok(_slot) = self.concurrency.acquire().await else {
+            return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
+        };
+        let result = match catch_panic(&self.metrics, self.webhook.handle(stage, &body)).await {
+            Ok(result) => result,
+            Err(response) => return response,
+        };
+        self.metrics.reviewed(result.is_ok());
+        match result {
+            Ok(result) => {
+                if let Some(connection) = connection {
+                    connection.mark_authenticated();
+                }
+                response(StatusCode::OK, "application/json", result)
+            }
+            Err(error) => plain(StatusCode::BAD_REQUEST, error.to_string()),
+        }
+    }
+}
+
+impl RequestHandler for Reviews {
+    async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
+        match (request.method(), request.uri().path()) {
+            (&Method::GET, "/readyz") if self.shutdown.is_cancelled() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "shutting down")
+            }
+            // A restart reads the kubeconfig again.
+            (&Method::GET, "/livez" | "/readyz" | "/healthz") if self.metrics.is_locked_out() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "the API server rejects this replica's credential")
+            }
+            // Load balancers use this probe to find the one replica that serves clusters.
+            (&Method::GET, "/readyz/clusters") if !self.metrics.serving() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is not serving clusters")
+            }
+            (&Method::GET, "/readyz/clusters") => response(StatusCode::OK, "text/plain", "ok"),
+            (&Method::GET, "/metrics") => {
+                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render().await)
+            }
+            (&Method::GET, "/livez" | "/readyz" | "/healthz") => response(StatusCode::OK, "text/plain", "ok"),
+            (&Method::POST, MUTATE_PATH) => self.review(Stage::Mutate, request).await,
+            (&Method::POST, VALIDATE_PATH) => self.review(Stage::Validate, request).await,
+            _ => plain(StatusCode::NOT_FOUND, "404 page not found"),
+        }
+    }
+}
+
+/// An error reading a request body.
+#[derive(Debug, thiserror::Error)]
+enum BodyError {
+    #[error("the review exceeds {MAX_BODY_BYTES} bytes")]
+    TooLarge,
+    #[error("cannot read the request body: {0}")]
+    Read(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl BodyError {
+    fn status(&self) -> StatusCode {
+        match self {
+            BodyError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            BodyError::Read(_) => StatusCode::BAD_REQUEST,
+        }
+    }
+}
+
+/// Turns a panic in `handler` into a 500 response, so that other reviews on the connection are unaffected.
+async fn catch_panic<T>(metrics: &Metrics, handler: impl Future<Output = T>) -> Result<T, Response<ResponseBody>> {
+    AssertUnwindSafe(handler).catch_unwind().await.map_err(|_| {
+        metrics.panicked();
+        error!("an admission review panicked, responding with 500");
+        plain(StatusCode::INTERNAL_SERVER_ERROR, "the review could not be handled")
+    })
+}
+
+/// Reads a body, acquiring permits for the bytes beyond [`SMALL_BODY_BYTES`] as they arrive. A declared length reserves
+/// nothing.
+async fn read_body<B>(body: B, budget: &Arc<Semaphore>) -> Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>
+where
+    B: Body<Data = Bytes> + Send,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    if body.size_hint().lower() > MAX_BODY_BYTES as u64 {
+        return Err(BodyError::TooLarge);
+    }
+    let mut body = std::pin::pin!(body);
+    let (mut buffer, mut permit) = (BytesMut::new(), None::<OwnedSemaphorePermit>);
+    while let Some(frame) = body.frame().await {
+        let Ok(data) = frame.map_err(|error| BodyError::Read(error.into()))?.into_data() else { continue };
+        let before = buffer.len();
+        let after = before + data.len();
+        if after > MAX_BODY_BYTES {
+            return Err(BodyError::TooLarge);
+        }
+        let more = u32::try_from(after.saturating_sub(SMALL_BODY_BYTES) - before.saturating_sub(SMALL_BODY_BYTES));
+        let more = more.map_err(|_| BodyError::TooLarge)?;
+        if more > 0 {
+            let more = budget.clone().acquire_many_owned(more).await.map_err(|error| BodyError::Read(error.into()))?;
+            match &mut permit {
+                Some(permit) => permit.merge(more),
+                None => permit = Some(more),
+            }
+        }
+        buffer.extend_from_slice(&data);
+    }
+    Ok((buffer.freeze(), permit))
+}
+
+fn plain(status: StatusCode, text: impl Into<String>) -> Response<ResponseBody> {
+    response(status, "text/plain", text.into() + "\n")
+}
+
+fn response(status: StatusCode, media: &'static str, body: impl Into<Bytes>) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::full(body));
+    *response.status_mut() = status;
+    response.headers_mut().insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static(media));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::StreamExt as _;
+    use http_body::Frame;
+    use http_body_util::StreamBody;
+
+    use super::*;
+
+    /// Returns a body of this size. If `open` is set, the body never ends.
+    fn body(bytes: usize, open: bool) -> impl Body<Data = Bytes, Error = std::io::Error> + Send {
+        let parts = vec![Ok(Frame::data(Bytes::from(vec![b' '; bytes])))];
+        let rest =
+            if open { futures::stream::pending().left_stream() } else { futures::stream::empty().right_stream() };
+        StreamBody::new(futures::stream::iter(parts).chain(rest))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_bodies_share_a_budget_that_small_ones_bypass() {
+        let budget = Arc::new(Semaphore::new(100 * 1024));
+        let slow = tokio::spawn({
+            let budget = budget.clone();
+            async move { read_body(body(SMALL_BODY_BYTES + 90 * 1024, true), &budget).await.map(drop) }
+        });
+        while budget.available_permits() > 10 * 1024 {
+            tokio::task::yield_now().await;
+        }
+        let hour = Duration::from_secs(3600);
+        assert!(
+            tokio::time::timeout(hour, read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget)).await.is_err(),
+            "the budget is used up"
+        );
+        let (small, permit) = read_body(body(SMALL_BODY_BYTES, false), &budget).await.expect("the body is read");
+        assert!(small.len() == SMALL_BODY_BYTES && permit.is_none());
+        slow.abort();
+        let _ = slow.await;
+        let (read, permit) =
+            read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget).await.expect("the budget is available again");
+        assert!(read.len() == SMALL_BODY_BYTES + 20 * 1024 && budget.available_permits() == 80 * 1024);
+        drop(permit);
+        assert_eq!(budget.available_permits(), 100 * 1024);
+    }
+
+    #[tokio::test]
+    async fn panic_returns_500_and_is_counted() {
+        let metrics = Metrics::default();
+        assert_eq!(catch_panic(&metrics, async { 1 }).await.ok(), Some(1));
+        let panicked =
+            catch_panic::<u8>(&metrics, async { panic!("injected failure") }).await.expect_err("an error response");
+        assert_eq!(panicked.status(), StatusCode::INTERNAL_SERVER_ERROR);
+        assert!(metrics.render().await.contains("allot_review_panics_total 1"));
+    }
+
+    #[tokio::test]
+    async fn rejects_oversized_body_and_releases_permits() {
+        let budget = Arc::new(Semaphore::new(MAX_BUFFERED_BYTES));
+        let check = |error: Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>| {
+            assert!(matches!(error, Err(BodyError::TooLarge)));
+            assert_eq!(budget.available_permits(), MAX_BUFFERED_BYTES);
+        };
+        check(read_body(body(MAX_BODY_BYTES + 1, false), &budget).await);
+        check(read_body(http_body_util::Full::new(Bytes::from(vec![0; MAX_BODY_BYTES + 1])), &budget).await);
+        assert!(read_body(body(MAX_BODY_BYTES, false), &budget).await.is_ok());
+    }
+}

@@ -1,0 +1,118 @@
+//! The state of a control plane and its components.
+
+use allotment_api::controlplanes::{CommonStatus, Component, Member, NestedControlPlane, names};
+use allotment_api::reasons::ConditionType;
+use allotment_core::conditions;
+use allotment_core::controlplanes::cluster_name;
+use allotment_machinery::printable;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
+use kube::api::ObjectMeta;
+use serde_json::{Value, json};
+
+use crate::format;
+
+pub fn condition(ncp: &NestedControlPlane, kind: ConditionType) -> Option<&Condition> {
+    conditions::find(&ncp.status.as_ref()?.common.conditions, kind)
+}
+
+/// Returns the reason why the control plane is not ready, or `None` if it is.
+pub fn not_ready(ncp: &NestedControlPlane) -> Option<String> {
+    let cause = condition(ncp, ConditionType::Paused).or_else(|| condition(ncp, ConditionType::Ready));
+    (!ncp.is_ready()).then(|| cause.map_or("no controller has reconciled it yet", |cause| &cause.message).to_owned())
+}
+
+pub fn as_value(ncp: &NestedControlPlane, components: &[Component]) -> Value {
+    let component = |component: &Component| {
+        json!({
+            "kind": component.kind,
+            "name": component.name(),
+            "generation": component.metadata.generation,
+            "managedBy": manager(component),
+            "spec": component.spec,
+            "status": component.status,
+        })
+    };
+    json!({
+        "namespace": ncp.namespace(),
+        "name": ncp.name_any(),
+        "generation": ncp.metadata.generation,
+        "clusterName": cluster_name(ncp),
+        "runtime": ncp.annotations().get(names::RUNTIME),
+        "endpoint": ncp.spec.control_plane_endpoint.as_ref().map(|endpoint| endpoint.url()),
+        "rotating": ncp.annotations().get(names::ROTATE),
+        "status": ncp.status,
+        "components": components.iter().map(component).collect::<Vec<_>>(),
+    })
+}
+
+pub fn as_text(ncp: &NestedControlPlane, components: &[Component]) -> String {
+    let mut lines = vec![format!("NestedControlPlane {}/{}", ncp.namespace().unwrap_or_default(), ncp.name_any())];
+    lines.extend(ncp.annotations().get(names::RUNTIME).map(|runtime| field("runtime", runtime)));
+    lines.extend(ncp.spec.control_plane_endpoint.as_ref().map(|endpoint| field("endpoint", &endpoint.url())));
+    lines.extend(ncp.annotations().get(names::ROTATE).map(|target| field("rotating", target)));
+    lines.extend(status_lines(&ncp.metadata, &ncp.status.clone().unwrap_or_default().common));
+    lines.extend(components.iter().flat_map(component_lines));
+    format::lines(&lines)
+}
+
+fn component_lines(component: &Component) -> Vec<String> {
+    let (spec, status) = (&component.spec, component.status.clone().unwrap_or_default().common);
+    let mut lines = vec![String::new(), format!("{} {}", component.kind, component.name())];
+    lines.extend(manager(component).map(|manager| field("manager", manager)));
+    let requested = requested_version(component);
+    lines.push(field("version", &format!("{} (requested: {requested})", status.version.as_deref().unwrap_or("none"))));
+    lines.push(field("replicas", &spec.replicas().to_string()));
+    lines.extend((!spec.patches.is_empty()).then(|| field("patches", &spec.patches.len().to_string())));
+    lines.extend(status_lines(&component.metadata, &status));
+    lines.extend(status.members.iter().map(|member| field("member", &member_state(member))));
+    lines
+}
+
+fn status_lines(metadata: &ObjectMeta, status: &CommonStatus) -> Vec<String> {
+    let mut lines = vec![field("phase", phase(status).unwrap_or("unknown; no controller has written a status"))];
+    if is_outdated(metadata, status) {
+        lines.push(field("", "this status is outdated; the latest spec has not been reconciled yet"));
+    }
+    lines.extend(status.conditions.iter().map(|condition| {
+        field(
+            "condition",
+            &format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message),
+        )
+    }));
+    if metadata.deletion_timestamp.is_some() {
+        lines.extend(metadata.finalizers.iter().flatten().map(|finalizer| field("finalizer", finalizer)));
+    }
+    lines
+}
+
+/// Returns the phase. An external controller may write only `ready`.
+pub fn phase(status: &CommonStatus) -> Option<&str> {
+    status.phase.as_deref().or(status.ready.map(|ready| if ready { "Ready" } else { "NotReady" }))
+}
+
+/// Returns whether the status describes an earlier spec.
+pub fn is_outdated(metadata: &ObjectMeta, status: &CommonStatus) -> bool {
+    status.observed_generation.is_some() && status.observed_generation != metadata.generation
+}
+
+/// Returns the version or the channel in the spec.
+pub fn requested_version(Component { spec, .. }: &Component) -> String {
+    spec.version().map_or_else(|| format!("channel {}", spec.channel()), str::to_owned)
+}
+
+/// Describes a member's restarts and last exit.
+pub fn member_state(member: &Member) -> String {
+    let restarts = printable::counted(member.restart_count.try_into().unwrap_or_default(), "restart");
+    let exit = member.last_exit.as_ref().map(|exit| format!(", last exit code {} at {}", exit.code, exit.at.0));
+    format!("{}: {restarts}{}", member.name, exit.unwrap_or_default())
+}
+
+/// Returns the external controller that manages a component.
+pub fn manager(component: &Component) -> Option<&String> {
+    component.metadata.annotations.as_ref()?.get(names::MANAGED_BY).filter(|manager| !manager.is_empty())
+}
+
+fn field(label: &str, value: &str) -> String {
+    format!("  {label:<10} {value}")
+}

@@ -1,0 +1,17 @@
+//! Internal to Allotment: the models of what the commands and the console show.
+//!
+//! This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
+
+pub mod catalog;
+pub mod comparison;
+pub mod control_plane;
+pub mod fleet;
+pub mod format;
+pub mod overview;
+pub mod placement;
+pub mod preview;
+pub mod profile;
+pub mod rejection;
+pub mod shoot;
+pub mod tree;
+pub mod versions;

@@ -1,0 +1,193 @@
+//! How a Shoot fits its profile and the Seeds, and the profiles that it could change to.
+
+use allotment_api::catalog::Shoot;
+use allotment_core::catalog::{
+    Candidate, Dates, IndexedCloudProfile, ProfileKind, Reference, TerminatingProfile, UsedEntry, Verdict,
+};
+use allotment_machinery::printable;
+use jiff::Timestamp;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::format;
+use crate::placement::PlacementReport;
+
+/// The explanation of a Shoot.
+pub struct ShootReport {
+    pub namespace: String,
+    pub shoot: Shoot,
+    pub is_stored: bool,
+    pub now: Timestamp,
+    /// The Shoot's profile reference, or the reason that it is invalid.
+    pub profile: Result<Reference, String>,
+    /// The underlying CloudProfile. If it is unavailable, `omissions` has the reason.
+    pub root: Option<IndexedCloudProfile>,
+    /// Set if the profile or its parent is terminating.
+    pub terminating: Option<TerminatingProfile>,
+    pub conflicts: usize,
+    pub used: Vec<UsedEntry>,
+    pub candidates: Vec<Candidate>,
+    pub omissions: Vec<String>,
+    /// The profile or parent that does not exist.
+    pub absent: Vec<String>,
+    pub placement: Option<PlacementReport>,
+}
+
+impl ShootReport {
+    fn rejected(&self) -> usize {
+        self.used.iter().filter(|used| used.verdict != Verdict::Ok).count()
+    }
+
+    /// Returns the verdict line of the text output.
+    pub fn verdict(&self) -> String {
+        if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
+            return format!("would be rejected: {terminating}: choose another profile");
+        }
+        let problem = match (&self.profile, &self.root, self.rejected()) {
+            (Err(error), ..) => return error.clone(),
+            (Ok(_), None, _) if self.absent.is_empty() => return "unknown: cannot read the profile".to_owned(),
+            (Ok(_), None, _) => format!("{} does not exist", self.absent.join(", ")),
+            (Ok(_), Some(_), 0) => return "the profile supports all settings".to_owned(),
+            (Ok(_), Some(_), count) => format!("the profile does not support {}", printable::counted(count, "setting")),
+        };
+        if self.is_stored {
+            format!("{problem}; the Shoot keeps its current settings")
+        } else {
+            format!("would be rejected: {problem}")
+        }
+    }
+
+    /// Describes the deletion of the profile or its parent, if one is in progress.
+    pub fn deletion(&self) -> Option<String> {
+        let subject = match self.terminating.as_ref()? {
+            TerminatingProfile::Itself(_) => "its profile",
+            TerminatingProfile::Parent { .. } => "its profile's parent",
+        };
+        let hint =
+            if self.is_stored { " and is waiting for this Shoot: switch profiles, or delete the Shoot" } else { "" };
+        Some(format!("{subject} is being deleted{hint}"))
+    }
+
+    /// Returns the `summary` value of the JSON and YAML output. Scripts may compare it, so its wording is fixed.
+    fn stable_summary(&self) -> String {
+        if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
+            return format!("it would be refused: {terminating}: name another profile");
+        }
+        let rejected = printable::counted(self.rejected(), "thing");
+        match (&self.profile, &self.root, self.rejected(), self.is_stored) {
+            (Err(error), ..) => error.clone(),
+            (Ok(_), None, ..) if self.absent.is_empty() => "unknown: its profile may not be seen".to_owned(),
+            (Ok(_), None, _, true) => format!("{} is not there; what it uses already it keeps", self.absent.join(", ")),
+            (Ok(_), None, _, false) => format!("it would be refused: {} is not there", self.absent.join(", ")),
+            (Ok(_), Some(_), 0, true) => "all that it uses is given".to_owned(),
+            (Ok(_), Some(_), 0, false) => "all that it asks for is given".to_owned(),
+            (Ok(_), Some(_), _, true) => {
+                format!("{rejected} that it uses would not be given any more; what it uses already it keeps")
+            }
+            (Ok(_), Some(_), 1, false) => format!("it would be refused: {rejected} that it asks for is not given"),
+            (Ok(_), Some(_), _, false) => format!("it would be refused: {rejected} that it asks for are not given"),
+        }
+    }
+
+    pub fn as_value(&self) -> Value {
+        let profile = self.profile.as_ref().ok();
+        json!({
+            "namespace": self.namespace,
+            "name": self.shoot.name_any(),
+            "stored": self.is_stored,
+            "profile": profile.map(|profile| json!({"kind": profile.kind.as_str(), "name": profile.name})),
+            "profileDeleting": self.terminating.is_some(),
+            "cloudProfile": self.root.as_ref().map(|root| root.parent.name()),
+            "conflicts": self.conflicts,
+            "summary": self.stable_summary(),
+            "uses": self.used,
+            "couldChangeTo": self.candidates,
+            "placement": self.placement,
+            "unseen": self.omissions,
+        })
+    }
+
+    pub fn as_text(&self) -> String {
+        let name = Some(self.shoot.name_any()).filter(|name| !name.is_empty());
+        let mut lines = vec![match name {
+            Some(name) => format!("Shoot {}/{name}", self.namespace),
+            None => format!("Unnamed Shoot in namespace {}", self.namespace),
+        }];
+        if let Ok(profile) = &self.profile {
+            lines.push(format!("  profile    {} {}", profile.kind.as_str(), profile.name));
+            if let Some(root) = self.root.as_ref().filter(|_| profile.kind == ProfileKind::PrivateCloudProfile) {
+                lines.push(format!("  parent     CloudProfile {}", root.parent.name()));
+            }
+        }
+        lines.extend(self.deletion().map(|deletion| format!("  deletion   {deletion}")));
+        if self.conflicts > 0 {
+            let count = printable::counted(self.conflicts, "conflict");
+            lines.push(format!(
+                "  conflicts  {count} with the parent, which takes precedence: see `allot catalog diff`"
+            ));
+        }
+        lines.push(format!("  verdict    {}", self.verdict()));
+        lines.extend(self.placement.iter().flat_map(PlacementReport::summary));
+        let mut text = format::lines(&lines);
+        if !self.used.is_empty() {
+            let rows: Vec<Vec<String>> = self.used.iter().map(usage_row).collect();
+            text.push_str(&format!("\n\n{}", format::table(&["FIELD", "VALUE", "VERDICT", "DETAIL"], &rows)));
+        }
+        if !self.candidates.is_empty() {
+            let rows: Vec<Vec<String>> = self.candidates.iter().map(candidate_row).collect();
+            text.push_str(&format!("\n\n{}", format::table(&["COULD CHANGE TO", "ALLOWED", "DETAIL"], &rows)));
+        }
+        if let Some(seeds) = self.placement.as_ref().and_then(PlacementReport::table) {
+            text.push_str(&format!("\n\n{seeds}"));
+        }
+        text
+    }
+}
+
+fn usage_row(used: &UsedEntry) -> Vec<String> {
+    vec![used.path.clone(), used.value.clone(), usage_verdict(used), usage_detail(used)]
+}
+
+/// Formats the verdict on a setting, with its expiration date.
+pub fn usage_verdict(used: &UsedEntry) -> String {
+    let until = used.dates.as_ref().and_then(|dates| dates.holds.as_ref());
+    match (used.verdict, until) {
+        (Verdict::Ok, Some(date)) => format!("ok until {date}"),
+        (Verdict::Ok, None) => "ok".to_owned(),
+        (Verdict::Expired, Some(date)) => format!("expired on {date}"),
+        (Verdict::Expired, None) => "expired".to_owned(),
+        (Verdict::Unknown, _) => "unknown".to_owned(),
+        (Verdict::Unusable, _) => "unusable".to_owned(),
+        (Verdict::Unavailable, _) => "unavailable".to_owned(),
+        (Verdict::Mismatch, _) => "incompatible".to_owned(),
+    }
+}
+
+/// Formats the reasons for the verdict on a setting.
+pub fn usage_detail(used: &UsedEntry) -> String {
+    let mut detail = used.why.clone();
+    detail.extend(used.dates.as_ref().and_then(origin));
+    detail.join("; ")
+}
+
+/// Describes both expiration dates if the parent and the private profile each set one.
+fn origin(dates: &Dates) -> Option<String> {
+    let (parent, private) = (dates.parent.as_ref()?, dates.private.as_ref()?);
+    Some(format!("CloudProfile: {parent}, private profile: {private}"))
+}
+
+fn candidate_row(candidate: &Candidate) -> Vec<String> {
+    let name = format!("{} {}", candidate.kind, candidate.name);
+    vec![name, if candidate.allowed { "yes" } else { "no" }.to_owned(), candidate_detail(candidate)]
+}
+
+/// Describes what a switch to another profile would mean.
+pub fn candidate_detail(candidate: &Candidate) -> String {
+    match (candidate.lacks.as_slice(), candidate.refused.as_slice()) {
+        ([], []) => "supports everything that the Shoot uses".to_owned(),
+        ([], refused) => {
+            format!("this Shoot keeps its settings, but a new Shoot could not use: {}", refused.join("; "))
+        }
+        (lacks, _) => lacks.join("; "),
+    }
+}
