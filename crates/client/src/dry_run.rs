@@ -1,9 +1,10 @@
 //! Previews the decision for a new or changed ClusterRequest with a dry run.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use allotment_api::names;
 use allotment_api::requests::ClusterRequest;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
 use kube::{Api, Resource};
@@ -40,7 +41,7 @@ impl DryRun {
             None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
         }
         let submitted = submit(&self.platform, &self.received, namespace, name, &manifest).await;
-        let warnings = std::mem::take(&mut *self.received.lock().unwrap_or_else(PoisonError::into_inner));
+        let warnings = std::mem::take(&mut *self.received.lock().ignore_poison());
         let Some(stored) = submitted? else { return Ok(None) };
         let preview = Preview::parse(warnings).ok_or_else(|| {
             anyhow!(
@@ -54,7 +55,7 @@ impl DryRun {
 
 pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> impl Fn(&str) + Clone + Send + Sync + use<> {
     let sink = received.clone();
-    move |text: &str| sink.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned())
+    move |text: &str| sink.lock().ignore_poison().push(text.to_owned())
 }
 
 /// Dry-runs a create, or an update if the request exists. Returns the object that would be stored, or `None` if the
@@ -81,7 +82,7 @@ async fn submit(
         return Ok(None);
     }
     // Discard the warnings from the failed create.
-    received.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    received.lock().ignore_poison().clear();
     send(platform, "PUT", namespace, Some(name), &changed).await.map(Some).map_err(|error| api_error(&error))
 }
 

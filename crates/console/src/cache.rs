@@ -6,10 +6,11 @@ pub(crate) mod store;
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_core::write::ObjectKey;
+use allotment_machinery::sync::IgnorePoison as _;
 use kube::Resource;
 use kube::core::{ApiResource, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
@@ -120,7 +121,7 @@ impl Cache {
         if kind.resource.plural == "secrets" {
             return Err(Problem::Failed("the console does not cache Secrets".to_owned()));
         }
-        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watches = self.watches.lock().ignore_poison();
         let watch = watches.entry((kind.form, namespace.map(str::to_owned))).or_insert_with(|| {
             let store = Arc::new(Store::default());
             let task = reflector::spawn(self.client.clone(), kind.clone(), namespace, store.clone());
@@ -132,17 +133,17 @@ impl Cache {
 
     /// Stops the watches that no view has read for a while, and frees their objects.
     pub(crate) fn stop_idle_watches(&self) {
-        let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watches = self.watches.lock().ignore_poison();
         watches.retain(|_, watch| watch.last_read.elapsed() < IDLE_TIMEOUT && !watch.task.is_finished());
     }
 
     pub(crate) fn known_namespaces(&self) -> Vec<String> {
-        self.namespaces.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.namespaces.lock().ignore_poison().clone()
     }
 
     /// Adds a namespace in which the user has permissions. Kubernetes has no API that lists these.
     pub(crate) fn remember_namespace(&self, namespace: &str) {
-        let mut namespaces = self.namespaces.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut namespaces = self.namespaces.lock().ignore_poison();
         if !namespaces.iter().any(|known| known == namespace) {
             namespaces.push(namespace.to_owned());
         }

@@ -3,12 +3,13 @@
 //! Only names and dates are kept. They are read in the background, one control plane at a time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_client::certificates::read_certificates;
 use allotment_core::write::ObjectKey;
+use allotment_machinery::sync::IgnorePoison as _;
 use jiff::Timestamp;
 use kube::{Api, Client};
 use tokio::task::spawn_local;
@@ -77,7 +78,7 @@ impl Certificates {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<ObjectKey, Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().ignore_poison()
     }
 }
 

@@ -1,10 +1,11 @@
 //! The inputs of one rendering of a view: its URL, the time, and the objects that the user can read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_client::connection::PlatformClient;
 use allotment_machinery::names::dns1123_label;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::env;
 use futures::future::{join_all, select_all};
 use k8s_openapi::api::core::v1::Namespace;
@@ -137,7 +138,7 @@ impl Context {
 
     /// Ends the rendering.
     pub(crate) fn into_reads(self) -> Reads {
-        self.reads.into_inner().unwrap_or_else(PoisonError::into_inner)
+        self.reads.into_inner().ignore_poison()
     }
 
     async fn list_kind(&self, kind: Kind) -> Result<(Vec<Arc<Items>>, bool), Problem> {
@@ -187,7 +188,7 @@ impl Context {
     }
 
     fn reads(&self) -> MutexGuard<'_, Reads> {
-        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reads.lock().ignore_poison()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use allotment_client::connection::{PlatformClient, file_list};
+use allotment_system::shell::quote;
 
 /// The kubeconfig and the context of the console.
 #[derive(Debug)]
@@ -37,24 +38,9 @@ fn join(words: &[&str]) -> String {
     words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 
-fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn commands_are_safe_to_paste() {
-        assert_eq!(quote("team-a/x"), "team-a/x");
-        assert_eq!(quote("?a; $(b) 'c'"), r"'?a; $(b) '\''c'\'''");
-        assert_eq!(quote(""), "''");
-    }
 
     #[test]
     fn commands_select_the_platform() {

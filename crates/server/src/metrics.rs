@@ -3,9 +3,10 @@
 //! These endpoints are unauthenticated, so they expose only numbers and no object names.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use allotment_apiserver::server::{ApiServer, WeakApiServer};
+use allotment_machinery::sync::IgnorePoison as _;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
@@ -71,13 +72,12 @@ impl Metrics {
 
     /// Sets the server of the logical clusters, which also reports the metrics of the controllers.
     pub(crate) fn set_server(&self, server: &ApiServer) {
-        *self.0.server.lock().unwrap_or_else(PoisonError::into_inner) = Some(server.downgrade());
+        *self.0.server.lock().ignore_poison() = Some(server.downgrade());
     }
 
     /// Renders the metrics in the Prometheus text format.
     pub(crate) async fn render(&self) -> String {
-        let server =
-            self.0.server.lock().unwrap_or_else(PoisonError::into_inner).as_ref().and_then(WeakApiServer::upgrade);
+        let server = self.0.server.lock().ignore_poison().as_ref().and_then(WeakApiServer::upgrade);
         match server.filter(|server| !server.stopping().is_cancelled()) {
             Some(server) => server.render_metrics().await + &self.render_own(),
             None => self.render_own(),

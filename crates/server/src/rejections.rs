@@ -1,8 +1,9 @@
 //! Tracks for how long an API server has rejected a client's credential.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison as _;
 use http::StatusCode;
 use tokio::time::Instant;
 
@@ -15,13 +16,13 @@ pub struct CredentialRejections(Arc<Mutex<Option<Instant>>>);
 
 impl CredentialRejections {
     pub fn record(&self, status: StatusCode) {
-        let mut since = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.0.lock().ignore_poison();
         *since = (status == StatusCode::UNAUTHORIZED).then(|| since.unwrap_or_else(Instant::now));
     }
 
     /// Returns whether the client has not recovered by itself.
     pub(crate) fn are_lasting(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|since| since.elapsed() >= REJECTION_TIMEOUT)
+        self.0.lock().ignore_poison().is_some_and(|since| since.elapsed() >= REJECTION_TIMEOUT)
     }
 }
 

@@ -21,7 +21,7 @@ use tracing::warn;
 use crate::data_dir::{DataDir, unusable};
 use crate::exit::{Code, Failure};
 use crate::files::create_private_dir;
-use crate::shell::shell_quote;
+use crate::shell::quote_path;
 use crate::{lock_holder, paths};
 
 const READY_LOCK: &str = "server.lock";
@@ -257,7 +257,7 @@ pub fn start_command(daemon: &Daemon) -> String {
 /// Quotes flags for the shell, with a space before each.
 pub fn quote_flags(flags: &[String]) -> String {
     let quote = |flag: &String| match flag.split_once('=') {
-        Some((name, value)) => format!(" {name}={}", shell_quote(Path::new(value))),
+        Some((name, value)) => format!(" {name}={}", quote_path(Path::new(value))),
         None => format!(" {flag}"),
     };
     flags.iter().map(quote).collect()
@@ -267,7 +267,7 @@ pub fn quote_flags(flags: &[String]) -> String {
 pub fn data_dir_flag(daemon: &Daemon) -> String {
     match paths::default_data_dir().as_deref() == Some(daemon.data_dir()) {
         true => String::new(),
-        false => format!(" --data-dir {}", shell_quote(daemon.data_dir())),
+        false => format!(" --data-dir {}", quote_path(daemon.data_dir())),
     }
 }
 

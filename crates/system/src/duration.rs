@@ -2,35 +2,14 @@
 
 use std::time::Duration;
 
+use allotment_machinery::duration::parse_flag;
+
 /// Parses a duration. Errors include examples of the syntax.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("\"{text}\" is not a valid duration; use a value such as 90s, 5m or 1h30m");
-    let mut rest = text;
-    let mut total = Duration::ZERO;
-    if rest.is_empty() {
-        return Err(invalid());
-    }
-    if rest.starts_with('-') && parse(&rest[1..]).is_ok() {
-        return Err(format!("\"{text}\" is negative; use a duration such as 90s, 5m or 1h30m"));
-    }
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).filter(|end| *end > 0).ok_or_else(invalid)?;
-        let count: u64 = rest[..digits].parse().map_err(|_| invalid())?;
-        rest = &rest[digits..];
-        let unit = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-        let millis: u64 = match &rest[..unit] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return Err(invalid()),
-        };
-        rest = &rest[unit..];
-        let part = count.checked_mul(millis).map(Duration::from_millis).ok_or_else(invalid)?;
-        total = total.checked_add(part).ok_or_else(invalid)?;
-    }
-    Ok(total)
+    parse_flag(text).ok_or_else(|| match text.strip_prefix('-').and_then(parse_flag) {
+        Some(_) => format!("\"{text}\" is negative; use a duration such as 90s, 5m or 1h30m"),
+        None => format!("\"{text}\" is not a valid duration; use a value such as 90s, 5m or 1h30m"),
+    })
 }
 
 /// Formats a duration for messages, such as `4.2 ms` or `1.7 s`.

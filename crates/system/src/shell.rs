@@ -2,11 +2,15 @@
 
 use std::path::Path;
 
-/// Quotes a path for the shell if necessary.
-pub fn shell_quote(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+@".contains(c));
-    if plain { text.into_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+/// Quotes a word for a POSIX shell, if it needs quotes.
+pub fn quote(word: &str) -> String {
+    // Only a NUL byte makes quoting fail, and this quoter accepts it.
+    shlex::Quoter::new().allow_nul(true).quote(word).unwrap_or_default().into_owned()
+}
+
+/// Quotes a path like [`quote`].
+pub fn quote_path(path: &Path) -> String {
+    quote(&path.to_string_lossy())
 }
 
 #[cfg(test)]
@@ -15,7 +19,15 @@ mod tests {
 
     #[test]
     fn quotes_paths_for_the_shell() {
-        assert_eq!(shell_quote(Path::new("/a/b.c")), "/a/b.c");
-        assert_eq!(shell_quote(Path::new("/a b/it's")), r"'/a b/it'\''s'");
+        assert_eq!(quote_path(Path::new("/a/b.c")), "/a/b.c");
+        assert_eq!(quote_path(Path::new("/a b/c")), "'/a b/c'");
+        assert_eq!(quote_path(Path::new("/a b/it's")), r#""/a b/it's""#);
+    }
+
+    #[test]
+    fn commands_are_safe_to_paste() {
+        assert_eq!(quote("team-a/x"), "team-a/x");
+        assert_eq!(quote("?a; $(b) 'c'"), r#"'?a; $(b) '"'c'""#);
+        assert_eq!(quote(""), "''");
     }
 }

@@ -37,7 +37,7 @@ use allotment_server::fatal::run_supervised;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::paths;
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use kube::api::{DynamicObject, ListParams};
@@ -227,7 +227,7 @@ impl Steps<'_> {
     fn hint(&self) -> String {
         format!(
             "hint: to reach the bootstrap server, run `allot up --data-dir {}`",
-            shell_quote(self.server.dir().root())
+            quote_path(self.server.dir().root())
         )
     }
 

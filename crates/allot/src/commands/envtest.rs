@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
 use allotment_system::exit::Outcome;
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use anyhow::{Context as _, ensure};
 
 use crate::cli::Envtest;
@@ -23,7 +23,7 @@ pub(super) fn run(arguments: &Envtest) -> Outcome {
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     PROGRAMS.iter().try_for_each(|(name, _)| check_replaceable(&dir.join(name)))?;
     for (name, command) in PROGRAMS {
-        let script = format!("{HEADER}exec {} {command} \"$@\"\n", shell_quote(&allot));
+        let script = format!("{HEADER}exec {} {command} \"$@\"\n", quote_path(&allot));
         write_script(&dir, name, &script).with_context(|| format!("cannot write {}", dir.join(name).display()))?;
     }
     link_kubectl(&dir.join("kubectl")).with_context(|| format!("cannot link kubectl in {}", dir.display()))?;

@@ -13,7 +13,7 @@ use allotment_processes::control_planes;
 use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::paths;
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use anyhow::anyhow;
 use serde::Serialize;
 use tracing::warn;
@@ -42,7 +42,7 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
         Start::Started => note(&format!("Started the platform at {url}. To stop it, run `allot down{flag}`.\n")),
     }
     if !flag.is_empty() {
-        note(&format!("  export KUBECONFIG={}", shell_quote(&daemon.kubeconfig())));
+        note(&format!("  export KUBECONFIG={}", quote_path(&daemon.kubeconfig())));
     }
     if start == Start::Started {
         note("  allot create cluster dev");
@@ -242,7 +242,7 @@ fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure>
     let daemon = Daemon::new(data_dir.as_deref())?;
     let is_other = |other: &Daemon| data_dir.is_none() && other.data_dir() != paths::resolve(daemon.data_dir());
     if let Some(other) = connection::selected_daemon(target).filter(is_other) {
-        let (other, default) = (shell_quote(other.data_dir()), shell_quote(daemon.data_dir()));
+        let (other, default) = (quote_path(other.data_dir()), quote_path(daemon.data_dir()));
         let message = format!(
             "your kubeconfig selects another platform than the default one; pass --data-dir {other} for it, or \
              --data-dir {default} for the default"

@@ -11,7 +11,7 @@ use allotment_server::outputs::check_output_path;
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::write_private;
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use allotment_system::signal::stop_signal;
 use allotment_system::{duration, paths};
 use anyhow::anyhow;
@@ -163,7 +163,7 @@ pub(super) fn check_lease_duration(duration: Duration) -> Result<(), Failure> {
 fn announce(platform: &PlatformServer, elapsed: std::time::Duration) {
     // Print an absolute path, so that it works in another terminal.
     let kubeconfig = std::path::absolute(platform.kubeconfig()).unwrap_or_else(|_| platform.kubeconfig().to_owned());
-    let kubeconfig = shell_quote(&kubeconfig);
+    let kubeconfig = quote_path(&kubeconfig);
     note(&format!(
         "  API server   {}  (embedded; {})",
         platform.url(),

@@ -1,9 +1,10 @@
 //! The objects of one watch, which a reflector writes and views read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_core::write::ObjectKey;
+use allotment_machinery::sync::IgnorePoison as _;
 use tokio::sync::Notify;
 
 use super::Erased;
@@ -97,7 +98,7 @@ impl Store {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().ignore_poison()
     }
 }
 

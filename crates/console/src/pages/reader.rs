@@ -1,11 +1,12 @@
 //! Runs the commands' view models on the watch cache.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use allotment_client::connection::PlatformClient;
 use allotment_client::listing::{ListError, NotServed};
 use allotment_client::reader::{Object, Reader};
 use allotment_core::catalog::CachedShoot;
+use allotment_machinery::sync::IgnorePoison as _;
 use maud::{Markup, html};
 
 use super::shoots::ShootSummary;
@@ -27,7 +28,7 @@ impl<'a> CacheReader<'a> {
 
     /// Renders the caveats so far, if there are any.
     pub(super) fn caveats(&self) -> Markup {
-        let notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner);
+        let notes = self.notes.lock().ignore_poison();
         let list = html! { ul.caveats { @for note in notes.iter() { li { (note) } } } };
         html! { @if !notes.is_empty() { (ui::notice(Tone::Warning, "This page may be incomplete", list)) } }
     }
@@ -69,7 +70,7 @@ impl Reader for CacheReader<'_> {
     }
 
     fn note(&self, text: &str) {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
+        self.notes.lock().ignore_poison().push(text.to_owned());
     }
 }
 

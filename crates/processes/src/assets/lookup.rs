@@ -8,12 +8,13 @@ use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs};
 
 use allotment_api::reasons::ControlPlaneReason;
 use allotment_core::controlplanes::Problem;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::version::Version;
 use allotment_system::paths;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -118,7 +119,7 @@ impl Assets {
     }
 
     fn reported_version(&self, path: &Path, file: &fs::Metadata) -> Option<Version> {
-        let probes = || self.probes.lock().unwrap_or_else(PoisonError::into_inner);
+        let probes = || self.probes.lock().ignore_poison();
         let stamp = (file.len(), file.modified().ok());
         if let Some(known) = probes().get(path).filter(|known| known.stamp == stamp) {
             return known.version.clone();

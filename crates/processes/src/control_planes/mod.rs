@@ -28,13 +28,6 @@ mod supervisor;
 mod unsupported;
 mod volumes;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use ports::Ports;
 pub use restore::Restore;
 pub use runtime::{ProcessRuntime, stop_all};
-
-/// Locks a mutex whose content is valid after every single assignment, and therefore also after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

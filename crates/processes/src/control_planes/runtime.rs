@@ -13,6 +13,7 @@ use allotment_controllers::controlplanes::{DesiredWorkload, Notifier, Progress, 
 use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_core::controlplanes::update::has_untried_patches;
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, WorkloadState};
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::files::create_private_dir;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
@@ -32,7 +33,7 @@ use super::programs::{self, Programs, Record};
 use super::substitute::{self, FlagCheck};
 use super::substitute_flags::KUBERNETES_VERSION;
 use super::supervisor::Startup;
-use super::{cgroup, handover, lock, restore, unsupported, volumes};
+use super::{cgroup, handover, restore, unsupported, volumes};
 use crate::assets::{Assets, Program};
 
 const FLAG_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,10 +75,10 @@ impl ProcessRuntime {
         let dir = directory::join(&self.root, &plane.uid)?;
         let create = || {
             let (notifier, key) = (self.notifier.clone(), plane.key());
-            let members = Members::new(dir, Arc::new(move || lock(&notifier).notify(&key)));
+            let members = Members::new(dir, Arc::new(move || notifier.lock().ignore_poison().notify(&key)));
             Arc::new(AsyncMutex::new(Plane { members, etcd: EtcdCluster::default() }))
         };
-        let entry = lock(&self.planes).entry(plane.uid.clone()).or_insert_with(create).clone();
+        let entry = self.planes.lock().ignore_poison().entry(plane.uid.clone()).or_insert_with(create).clone();
         let mut supervised = entry.lock_owned().await;
         supervised.members.adopt()?;
         Ok(supervised)
@@ -97,7 +98,7 @@ impl ProcessRuntime {
         if Ports::load(dir)?.is_none() && Record::load(dir)? == Record::Missing {
             Record::Undecided.save(dir)?;
         }
-        let _guard = lock(&self.port_reservation);
+        let _guard = self.port_reservation.lock().ignore_poison();
         Ports::reserve(&self.root, dir)
     }
 
@@ -227,13 +228,13 @@ impl Runtime for ProcessRuntime {
         struct Supervision<'a>(&'a ProcessRuntime);
         impl Drop for Supervision<'_> {
             fn drop(&mut self) {
-                lock(&self.0.planes).clear();
+                self.0.planes.lock().ignore_poison().clear();
             }
         }
         let _supervision = Supervision(self);
-        *lock(&self.notifier) = notifier;
+        *self.notifier.lock().ignore_poison() = notifier;
         // Changes before this point went to the previous notifier.
-        let planes: Vec<_> = lock(&self.planes).values().cloned().collect();
+        let planes: Vec<_> = self.planes.lock().ignore_poison().values().cloned().collect();
         for plane in planes {
             (plane.lock().await.members.on_change)();
         }
@@ -277,7 +278,7 @@ impl Runtime for ProcessRuntime {
             return Ok(Progress::Pending);
         }
         directory::remove(&supervised.members.dir).map_err(runtime_error)?;
-        lock(&self.planes).remove(&plane.uid);
+        self.planes.lock().ignore_poison().remove(&plane.uid);
         Ok(Progress::Done)
     }
 }

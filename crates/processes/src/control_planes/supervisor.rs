@@ -13,6 +13,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::Problem;
 use allotment_machinery::backoff;
 use allotment_machinery::env::{Clock as _, Entropy as _};
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::env::{RandomBytes, WallClock};
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result};
@@ -26,7 +27,7 @@ use tracing::{debug, info, warn};
 use super::child::{Child, rotate_log};
 use super::directory::{MemberId, if_exists};
 use super::launch::{Launch, ProcessSpec};
-use super::{cgroup, lock, log, ports};
+use super::{cgroup, log, ports};
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// The longest backoff, and the uptime that resets it.
@@ -118,7 +119,7 @@ impl Supervisor {
     }
 
     pub(super) fn state(&self) -> MemberState {
-        lock(&self.member.state).clone()
+        self.member.state.lock().ignore_poison().clone()
     }
 
     pub(super) fn has_panicked(&self) -> bool {
@@ -127,7 +128,7 @@ impl Supervisor {
 
     /// Starts, replaces or stops the process in the background.
     pub(super) fn set_desired(&self, desired: Option<Launch>) -> Result<()> {
-        let mut state = lock(&self.member.state);
+        let mut state = self.member.state.lock().ignore_poison();
         if state.desired != desired {
             let mut next = MemberState { desired, ..state.clone() };
             if next.desired_spec() != state.desired_spec() {
@@ -158,7 +159,7 @@ impl Supervised {
                 None => self.start_when_possible().await,
             };
             let started = Instant::now();
-            let spec = lock(&self.state).running.clone().unwrap_or_default();
+            let spec = self.state.lock().ignore_poison().running.clone().unwrap_or_default();
             let failure = self.watch(&mut child, &spec).await;
             self.update(|state| (state.ready, state.problem) = (false, failure.as_deref().map(|it| self.problem(it))));
             let code = child.stop().await;
@@ -216,7 +217,7 @@ impl Supervised {
                 }
                 None => {}
             }
-            let is_desired = lock(&self.state).desired.is_some();
+            let is_desired = self.state.lock().ignore_poison().desired.is_some();
             tokio::select! {
                 biased;
                 () = self.desired_changed.notified() => {}
@@ -238,7 +239,7 @@ impl Supervised {
 
     /// Waits until the process must go. Returns how it failed, or `None` if it is no longer desired.
     async fn watch(&self, child: &mut Child, spec: &ProcessSpec) -> Option<String> {
-        let was_ready = lock(&self.state).ready;
+        let was_ready = self.state.lock().ignore_poison().ready;
         let set_ready = |ready: bool| {
             self.update(|state| {
                 state.ready = ready;
@@ -267,7 +268,7 @@ impl Supervised {
     }
 
     async fn superseded(&self, spec: &ProcessSpec) {
-        while lock(&self.state).desired_spec() == Some(spec) {
+        while self.state.lock().ignore_poison().desired_spec() == Some(spec) {
             self.desired_changed.notified().await;
         }
     }
@@ -287,7 +288,7 @@ impl Supervised {
 
     /// Changes the state. If it differs, records it and requests a reconcile.
     fn update<T>(&self, change: impl FnOnce(&mut MemberState) -> T) -> T {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock().ignore_poison();
         let before = state.clone();
         let result = change(&mut state);
         if *state != before {

@@ -7,7 +7,7 @@
 
 use std::panic::AssertUnwindSafe;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_controllers::framework::error_chain;
@@ -15,6 +15,7 @@ use allotment_controllers::providers::{RunSpec, StateCallback};
 use allotment_core::providers::Run;
 use allotment_machinery::backoff;
 use allotment_machinery::env::Clock as _;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::env::WallClock;
 use anyhow::Context as _;
 use futures::FutureExt as _;
@@ -90,7 +91,7 @@ impl Supervisor {
     }
 
     fn set_state(&self, run: Run) {
-        *self.run.lock().unwrap_or_else(PoisonError::into_inner) = run;
+        *self.run.lock().ignore_poison() = run;
         notify(&self.on_change, &self.order.provider);
     }
 

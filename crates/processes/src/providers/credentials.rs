@@ -2,10 +2,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::files::{create_private_dir, write_private};
 use allotment_system::lock_file;
 use anyhow::Context as _;
@@ -71,13 +72,13 @@ impl Credentials {
         let response = accounts.create_token_request(&self.account, &PostParams::default(), &request).await?;
         let (token, expires_at) = extract_token(response)?;
         write_private(&self.token(), token.as_bytes())?;
-        *self.expires_at.lock().unwrap_or_else(PoisonError::into_inner) = expires_at;
+        *self.expires_at.lock().ignore_poison() = expires_at;
         Ok(())
     }
 
     /// Returns whether the token needs renewal.
     pub(super) fn needs_renewal(&self, now: Timestamp) -> bool {
-        needs_renewal(*self.expires_at.lock().unwrap_or_else(PoisonError::into_inner), now)
+        needs_renewal(*self.expires_at.lock().ignore_poison(), now)
     }
 
     /// Returns the file that is locked while the provider runs.

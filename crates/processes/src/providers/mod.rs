@@ -13,11 +13,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_controllers::framework::Tasks;
 use allotment_controllers::providers::{Removal, RunSpec, Runner, RunnerError, StateCallback};
 use allotment_core::providers::{PackageRef, Refusal, Run};
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::exit::{Code, Failure};
 use async_trait::async_trait;
 use kube::Client;
@@ -79,7 +80,7 @@ impl Children {
     }
 
     fn children(&self) -> MutexGuard<'_, BTreeMap<String, Child>> {
-        self.children.lock().unwrap_or_else(PoisonError::into_inner)
+        self.children.lock().ignore_poison()
     }
 
     fn start(&self, order: &RunSpec) -> Child {
@@ -103,7 +104,7 @@ impl Children {
 }
 
 fn notify(on_change: &Mutex<Option<StateCallback>>, provider: &str) {
-    let on_change = on_change.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let on_change = on_change.lock().ignore_poison().clone();
     if let Some(on_change) = on_change {
         on_change(provider);
     }
@@ -122,7 +123,7 @@ impl Runner for Children {
     }
 
     fn tell(&self, on_change: StateCallback) {
-        *self.on_change.lock().unwrap_or_else(PoisonError::into_inner) = Some(on_change);
+        *self.on_change.lock().ignore_poison() = Some(on_change);
     }
 
     async fn ensure(&self, order: &RunSpec) -> Result<Run, RunnerError> {
@@ -134,7 +135,7 @@ impl Runner for Children {
                     // When the old process exits, the provider is requeued and the next call starts the new one.
                     child.stop.cancel();
                 }
-                return Ok(child.run.lock().unwrap_or_else(PoisonError::into_inner).clone());
+                return Ok(child.run.lock().ignore_poison().clone());
             }
             None => {}
         }

@@ -1,13 +1,14 @@
 //! The store and the listener with which an `allot controllers` replica serves logical clusters.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::framework::Tasks;
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
@@ -118,7 +119,7 @@ impl ClusterServer {
 
     /// Starts accepting connections, unless the server already does.
     pub(super) fn listen(&self, metrics: &Metrics) {
-        let pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let pending = self.pending.lock().ignore_poison().take();
         let Some(PendingListener { listener, tls, certificates, issuer, since }) = pending else { return };
         service::serve(&self.tasks, listener, tls, self.clusters.server());
         // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.

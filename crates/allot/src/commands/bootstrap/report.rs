@@ -6,7 +6,7 @@ use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_server::bootstrap::Record;
 use allotment_system::exit::Outcome;
 use allotment_system::net::is_loopback;
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use serde::Serialize;
 
 use super::destination::CONTROLLERS;
@@ -57,7 +57,7 @@ impl Report {
     fn text(&self) -> String {
         let is_local = self.record.server.parse::<http::Uri>().is_ok_and(|url| is_loopback(&url));
         let mut lines = vec![format!("The landscape is on {}.\n", output::sanitize(&self.record.destination()))];
-        lines.push(format!("To use it, run:\n\n  export KUBECONFIG={}\n", shell_quote(&self.kubeconfig)));
+        lines.push(format!("To use it, run:\n\n  export KUBECONFIG={}\n", quote_path(&self.kubeconfig)));
         match &self.controllers {
             Controllers::Deployment { .. } => {
                 let wait = format!("kubectl -n {SYSTEM_NAMESPACE} rollout status deployment/{CONTROLLERS}");
@@ -67,7 +67,7 @@ impl Report {
                 }
             }
             Controllers::Process { reason, command } => {
-                let words: Vec<String> = command.iter().map(|word| shell_quote(Path::new(word))).collect();
+                let words: Vec<String> = command.iter().map(|word| quote_path(Path::new(word))).collect();
                 lines.push(format!("The controllers are not deployed, because {reason}."));
                 lines.push(format!("Unless they run already, start them:\n\n  {}\n", words.join(" ")));
                 lines.push("If the API server cannot reach 127.0.0.1, add --webhook-listen and --webhook-url.".into());

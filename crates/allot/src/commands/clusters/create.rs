@@ -17,7 +17,7 @@ use allotment_core::conditions;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use anyhow::{anyhow, bail};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
@@ -224,7 +224,7 @@ fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted)
 fn suggest_next(path: Option<&Path>, context: &str, granted: &Granted) {
     let select = match path {
         Some(path) if is_stdout(path) => return,
-        Some(path) => format!("export KUBECONFIG={}", shell_quote(path)),
+        Some(path) => format!("export KUBECONFIG={}", quote_path(path)),
         None => format!("kubectl config use-context {context}"),
     };
     let resource = if granted.namespace().is_some() { "configmaps" } else { "namespaces" };

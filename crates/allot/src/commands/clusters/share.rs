@@ -13,7 +13,7 @@ use allotment_client::scope::Scope;
 use allotment_client::sharing::{delete_account, ensure_account, kubeconfig, revoke};
 use allotment_system::exit::Outcome;
 use allotment_system::net;
-use allotment_system::shell::shell_quote;
+use allotment_system::shell::quote_path;
 use anyhow::Context as _;
 use k8s_openapi::api::rbac::v1 as rbac;
 use kube::ResourceExt;
@@ -68,7 +68,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         note(&format!("The kubeconfig that {person} received earlier no longer works."));
     }
     if !is_stdout(&path) {
-        note(&format!("Send {} privately. It works wherever allot is in $PATH.", shell_quote(&path)));
+        note(&format!("Send {} privately. It works wherever allot is in $PATH.", quote_path(&path)));
     }
     if scope.platform.server.parse().is_ok_and(|url| net::is_loopback(&url)) {
         note(&format!("warning: only this machine can reach {}; see `allot up --listen`", scope.platform.server));

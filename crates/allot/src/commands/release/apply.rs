@@ -1,6 +1,6 @@
 //! `allot release apply`, and the same step of `allot create cluster`.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
@@ -9,6 +9,7 @@ use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
 use allotment_core::releases::apply::release_name;
 use allotment_core::releases::{Payload, ProfileOrigin};
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::progress::Progress;
@@ -83,14 +84,14 @@ impl Installation {
 async fn apply(client: &Client, payload: &Payload, options: &ApplyOptions) -> Result<Report, Failure> {
     let (env, stopped, bar) = (system_env(), stop_signal()?, Mutex::new(Progress::start_bar()));
     let on_progress = |progress: &releases::Progress| {
-        bar.lock().unwrap_or_else(PoisonError::into_inner).advance(progress.done, progress.total, &progress.detailed());
+        bar.lock().ignore_poison().advance(progress.done, progress.total, &progress.detailed());
     };
     let result = tokio::select! {
         biased;
         result = releases::apply(client, &env, payload, options, &on_progress) => result.map_err(with_hint),
         () = stopped => Err(Failure::new(Code::Interrupted, "interrupted; run the command again to resume")),
     };
-    bar.into_inner().unwrap_or_else(PoisonError::into_inner).end();
+    bar.into_inner().ignore_poison().end();
     let report = result?;
     if let Some(mismatch) = &report.mismatch {
         note(&format!("warning: {mismatch}"));

@@ -3,7 +3,7 @@
 //! Watches keep the observed objects current, so a scrape sends no request to the API server.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::reasons::ConditionType;
@@ -14,6 +14,7 @@ use allotment_apiserver::listener::{self, Limits, RequestHandler};
 use allotment_controllers::framework::Tasks;
 use allotment_controllers::releases::Progress;
 use allotment_core::conditions;
+use allotment_machinery::sync::IgnorePoison as _;
 use futures::StreamExt;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response, StatusCode};
@@ -90,7 +91,7 @@ impl Metrics {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().ignore_poison()
     }
 }
 
