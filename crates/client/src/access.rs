@@ -9,6 +9,7 @@ use allotment_controllers::kubeconfig_fault;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::exit::Failure;
 use anyhow::{Context as _, anyhow};
+use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use zeroize::Zeroizing;
@@ -18,22 +19,24 @@ use crate::wait::{self, WaitStatus};
 use crate::{errors, request_status};
 
 /// Waits until the AccessRequest is granted or denied. Fails with `Code::Denied` if its ClusterRequest is denied.
-pub async fn wait_for_decision(
-    platform: &PlatformClient,
-    namespace: &str,
-    name: &str,
+pub fn wait_for_decision<'a>(
+    platform: &'a PlatformClient,
+    namespace: &'a str,
+    name: &'a str,
     timeout: Duration,
-) -> Result<AccessRequest, Failure> {
-    let api = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace);
-    let inspect = async |access: &AccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
-    let access = wait::until_with(api, name, timeout, readiness, inspect).await.map_err(|failure| Failure {
-        error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
-        ..failure
-    })?;
-    if let Some(request) = denied_target(platform, &access).await {
-        request_status::check_not_denied(&request)?;
-    }
-    Ok(access)
+) -> LocalBoxFuture<'a, Result<AccessRequest, Failure>> {
+    Box::pin(async move {
+        let api = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace);
+        let inspect = async |access: &AccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
+        let access = wait::until_with(api, name, timeout, readiness, inspect).await.map_err(|failure| Failure {
+            error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
+            ..failure
+        })?;
+        if let Some(request) = denied_target(platform, &access).await {
+            request_status::check_not_denied(&request)?;
+        }
+        Ok(access)
+    })
 }
 
 /// Returns the ClusterRequest that the access waits for, if it is denied and the user can read it.
@@ -108,40 +111,42 @@ fn readiness(request: &AccessRequest) -> WaitStatus {
 }
 
 /// Fetches the Secret of a granted AccessRequest. Fails with the request's reason if it is not granted.
-pub async fn fetch_secret(
-    platform: &PlatformClient,
-    request: &AccessRequest,
-    namespace: &str,
-) -> anyhow::Result<Secret> {
-    let name = request.name_any();
-    let status = request.status.clone().unwrap_or_default();
-    let Some(access) = status.access.filter(|_| status.status == Some(Verdict::Granted)) else {
-        let verdict = status.status.map_or("not decided", Verdict::as_str);
-        let details = match status.reason.as_str() {
-            "" => String::new(),
-            reason => format!(": {reason}: {}", status.message),
-        };
-        let hint = match status.status {
-            Some(Verdict::Denied) if status.reason == AccessReason::ExceedsCeiling.as_str() => {
-                "request fewer permissions, or ask an operator to raise the Purpose's spec.permissionCeiling; to see \
+pub fn fetch_secret<'a>(
+    platform: &'a PlatformClient,
+    request: &'a AccessRequest,
+    namespace: &'a str,
+) -> LocalBoxFuture<'a, anyhow::Result<Secret>> {
+    Box::pin(async move {
+        let name = request.name_any();
+        let status = request.status.clone().unwrap_or_default();
+        let Some(access) = status.access.filter(|_| status.status == Some(Verdict::Granted)) else {
+            let verdict = status.status.map_or("not decided", Verdict::as_str);
+            let details = match status.reason.as_str() {
+                "" => String::new(),
+                reason => format!(": {reason}: {}", status.message),
+            };
+            let hint = match status.status {
+                Some(Verdict::Denied) if status.reason == AccessReason::ExceedsCeiling.as_str() => {
+                    "request fewer permissions, or ask an operator to raise the Purpose's spec.permissionCeiling; to see \
                  what it allows, run `kubectl get purposes -o yaml`"
-            }
-            Some(Verdict::Denied) if status.reason == AccessReason::Expired.as_str() => {
-                "if `allot create cluster` or `allot share cluster` issued this access, run that command again"
-            }
-            Some(Verdict::Denied) => {
-                "change the request, or ask an operator to allow it; it is then re-evaluated automatically"
-            }
-            Some(Verdict::Granted | Verdict::Pending) | None => "pass --wait to wait for it",
-        };
-        return Err(anyhow!(
-            "AccessRequest {namespace}/{name} is {verdict}{details}\nhint: {hint}\nhint: for details, run `kubectl \
+                }
+                Some(Verdict::Denied) if status.reason == AccessReason::Expired.as_str() => {
+                    "if `allot create cluster` or `allot share cluster` issued this access, run that command again"
+                }
+                Some(Verdict::Denied) => {
+                    "change the request, or ask an operator to allow it; it is then re-evaluated automatically"
+                }
+                Some(Verdict::Granted | Verdict::Pending) | None => "pass --wait to wait for it",
+            };
+            return Err(anyhow!(
+                "AccessRequest {namespace}/{name} is {verdict}{details}\nhint: {hint}\nhint: for details, run `kubectl \
              describe accessrequest {name} -n {namespace}`"
-        ));
-    };
-    let secrets = Api::<Secret>::namespaced(platform.client.clone(), namespace);
-    let secret = secrets.get(&access.secret_ref.name).await;
-    secret.map_err(|error| anyhow!("Secret {namespace}/{}: {}", access.secret_ref.name, errors::explain(&error)))
+            ));
+        };
+        let secrets = Api::<Secret>::namespaced(platform.client.clone(), namespace);
+        let secret = secrets.get(&access.secret_ref.name).await;
+        secret.map_err(|error| anyhow!("Secret {namespace}/{}: {}", access.secret_ref.name, errors::explain(&error)))
+    })
 }
 
 /// Returns the value of a Secret key as a string.

@@ -7,6 +7,7 @@ use allotment_core::catalog::{IndexedCloudProfile, Parent};
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_views::catalog::{CatalogView, decode_error};
 use anyhow::anyhow;
+use futures::future::LocalBoxFuture;
 use kube::Api;
 
 use crate::connection::PlatformClient;
@@ -20,34 +21,46 @@ const PRIVATE_PAGE_SIZE: u32 = 100;
 const PROFILE_PAGE_SIZE: u32 = 50;
 
 /// Fetches a private profile and its parent.
-pub async fn private_with_parent(
-    platform: &PlatformClient,
-    namespace: &str,
-    name: &str,
-) -> anyhow::Result<(CachedProfile, Parent)> {
-    let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), namespace);
-    let private = get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
-    let parent = cloud_profile(platform, &private.spec.parent.name).await?;
-    Ok((private, parent.parent))
+pub fn private_with_parent<'a>(
+    platform: &'a PlatformClient,
+    namespace: &'a str,
+    name: &'a str,
+) -> LocalBoxFuture<'a, anyhow::Result<(CachedProfile, Parent)>> {
+    Box::pin(async move {
+        let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), namespace);
+        let private = get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
+        let parent = cloud_profile(platform, &private.spec.parent.name).await?;
+        Ok((private, parent.parent))
+    })
 }
 
 /// Fetches and indexes a CloudProfile.
-pub async fn cloud_profile(platform: &PlatformClient, name: &str) -> anyhow::Result<IndexedCloudProfile> {
-    let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
-    Ok(IndexedCloudProfile::new(get(&all, "CloudProfile", name, name).await?))
+pub fn cloud_profile<'a>(
+    platform: &'a PlatformClient,
+    name: &'a str,
+) -> LocalBoxFuture<'a, anyhow::Result<IndexedCloudProfile>> {
+    Box::pin(async move {
+        let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
+        Ok(IndexedCloudProfile::new(get(&all, "CloudProfile", name, name).await?))
+    })
 }
 
 /// Fetches a parent profile. Returns `None` if it does not exist, and an inner error if it is undecodable.
-pub async fn find_parent(platform: &PlatformClient, name: &str) -> anyhow::Result<Option<Result<Parent, String>>> {
-    let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
-    let found = all.get_opt(name).await;
-    let found = found.map_err(|error| anyhow!("CloudProfile {name}: {}", errors::explain(&error)))?;
-    Ok(found.map(|found| match found {
-        Stored::Read(profile) => Ok(IndexedCloudProfile::new(profile).parent),
-        Stored::Unread(profile) => {
-            Err(format!("on the server cannot be decoded: {}; fix its spec, or add its file", profile.why))
-        }
-    }))
+pub fn find_parent<'a>(
+    platform: &'a PlatformClient,
+    name: &'a str,
+) -> LocalBoxFuture<'a, anyhow::Result<Option<Result<Parent, String>>>> {
+    Box::pin(async move {
+        let all = Api::<Stored<CloudProfile>>::all(platform.client.clone());
+        let found = all.get_opt(name).await;
+        let found = found.map_err(|error| anyhow!("CloudProfile {name}: {}", errors::explain(&error)))?;
+        Ok(found.map(|found| match found {
+            Stored::Read(profile) => Ok(IndexedCloudProfile::new(profile).parent),
+            Stored::Unread(profile) => {
+                Err(format!("on the server cannot be decoded: {}; fix its spec, or add its file", profile.why))
+            }
+        }))
+    })
 }
 
 /// Fetches one object. `label` identifies it in errors.

@@ -5,7 +5,7 @@ use allotment_controllers::client::Kubeconfig;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_pki::{Certificate, PublicKey};
-use futures::future::try_join_all;
+use futures::future::{LocalBoxFuture, try_join_all};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, ResourceExt};
@@ -37,10 +37,15 @@ pub struct CertificateSummary {
 }
 
 /// Reads the Secrets by name, because a supplied one needs no label.
-pub async fn read_certificates(client: &Client, ncp: &NestedControlPlane) -> anyhow::Result<Vec<SecretSummary>> {
-    let secrets = try_join_all(SecretKind::ALL.map(|kind| get_secret(client, ncp, kind))).await?;
-    let by_kind = SecretKind::ALL.into_iter().zip(secrets);
-    Ok(by_kind.filter_map(|(kind, secret)| Some(SecretSummary::new(ncp, kind, &secret?))).collect())
+pub fn read_certificates<'a>(
+    client: &'a Client,
+    ncp: &'a NestedControlPlane,
+) -> LocalBoxFuture<'a, anyhow::Result<Vec<SecretSummary>>> {
+    Box::pin(async move {
+        let secrets = try_join_all(SecretKind::ALL.map(|kind| get_secret(client, ncp, kind))).await?;
+        let by_kind = SecretKind::ALL.into_iter().zip(secrets);
+        Ok(by_kind.filter_map(|(kind, secret)| Some(SecretSummary::new(ncp, kind, &secret?))).collect())
+    })
 }
 
 impl SecretSummary {

@@ -10,6 +10,7 @@ use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, Reque
 use allotment_system::net::is_loopback;
 use allotment_system::{paths, terminal};
 use anyhow::anyhow;
+use futures::future::LocalBoxFuture;
 use http::response::Parts;
 
 use crate::errors::{request_error, root_cause};
@@ -47,38 +48,42 @@ struct Selection {
     files: Vec<PathBuf>,
 }
 
+/// Receives the text of each API warning.
+pub type OnWarning = Box<dyn Fn(&str) + Send + Sync>;
+
+type OnResponse = Box<dyn Fn(&Parts) + Send + Sync>;
+
 impl PlatformClient {
     /// Connects to the platform. Fetches the server version first, so that an unreachable server is reported once, with
     /// its address.
-    pub async fn connect(target: &Target) -> anyhow::Result<Self> {
-        PlatformClient::connect_with_warnings(target, print_warning).await
+    pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
+        Box::pin(async move { PlatformClient::connect_with_warnings(target, Box::new(print_warning)).await })
     }
 
     /// Connects like [`PlatformClient::connect`], but passes API warnings to `on_warning` instead of printing them.
-    pub async fn connect_with_warnings(
-        target: &Target,
-        on_warning: impl Fn(&str) + Clone + Send + Sync + 'static,
-    ) -> anyhow::Result<Self> {
-        let platform = PlatformClient::open(&discovery::follow(target), on_warning)?;
-        check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), "start it with `allot up`")
-            .await?;
-        Ok(platform)
+    pub fn connect_with_warnings(target: &Target, on_warning: OnWarning) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let platform = PlatformClient::open(&discovery::follow(target), on_warning)?;
+            check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), "start it with `allot up`")
+                .await?;
+            Ok(platform)
+        })
     }
 
     /// Returns another connection to the same server, which passes API warnings to `on_warning`.
-    pub(crate) fn with_warnings(&self, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+    pub(crate) fn with_warnings(&self, on_warning: OnWarning) -> anyhow::Result<Self> {
         let PlatformClient { config, context, kubeconfig, files, .. } = self.clone();
         PlatformClient::new(Selection { config, context, kubeconfig, files }, on_warning)
     }
 
     /// Builds the client without contacting the server.
-    fn open(target: &Target, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
+    fn open(target: &Target, on_warning: OnWarning) -> anyhow::Result<Self> {
         PlatformClient::new(select(target)?, on_warning)
     }
 
-    fn new(selection: Selection, on_warning: impl Fn(&str) + Send + Sync + 'static) -> anyhow::Result<Self> {
-        let client =
-            selection.client(Retry::ReadsAndWrites, move |response| forward_warnings(response, &on_warning))?;
+    fn new(selection: Selection, on_warning: OnWarning) -> anyhow::Result<Self> {
+        let client = selection
+            .client(Retry::ReadsAndWrites, Box::new(move |response| forward_warnings(response, &on_warning)))?;
         let Selection { config, context, kubeconfig, files } = selection;
         let (namespace, server) = (config.namespace().to_owned(), config.server());
         Ok(PlatformClient { client, namespace, kubeconfig, files, context, server, config })
@@ -96,7 +101,7 @@ impl Selection {
         })
     }
 
-    fn client(&self, retry: Retry, observe: impl Fn(&Parts) + Send + Sync + 'static) -> anyhow::Result<kube::Client> {
+    fn client(&self, retry: Retry, observe: OnResponse) -> anyhow::Result<kube::Client> {
         let client = self.config.clone().with_retry(retry).client_with_observer(observe);
         client.map_err(|error| unusable(&self.files, &error))
     }
@@ -109,27 +114,27 @@ fn print_warning(text: &str) {
 /// Connects to the external API server, using `--kubeconfig`, `$KUBECONFIG` or the in-cluster configuration.
 ///
 /// Default kubeconfig files are ignored, because the caller installs CRDs and webhooks on that server.
-pub async fn connect_external(
+pub fn connect_external(
     target: &Target,
     on_status: Box<dyn Fn(http::StatusCode) + Send + Sync>,
-) -> anyhow::Result<kube::Client> {
-    connect_explicit(target, Retry::Reads, move |response| on_status(response.status)).await
+) -> LocalBoxFuture<'_, anyhow::Result<kube::Client>> {
+    Box::pin(async move {
+        connect_explicit(target, Retry::Reads, Box::new(move |response| on_status(response.status))).await
+    })
 }
 
 /// Connects to the cluster that kubectl would use, and never to the platform that granted it.
-pub async fn connect_cluster(target: &Target) -> anyhow::Result<kube::Client> {
-    let mut target = target.clone();
-    if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
-        target.kubeconfig = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
-    }
-    connect_explicit(&target, Retry::ReadsAndWrites, |_| {}).await
+pub fn connect_cluster(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<kube::Client>> {
+    Box::pin(async move {
+        let mut target = target.clone();
+        if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
+            target.kubeconfig = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
+        }
+        connect_explicit(&target, Retry::ReadsAndWrites, Box::new(|_| {})).await
+    })
 }
 
-async fn connect_explicit(
-    target: &Target,
-    retry: Retry,
-    observe: impl Fn(&Parts) + Send + Sync + 'static,
-) -> anyhow::Result<kube::Client> {
+async fn connect_explicit(target: &Target, retry: Retry, observe: OnResponse) -> anyhow::Result<kube::Client> {
     let (client, server, path) = if target.kubeconfig.is_some() || has_kubeconfig_variable() {
         let selection = select(target)?;
         (selection.client(retry, observe)?, selection.config.server(), Some(selection.kubeconfig))
@@ -148,18 +153,19 @@ async fn connect_explicit(
 /// Builds a client from the text of a kubeconfig that Allotment wrote.
 pub fn from_text(kubeconfig: &str) -> anyhow::Result<kube::Client> {
     let selection = Kubeconfig::parse(kubeconfig.as_bytes()).and_then(|parsed| Selection::new(&parsed, None));
-    selection.map_err(|error| unusable(&[], &error))?.client(Retry::ReadsAndWrites, |_| {})
+    selection.map_err(|error| unusable(&[], &error))?.client(Retry::ReadsAndWrites, Box::new(|_| {}))
 }
 
 /// Returns a client for the selected API server, which may not be running yet.
 pub fn connect_lazily(target: &Target) -> anyhow::Result<kube::Client> {
-    select(target)?.client(Retry::Reads, |_| {})
+    select(target)?.client(Retry::Reads, Box::new(|_| {}))
 }
 
 /// Returns a client for the selected API server if it is on this machine. The server may not be running.
 pub fn connect_loopback(target: &Target) -> Option<kube::Client> {
     let selection = select(&discovery::follow(target)).ok()?;
-    is_loopback(&selection.config.server().parse().ok()?).then(|| selection.client(Retry::Reads, |_| {}).ok())?
+    is_loopback(&selection.config.server().parse().ok()?)
+        .then(|| selection.client(Retry::Reads, Box::new(|_| {})).ok())?
 }
 
 /// Requests the server's version. Any response will do, because the next request reports rejected credentials.

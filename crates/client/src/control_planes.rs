@@ -6,6 +6,7 @@ use allotment_controllers::controlplanes::transfer::component_api;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_core::controlplanes::{SecretKind, cluster_name};
 use anyhow::{Context as _, Result, anyhow};
+use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kube::api::Api;
@@ -13,20 +14,32 @@ use kube::api::Api;
 use crate::errors;
 use crate::reader::Reader;
 
-pub async fn get_control_plane(client: &kube::Client, namespace: &str, name: &str) -> Result<NestedControlPlane> {
-    let found = Api::namespaced(client.clone(), namespace).get_opt(name).await.map_err(explain)?;
-    found.with_context(|| {
-        format!("NestedControlPlane {namespace}/{name} does not exist; `allot tree` lists those that do")
+pub fn get_control_plane<'a>(
+    client: &'a kube::Client,
+    namespace: &'a str,
+    name: &'a str,
+) -> LocalBoxFuture<'a, Result<NestedControlPlane>> {
+    Box::pin(async move {
+        let found = Api::namespaced(client.clone(), namespace).get_opt(name).await.map_err(explain)?;
+        found.with_context(|| {
+            format!("NestedControlPlane {namespace}/{name} does not exist; `allot tree` lists those that do")
+        })
     })
 }
 
 /// Returns `None` if the Secret does not exist, or belongs to another control plane with the same cluster name.
-pub async fn get_secret(client: &kube::Client, ncp: &NestedControlPlane, kind: SecretKind) -> Result<Option<Secret>> {
-    let api = Api::<Secret>::namespaced(client.clone(), &ncp.namespace().unwrap_or_default());
-    let secret = api.get_opt(&kind.name(cluster_name(ncp))).await.map_err(explain)?;
-    Ok(secret.filter(|secret| {
-        owning_control_plane(&secret.metadata).is_none_or(|owner| ncp.metadata.uid.as_ref() == Some(&owner.uid))
-    }))
+pub fn get_secret<'a>(
+    client: &'a kube::Client,
+    ncp: &'a NestedControlPlane,
+    kind: SecretKind,
+) -> LocalBoxFuture<'a, Result<Option<Secret>>> {
+    Box::pin(async move {
+        let api = Api::<Secret>::namespaced(client.clone(), &ncp.namespace().unwrap_or_default());
+        let secret = api.get_opt(&kind.name(cluster_name(ncp))).await.map_err(explain)?;
+        Ok(secret.filter(|secret| {
+            owning_control_plane(&secret.metadata).is_none_or(|owner| ncp.metadata.uid.as_ref() == Some(&owner.uid))
+        }))
+    })
 }
 
 /// Returns one entry of a Secret, if it is text.

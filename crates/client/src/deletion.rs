@@ -1,6 +1,7 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy};
+use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
 
 use crate::listing::{self, ListError};
@@ -12,13 +13,15 @@ const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its Acce
     deletes those that it owns, so wait for that before you reuse the name";
 
 /// Deletes one cluster, and describes the result.
-pub async fn delete(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<String> {
-    let grant = scope.grant(request).await.ok();
-    let cluster = request_status::cluster(&scope.platform, request).await;
-    scope.delete(request).await?;
-    let has_revoked_all = delete_access(scope, request).await?;
-    let result = release(scope, request, grant, cluster).await?;
-    Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
+pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<String>> {
+    Box::pin(async move {
+        let grant = scope.grant(request).await.ok();
+        let cluster = request_status::cluster(&scope.platform, request).await;
+        scope.delete(request).await?;
+        let has_revoked_all = delete_access(scope, request).await?;
+        let result = release(scope, request, grant, cluster).await?;
+        Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
+    })
 }
 
 /// Deletes the request's access. Returns `false` if the user may not find or delete all of it.

@@ -7,10 +7,11 @@ use allotment_api::requests::ClusterRequest;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
+use futures::future::LocalBoxFuture;
 use kube::{Api, Resource};
 use serde_json::{Value, json};
 
-use crate::connection::PlatformClient;
+use crate::connection::{OnWarning, PlatformClient};
 use crate::errors;
 
 /// The `generateName` prefix for requests without a name.
@@ -29,33 +30,35 @@ impl DryRun {
     }
 
     /// Returns the predicted decision and the request's Purposes, or `None` if an identical request exists.
-    pub async fn preview(
-        &mut self,
-        namespace: &str,
-        name: Option<&str>,
+    pub fn preview<'a>(
+        &'a mut self,
+        namespace: &'a str,
+        name: Option<&'a str>,
         mut manifest: Value,
-    ) -> anyhow::Result<Option<(Preview, Value)>> {
-        manifest["metadata"]["namespace"] = json!(namespace);
-        match name {
-            Some(name) => manifest["metadata"]["name"] = json!(name),
-            None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
-        }
-        let submitted = submit(&self.platform, &self.received, namespace, name, &manifest).await;
-        let warnings = std::mem::take(&mut *self.received.lock().ignore_poison());
-        let Some(stored) = submitted? else { return Ok(None) };
-        let preview = Preview::parse(warnings).ok_or_else(|| {
-            anyhow!(
-                "the server returned no scheduling preview: admission is not configured, or its cache has not \
+    ) -> LocalBoxFuture<'a, anyhow::Result<Option<(Preview, Value)>>> {
+        Box::pin(async move {
+            manifest["metadata"]["namespace"] = json!(namespace);
+            match name {
+                Some(name) => manifest["metadata"]["name"] = json!(name),
+                None => manifest["metadata"]["generateName"] = json!(GENERATE_NAME),
+            }
+            let submitted = submit(&self.platform, &self.received, namespace, name, &manifest).await;
+            let warnings = std::mem::take(&mut *self.received.lock().ignore_poison());
+            let Some(stored) = submitted? else { return Ok(None) };
+            let preview = Preview::parse(warnings).ok_or_else(|| {
+                anyhow!(
+                    "the server returned no scheduling preview: admission is not configured, or its cache has not \
                  synced; check that the controllers are running, then retry"
-            )
-        })?;
-        Ok(Some((preview, stored["spec"]["purposes"].clone())))
+                )
+            })?;
+            Ok(Some((preview, stored["spec"]["purposes"].clone())))
+        })
     }
 }
 
-pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> impl Fn(&str) + Clone + Send + Sync + use<> {
+pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> OnWarning {
     let sink = received.clone();
-    move |text: &str| sink.lock().ignore_poison().push(text.to_owned())
+    Box::new(move |text: &str| sink.lock().ignore_poison().push(text.to_owned()))
 }
 
 /// Dry-runs a create, or an update if the request exists. Returns the object that would be stored, or `None` if the

@@ -3,9 +3,10 @@
 use std::fmt::Debug;
 
 use anyhow::anyhow;
+use futures::future::LocalBoxFuture;
 use kube::api::ListParams;
-use kube::core::{ObjectList, PartialObjectMeta};
-use kube::{Api, Resource};
+use kube::core::{ObjectList, PartialObjectMeta, Request};
+use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
 use crate::connection::PlatformClient;
@@ -63,21 +64,16 @@ impl<K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>> Li
 }
 
 /// The form in which objects are listed: complete, or metadata only, which is much smaller.
-pub trait ListItem<K>: Clone {
-    /// Fetches one page.
-    fn page(api: &Api<K>, params: &ListParams) -> impl Future<Output = kube::Result<ObjectList<Self>>>;
+pub trait ListItem<K>: Clone + DeserializeOwned {
+    const IS_METADATA: bool;
 }
 
-impl<K: Clone + Debug + DeserializeOwned> ListItem<K> for K {
-    async fn page(api: &Api<K>, params: &ListParams) -> kube::Result<ObjectList<Self>> {
-        api.list(params).await
-    }
+impl<K: Clone + DeserializeOwned> ListItem<K> for K {
+    const IS_METADATA: bool = false;
 }
 
-impl<K: Clone + Debug + DeserializeOwned> ListItem<K> for PartialObjectMeta<K> {
-    async fn page(api: &Api<K>, params: &ListParams) -> kube::Result<ObjectList<Self>> {
-        api.list_metadata(params).await
-    }
+impl<K: Clone + DeserializeOwned> ListItem<K> for PartialObjectMeta<K> {
+    const IS_METADATA: bool = true;
 }
 
 /// Lists objects in one namespace or all, and maps each through `convert`.
@@ -110,29 +106,61 @@ where
     K::Scope: ListScope<K>,
     T: ListItem<K>,
 {
-    let api = K::Scope::api(platform, namespace);
+    let list = List {
+        requests: Request::new(K::Scope::api(platform, namespace).resource_url()),
+        is_metadata: T::IS_METADATA,
+        page_size: page,
+        target: describe::<K>(namespace),
+    };
     let mut converted = Vec::new();
-    let mut attempts = 1;
-    let first = ListParams::default().limit(page);
-    let mut params = first.clone();
-    loop {
-        match T::page(&api, &params).await {
-            Ok(page) => {
-                converted.extend(page.items.into_iter().map(&mut convert));
-                on_progress(converted.len());
-                match page.metadata.continue_.filter(|token| !token.is_empty()) {
-                    Some(token) => params = first.clone().continue_token(&token),
-                    None => return Ok(converted),
+    let mut on_page = |json: &str, is_first: bool| -> serde_json::Result<Option<String>> {
+        let page: ObjectList<T> = serde_json::from_str(json)?;
+        if is_first {
+            converted.clear();
+        }
+        converted.extend(page.items.into_iter().map(&mut convert));
+        on_progress(converted.len());
+        Ok(page.metadata.continue_)
+    };
+    list.fetch(&platform.client, &mut on_page).await?;
+    Ok(converted)
+}
+
+/// The part of a list call that is the same for all kinds.
+struct List {
+    requests: Request,
+    is_metadata: bool,
+    page_size: u32,
+    /// What is listed, for errors.
+    target: String,
+}
+
+/// Decodes a page and returns its continue token. The flag marks the first page, which repeats after a restart.
+type OnPage<'a> = dyn FnMut(&str, bool) -> serde_json::Result<Option<String>> + 'a;
+
+impl List {
+    fn fetch<'a>(self, client: &'a Client, on_page: &'a mut OnPage<'a>) -> LocalBoxFuture<'a, Result<(), ListError>> {
+        Box::pin(async move {
+            let (mut params, mut attempts) = (ListParams::default().limit(self.page_size), 1);
+            loop {
+                let (json, is_first) = (self.page(client, &params).await, params.continue_token.is_none());
+                match json.and_then(|json| on_page(&json, is_first).map_err(kube::Error::SerdeError)) {
+                    Ok(Some(token)) if !token.is_empty() => params.continue_token = Some(token),
+                    Ok(_) => return Ok(()),
+                    // The continue token expired. Restart the list.
+                    Err(kube::Error::Api(status)) if status.code == 410 && attempts < MAX_ATTEMPTS => {
+                        attempts += 1;
+                        params.continue_token = None;
+                    }
+                    Err(error) => return Err(ListError::new(&error, &self.target)),
                 }
             }
-            // The continue token expired. Restart the list.
-            Err(kube::Error::Api(status)) if status.code == 410 && attempts < MAX_ATTEMPTS => {
-                attempts += 1;
-                params = first.clone();
-                converted.clear();
-            }
-            Err(error) => return Err(ListError::new(&error, &describe::<K>(namespace))),
-        }
+        })
+    }
+
+    async fn page(&self, client: &Client, params: &ListParams) -> kube::Result<String> {
+        let request = if self.is_metadata { self.requests.list_metadata(params) } else { self.requests.list(params) };
+        client.request_text(request.map_err(kube::Error::BuildRequest)?).await
     }
 }
 

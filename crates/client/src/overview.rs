@@ -9,6 +9,7 @@ use allotment_views::overview::{
     ClusterCounts, ClusterSummary, NamespaceLabels, Overview, ProviderSummary, PurposeSummary, RequestSummary, Requests,
 };
 use anyhow::{Context as _, anyhow};
+use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt};
@@ -18,13 +19,15 @@ use crate::errors;
 use crate::listing::{self, ListError, ListItem, ListScope};
 
 /// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
-pub async fn read_storage(client: &Client) -> anyhow::Result<Option<UsageReport>> {
-    let mut text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
-    if text.is_none() {
-        let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
-        text = optional(config_maps.get(USAGE_CONFIG_MAP).await)?.and_then(|map| map.data?.remove(USAGE_KEY));
-    }
-    text.map(|text| serde_json::from_str(&text)).transpose().context("cannot decode the storage usage")
+pub fn read_storage(client: &Client) -> LocalBoxFuture<'_, anyhow::Result<Option<UsageReport>>> {
+    Box::pin(async move {
+        let mut text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
+        if text.is_none() {
+            let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
+            text = optional(config_maps.get(USAGE_CONFIG_MAP).await)?.and_then(|map| map.data?.remove(USAGE_KEY));
+        }
+        text.map(|text| serde_json::from_str(&text)).transpose().context("cannot decode the storage usage")
+    })
 }
 
 fn optional<T>(response: kube::Result<T>) -> anyhow::Result<Option<T>> {
@@ -103,60 +106,65 @@ impl Lister<'_> {
 }
 
 /// Lists each kind once. If a cluster-wide list is forbidden, falls back to `namespace` or the context's namespace.
-pub async fn read_overview(platform: &PlatformClient, namespace: Option<&str>) -> anyhow::Result<Overview> {
-    let fallback = namespace.unwrap_or(&platform.namespace);
-    let mut lister = Lister { platform, omissions: Vec::new() };
-    let live_in = |access: PartialObjectMeta<AccessRequest>| access.annotations().get(names::LIVE_IN).cloned();
-    let access = lister.list::<AccessRequest, _, _>(namespace, fallback, live_in).await?;
-    let access = access.map(|(uids, _)| {
-        let mut count: BTreeMap<String, usize> = BTreeMap::new();
-        uids.into_iter().flatten().for_each(|uid| *count.entry(uid).or_default() += 1);
-        count
-    });
-    let is_relevant = |cluster: &Cluster| {
-        let is_used_by = |namespace: &str| {
-            let mut tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
-            let uid = cluster.metadata.uid.as_ref();
-            cluster.metadata.namespace.as_deref() == Some(namespace)
-                || tenants.any(|tenant| tenant.namespace == namespace)
-                || uid.zip(access.as_ref()).is_some_and(|(uid, access)| access.contains_key(uid))
-        };
-        namespace.is_none_or(is_used_by)
-    };
-    let row = |cluster: Cluster| (is_relevant(&cluster), ClusterSummary::new(&cluster));
-    let clusters = lister.list::<Cluster, _, _>(None, fallback, row).await?;
-    let all = clusters.as_ref().filter(|(_, coverage)| *coverage == Coverage::Requested);
-    let counted = all.map(|(rows, _)| ClusterCounts::new(rows.iter().map(|(_, cluster)| cluster)));
-    let purposes = lister.list::<Purpose, _, _>(None, "", |purpose: Purpose| purpose).await?;
-    let purposes = match purposes {
-        Some((purposes, _)) => {
-            let counts = match &counted {
-                Some(counted) => lister.count(&purposes, counted).await?,
-                None => None,
+pub fn read_overview<'a>(
+    platform: &'a PlatformClient,
+    namespace: Option<&'a str>,
+) -> LocalBoxFuture<'a, anyhow::Result<Overview>> {
+    Box::pin(async move {
+        let fallback = namespace.unwrap_or(&platform.namespace);
+        let mut lister = Lister { platform, omissions: Vec::new() };
+        let live_in = |access: PartialObjectMeta<AccessRequest>| access.annotations().get(names::LIVE_IN).cloned();
+        let access = lister.list::<AccessRequest, _, _>(namespace, fallback, live_in).await?;
+        let access = access.map(|(uids, _)| {
+            let mut count: BTreeMap<String, usize> = BTreeMap::new();
+            uids.into_iter().flatten().for_each(|uid| *count.entry(uid).or_default() += 1);
+            count
+        });
+        let is_relevant = |cluster: &Cluster| {
+            let is_used_by = |namespace: &str| {
+                let mut tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
+                let uid = cluster.metadata.uid.as_ref();
+                cluster.metadata.namespace.as_deref() == Some(namespace)
+                    || tenants.any(|tenant| tenant.namespace == namespace)
+                    || uid.zip(access.as_ref()).is_some_and(|(uid, access)| access.contains_key(uid))
             };
-            Some(purposes.into_iter().map(|purpose| PurposeSummary::new(&purpose, counts.as_ref())).collect())
-        }
-        None => None,
-    };
-    let providers = lister.list::<ClusterProvider, _, _>(None, "", ProviderSummary::new).await?;
-    let requests = lister.list::<ClusterRequest, _, _>(namespace, fallback, RequestSummary::new).await?;
-    let partial = [&clusters.as_ref().map(|listed| listed.1), &requests.as_ref().map(|listed| listed.1)]
-        .into_iter()
-        .any(|coverage| *coverage == Some(Coverage::Fallback));
-    Ok(Overview {
-        partial: partial || namespace.is_some(),
-        clusters: clusters.map(|(rows, _)| {
-            rows.into_iter().filter(|(is_relevant, _)| *is_relevant).map(|(_, cluster)| cluster).collect()
-        }),
-        purposes,
-        requests: requests.map(|(rows, _)| Requests {
-            granted: rows.iter().filter(|row| row.is_none()).count(),
-            not_granted: rows.into_iter().flatten().collect(),
-        }),
-        providers: providers.map(|(rows, _)| rows),
-        storage: read_storage(&platform.client).await?,
-        access,
-        clusters_by_provider: counted.map(|counted| counted.clusters_by_provider),
-        omissions: lister.omissions,
+            namespace.is_none_or(is_used_by)
+        };
+        let row = |cluster: Cluster| (is_relevant(&cluster), ClusterSummary::new(&cluster));
+        let clusters = lister.list::<Cluster, _, _>(None, fallback, row).await?;
+        let all = clusters.as_ref().filter(|(_, coverage)| *coverage == Coverage::Requested);
+        let counted = all.map(|(rows, _)| ClusterCounts::new(rows.iter().map(|(_, cluster)| cluster)));
+        let purposes = lister.list::<Purpose, _, _>(None, "", |purpose: Purpose| purpose).await?;
+        let purposes = match purposes {
+            Some((purposes, _)) => {
+                let counts = match &counted {
+                    Some(counted) => lister.count(&purposes, counted).await?,
+                    None => None,
+                };
+                Some(purposes.into_iter().map(|purpose| PurposeSummary::new(&purpose, counts.as_ref())).collect())
+            }
+            None => None,
+        };
+        let providers = lister.list::<ClusterProvider, _, _>(None, "", ProviderSummary::new).await?;
+        let requests = lister.list::<ClusterRequest, _, _>(namespace, fallback, RequestSummary::new).await?;
+        let partial = [&clusters.as_ref().map(|listed| listed.1), &requests.as_ref().map(|listed| listed.1)]
+            .into_iter()
+            .any(|coverage| *coverage == Some(Coverage::Fallback));
+        Ok(Overview {
+            partial: partial || namespace.is_some(),
+            clusters: clusters.map(|(rows, _)| {
+                rows.into_iter().filter(|(is_relevant, _)| *is_relevant).map(|(_, cluster)| cluster).collect()
+            }),
+            purposes,
+            requests: requests.map(|(rows, _)| Requests {
+                granted: rows.iter().filter(|row| row.is_none()).count(),
+                not_granted: rows.into_iter().flatten().collect(),
+            }),
+            providers: providers.map(|(rows, _)| rows),
+            storage: read_storage(&platform.client).await?,
+            access,
+            clusters_by_provider: counted.map(|counted| counted.clusters_by_provider),
+            omissions: lister.omissions,
+        })
     })
 }

@@ -6,6 +6,7 @@ use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
 use allotment_core::conditions;
 use allotment_system::exit::{Code, Failure, Outcome};
+use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
@@ -15,25 +16,27 @@ const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
-pub async fn wait(
-    platform: &PlatformClient,
-    namespace: &str,
-    name: &str,
+pub fn wait<'a>(
+    platform: &'a PlatformClient,
+    namespace: &'a str,
+    name: &'a str,
     timeout: Duration,
     give_up: fn(&ClusterRequest) -> bool,
-) -> Result<ClusterRequest, Failure> {
-    let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
-    let check = |request: &ClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
-    let inspect = async |request: &ClusterRequest| {
-        let cluster = cluster(platform, request).await?;
-        let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
-        let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
-        (health.status != "True" && !health.message.is_empty()).then_some(WaitStatus::Pending(text))
-    };
-    let waited = until_with(api, name, timeout, check, inspect).await;
-    waited.map_err(|failure| Failure {
-        error: failure.error.context(format!("ClusterRequest {namespace}/{name}")),
-        ..failure
+) -> LocalBoxFuture<'a, Result<ClusterRequest, Failure>> {
+    Box::pin(async move {
+        let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+        let check = |request: &ClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
+        let inspect = async |request: &ClusterRequest| {
+            let cluster = cluster(platform, request).await?;
+            let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
+            let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
+            (health.status != "True" && !health.message.is_empty()).then_some(WaitStatus::Pending(text))
+        };
+        let waited = until_with(api, name, timeout, check, inspect).await;
+        waited.map_err(|failure| Failure {
+            error: failure.error.context(format!("ClusterRequest {namespace}/{name}")),
+            ..failure
+        })
     })
 }
 
@@ -63,40 +66,47 @@ pub fn conflict(namespace: &str, name: &str) -> String {
 }
 
 /// Returns what a user must know about a granted request: its caveats, its prefix and whether it runs Pods.
-pub async fn notes(platform: &PlatformClient, request: &ClusterRequest) -> Vec<String> {
-    let Some(status) = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted)) else {
-        return Vec::new();
-    };
-    let caveats = [
-        (ConditionType::PrefixHonored, "False"),
-        (ConditionType::VersionDeprecated, "True"),
-        (ConditionType::TraitsOverridden, "True"),
-    ];
-    let mut notes: Vec<String> = caveats
-        .into_iter()
-        .filter_map(|(kind, value)| conditions::find(&status.conditions, kind).filter(|found| found.status == value))
-        .map(|condition| format!("warning: {}", condition.message))
-        .collect();
-    let grants =
-        Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), &request.namespace().unwrap_or_default());
-    if let Ok(grant) = grants.get(&request.name_any()).await
-        && !grant.spec.prefix.is_empty()
-    {
-        notes.push(format!(
-            "This cluster is shared. Your namespaces must start with the prefix {:?}.",
-            grant.spec.prefix
-        ));
-    }
-    if is_workerless(platform, request).await == Some(true) {
-        notes.push("This cluster has no nodes and runs no Pods. For workloads, use the `kind` provider.".to_owned());
-    }
-    notes
+pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Vec<String>> {
+    Box::pin(async move {
+        let Some(status) = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted)) else {
+            return Vec::new();
+        };
+        let caveats = [
+            (ConditionType::PrefixHonored, "False"),
+            (ConditionType::VersionDeprecated, "True"),
+            (ConditionType::TraitsOverridden, "True"),
+        ];
+        let mut notes: Vec<String> = caveats
+            .into_iter()
+            .filter_map(|(kind, value)| {
+                conditions::find(&status.conditions, kind).filter(|found| found.status == value)
+            })
+            .map(|condition| format!("warning: {}", condition.message))
+            .collect();
+        let grants =
+            Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), &request.namespace().unwrap_or_default());
+        if let Ok(grant) = grants.get(&request.name_any()).await
+            && !grant.spec.prefix.is_empty()
+        {
+            notes.push(format!(
+                "This cluster is shared. Your namespaces must start with the prefix {:?}.",
+                grant.spec.prefix
+            ));
+        }
+        if is_workerless(platform, request).await == Some(true) {
+            notes
+                .push("This cluster has no nodes and runs no Pods. For workloads, use the `kind` provider.".to_owned());
+        }
+        notes
+    })
 }
 
 /// Returns the Cluster that the request is bound to.
-pub async fn cluster(platform: &PlatformClient, request: &ClusterRequest) -> Option<Cluster> {
-    let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
-    Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
+pub fn cluster<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Option<Cluster>> {
+    Box::pin(async move {
+        let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
+        Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
+    })
 }
 
 /// Returns whether the `local` provider serves the Cluster.

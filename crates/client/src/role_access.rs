@@ -13,6 +13,7 @@ use allotment_system::daemon::Daemon;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure};
 use anyhow::{Context as _, bail};
+use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
@@ -45,30 +46,35 @@ pub struct Granted {
 
 impl RoleAccess<'_> {
     /// Creates or updates the AccessRequest. Returns the Grant of its ClusterRequest.
-    pub async fn submit(&self, scope: &Scope) -> anyhow::Result<ClusterRequestGrant> {
-        let grant = scope.grant(self.request).await?;
-        self.apply(scope, self.desired(scope, &grant).await, &grant.spec.prefix).await?;
-        Ok(grant)
+    pub fn submit<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
+        Box::pin(async move {
+            let grant = scope.grant(self.request).await?;
+            self.apply(scope, self.desired(scope, &grant).await, &grant.spec.prefix).await?;
+            Ok(grant)
+        })
     }
 
     /// Submits the AccessRequest, and waits for its credentials.
-    pub async fn ensure(&self, scope: &Scope) -> Result<Granted, Failure> {
-        let grant = self.submit(scope).await?;
-        let access = access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
-        if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
-            let message = format!(
-                "AccessRequest {}/{} is Denied: {}: {}\nhint: to change it, run this command again with --role or --ttl",
-                scope.namespace, self.name, status.reason, status.message
-            );
-            return Err(Failure::new(Code::Denied, message));
-        }
-        let mut secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
-        let deadline = Instant::now() + ADDRESS_TIMEOUT.min(scope.remaining());
-        while self.has_old_address(scope, &secret).await && Instant::now() < deadline {
-            tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
-            secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
-        }
-        Ok(Granted { access, grant, secret })
+    pub fn ensure<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Granted, Failure>> {
+        Box::pin(async move {
+            let grant = self.submit(scope).await?;
+            let access =
+                access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
+            if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
+                let message = format!(
+                    "AccessRequest {}/{} is Denied: {}: {}\nhint: to change it, run this command again with --role or --ttl",
+                    scope.namespace, self.name, status.reason, status.message
+                );
+                return Err(Failure::new(Code::Denied, message));
+            }
+            let mut secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+            let deadline = Instant::now() + ADDRESS_TIMEOUT.min(scope.remaining());
+            while self.has_old_address(scope, &secret).await && Instant::now() < deadline {
+                tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
+                secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+            }
+            Ok(Granted { access, grant, secret })
+        })
     }
 
     /// Returns whether the Secret predates a move of the local platform that serves the cluster.

@@ -7,6 +7,7 @@ use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_controllers::framework::is_conflict;
 use allotment_system::progress::Progress;
 use anyhow::{Context as _, anyhow, bail};
+use futures::future::LocalBoxFuture;
 use kube::api::{DeleteParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Resource, ResourceExt};
@@ -82,10 +83,13 @@ impl Scope {
     }
 
     /// Returns the Grant of a granted request.
-    pub async fn grant(&self, request: &ClusterRequest) -> anyhow::Result<ClusterRequestGrant> {
-        let name = request.name_any();
-        let hint = || format!("cluster {name} is not granted; run `allot explain request {}`", self.arguments(&name));
-        self.get(&name).await?.with_context(hint)
+    pub fn grant<'a>(&'a self, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
+        Box::pin(async move {
+            let name = request.name_any();
+            let hint =
+                || format!("cluster {name} is not granted; run `allot explain request {}`", self.arguments(&name));
+            self.get(&name).await?.with_context(hint)
+        })
     }
 
     /// Creates the object, or returns the existing one with its name.

@@ -7,6 +7,7 @@ use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Failure;
 use allotment_views::format;
 use anyhow::anyhow;
+use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1 as rbac;
 use kube::{Resource, ResourceExt};
@@ -20,9 +21,11 @@ use crate::scope::Scope;
 use crate::wait::{self, WaitStatus};
 
 /// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
-pub async fn revoke(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
-    scope.delete(access).await?;
-    delete_account(scope, access).await
+pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    Box::pin(async move {
+        scope.delete(access).await?;
+        delete_account(scope, access).await
+    })
 }
 
 fn account_name(access: &AccessRequest) -> String {
@@ -30,54 +33,67 @@ fn account_name(access: &AccessRequest) -> String {
 }
 
 /// Deletes the ServiceAccount ahead of the garbage collector, because it could read a new request with the same name.
-pub async fn delete_account(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
-    let name = account_name(access);
-    match scope.api::<ServiceAccount>().get_opt(&name).await {
-        Ok(Some(account)) => scope.delete(&account).await,
-        Ok(None) => Ok(()),
-        // The access has ended, and usually has no account. The garbage collector deletes any that exists.
-        Err(kube::Error::Api(status)) if status.code == 403 => Ok(()),
-        Err(error) => Err(scope.error::<ServiceAccount>(&name, &error)),
-    }
+pub fn delete_account<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    Box::pin(async move {
+        let name = account_name(access);
+        match scope.api::<ServiceAccount>().get_opt(&name).await {
+            Ok(Some(account)) => scope.delete(&account).await,
+            Ok(None) => Ok(()),
+            // The access has ended, and usually has no account. The garbage collector deletes any that exists.
+            Err(kube::Error::Api(status)) if status.code == 403 => Ok(()),
+            Err(error) => Err(scope.error::<ServiceAccount>(&name, &error)),
+        }
+    })
 }
 
 /// Creates the ServiceAccount and its permissions, all owned by the AccessRequest. Returns its token.
-pub async fn ensure_account(scope: &Scope, granted: &Granted) -> Result<Zeroizing<String>, Failure> {
-    let name = account_name(&granted.access);
-    let mut metadata = json!({"name": name, "ownerReferences": [granted.access.owner_ref(&())]});
-    let read = |group: &str, resource: &str, name: String| json!({"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": ["get"]});
-    let rules =
-        [read(GROUP, "accessrequests", granted.access.name_any()), read("", "secrets", granted.secret.name_any())];
-    scope.ensure::<ServiceAccount>(&from_value(json!({"metadata": metadata}))?).await?;
-    scope.ensure::<rbac::Role>(&from_value(json!({"metadata": metadata, "rules": rules}))?).await?;
-    let binding = json!({
-        "metadata": metadata,
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
-        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": scope.namespace}],
-    });
-    scope.ensure::<rbac::RoleBinding>(&from_value(binding)?).await?;
-    metadata["annotations"] = json!({"kubernetes.io/service-account.name": name});
-    let secret = json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"});
-    scope.ensure::<Secret>(&from_value(secret)?).await?;
-    let has_token = |secret: &Secret| match access::text(secret, "token") {
-        Ok(_) => WaitStatus::Done,
-        Err(_) => WaitStatus::Pending(format!("waiting for the token controller to fill Secret {name}")),
-    };
-    let secret = wait::until(scope.api(), &name, scope.remaining(), has_token).await?;
-    Ok(access::text(&secret, "token")?.into())
+pub fn ensure_account<'a>(
+    scope: &'a Scope,
+    granted: &'a Granted,
+) -> LocalBoxFuture<'a, Result<Zeroizing<String>, Failure>> {
+    Box::pin(async move {
+        let name = account_name(&granted.access);
+        let mut metadata = json!({"name": name, "ownerReferences": [granted.access.owner_ref(&())]});
+        let read = |group: &str, resource: &str, name: String| json!({"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": ["get"]});
+        let rules =
+            [read(GROUP, "accessrequests", granted.access.name_any()), read("", "secrets", granted.secret.name_any())];
+        scope.ensure::<ServiceAccount>(&from_value(json!({"metadata": metadata}))?).await?;
+        scope.ensure::<rbac::Role>(&from_value(json!({"metadata": metadata, "rules": rules}))?).await?;
+        let binding = json!({
+            "metadata": metadata,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": scope.namespace}],
+        });
+        scope.ensure::<rbac::RoleBinding>(&from_value(binding)?).await?;
+        metadata["annotations"] = json!({"kubernetes.io/service-account.name": name});
+        let secret = json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"});
+        scope.ensure::<Secret>(&from_value(secret)?).await?;
+        let has_token = |secret: &Secret| match access::text(secret, "token") {
+            Ok(_) => WaitStatus::Done,
+            Err(_) => WaitStatus::Pending(format!("waiting for the token controller to fill Secret {name}")),
+        };
+        let secret = wait::until(scope.api(), &name, scope.remaining(), has_token).await?;
+        Ok(access::text(&secret, "token")?.into())
+    })
 }
 
-pub async fn kubeconfig(scope: &Scope, granted: &Granted, token: &str) -> anyhow::Result<Zeroizing<String>> {
-    let plugin = KubeconfigUser::Exec {
-        command: "allot".to_owned(),
-        args: vec!["credential".to_owned(), granted.access.name_any(), "-n".to_owned(), scope.namespace.clone()],
-        interactive: false,
-        install_hint: Some("this kubeconfig needs allot in $PATH to renew its token".to_owned()),
-    };
-    let text = granted.kubeconfig(scope, plugin)?.to_yaml();
-    let mut file: Value = serde_json::from_slice(&yaml::parse(&text)?.to_vec())?;
-    let exec = file.pointer_mut("/users/0/user/exec").ok_or_else(|| anyhow!("the kubeconfig has no plugin"))?;
-    // Unlike arguments, the environment is hidden from other users of the machine.
-    exec["env"] = json!([{"name": INLINE_KUBECONFIG, "value": *scope.platform.inline_kubeconfig(token)?}]);
-    Ok(format::yaml(&file)?.into())
+pub fn kubeconfig<'a>(
+    scope: &'a Scope,
+    granted: &'a Granted,
+    token: &'a str,
+) -> LocalBoxFuture<'a, anyhow::Result<Zeroizing<String>>> {
+    Box::pin(async move {
+        let plugin = KubeconfigUser::Exec {
+            command: "allot".to_owned(),
+            args: vec!["credential".to_owned(), granted.access.name_any(), "-n".to_owned(), scope.namespace.clone()],
+            interactive: false,
+            install_hint: Some("this kubeconfig needs allot in $PATH to renew its token".to_owned()),
+        };
+        let text = granted.kubeconfig(scope, plugin)?.to_yaml();
+        let mut file: Value = serde_json::from_slice(&yaml::parse(&text)?.to_vec())?;
+        let exec = file.pointer_mut("/users/0/user/exec").ok_or_else(|| anyhow!("the kubeconfig has no plugin"))?;
+        // Unlike arguments, the environment is hidden from other users of the machine.
+        exec["env"] = json!([{"name": INLINE_KUBECONFIG, "value": *scope.platform.inline_kubeconfig(token)?}]);
+        Ok(format::yaml(&file)?.into())
+    })
 }

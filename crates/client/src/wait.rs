@@ -8,6 +8,9 @@ use allotment_system::exit::Failure;
 use allotment_system::progress::Progress;
 use anyhow::anyhow;
 use futures::StreamExt;
+use futures::future::LocalBoxFuture;
+use futures::stream::BoxStream;
+use kube::api::{ApiResource, DynamicObject};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
@@ -31,10 +34,7 @@ pub enum WaitStatus {
 }
 
 /// Runs a command, and ends it if a step without its own deadline outlasts `--timeout`.
-pub async fn with_timeout<T>(
-    timeout: Duration,
-    command: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
+pub async fn with_timeout<T>(timeout: Duration, command: LocalBoxFuture<'_, Result<T, Failure>>) -> Result<T, Failure> {
     let limit = timeout.max(STARTUP_TIMEOUT).saturating_add(TIMEOUT_GRACE);
     tokio::time::timeout(limit, command).await.unwrap_or_else(|_| {
         let timeout = duration::human(timeout);
@@ -75,8 +75,9 @@ where
             last = format!("{} {name} does not exist", K::kind(&()));
             progress.set_status(&format!("{last} yet; waiting for it to be created"));
         }
-        let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
-        let mut events = std::pin::pin!(watcher(api, config).default_backoff().applied_objects());
+        let namespace = api.namespace().map(str::to_owned);
+        let mut events =
+            watch(api.into_client(), &ApiResource::erase::<K>(&()), namespace.as_deref(), name).map(decode::<K>);
         let mut pending: Option<(K, String)> = None;
         let mut next_update = Instant::now() + STATUS_INTERVAL;
         loop {
@@ -149,6 +150,30 @@ fn user_error(error: watcher::Error) -> anyhow::Error {
         }
         _ => anyhow!(message),
     }
+}
+
+/// Watches one object and yields its versions as JSON, so that the watcher is compiled once for all kinds.
+fn watch(
+    client: kube::Client,
+    resource: &ApiResource,
+    namespace: Option<&str>,
+    name: &str,
+) -> BoxStream<'static, watcher::Result<String>> {
+    let api: Api<DynamicObject> = match namespace {
+        Some(namespace) => Api::namespaced_with(client, namespace, resource),
+        None => Api::all_with(client, resource),
+    };
+    let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
+    let objects = watcher(api, config).default_backoff().applied_objects();
+    objects.map(|object| serde_json::to_string(&object?).map_err(undecodable)).boxed()
+}
+
+fn decode<K: DeserializeOwned>(json: watcher::Result<String>) -> watcher::Result<K> {
+    serde_json::from_str(&json?).map_err(undecodable)
+}
+
+fn undecodable(error: serde_json::Error) -> watcher::Error {
+    watcher::Error::WatchFailed(kube::Error::SerdeError(error))
 }
 
 #[cfg(test)]

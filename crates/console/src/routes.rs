@@ -1,5 +1,7 @@
 //! The route table of the views, and the sections of the navigation.
 
+use futures::future::LocalBoxFuture;
+
 use crate::context::Context;
 use crate::pages::{
     cluster, clusters, control_plane, control_planes, new_request, overview, placement, profile, profiles, releases,
@@ -44,25 +46,25 @@ pub(crate) const SECTIONS: [Section; 7] = [
 ];
 
 /// Renders the view at the context's URL.
-pub(crate) async fn render(cx: &Context) -> View {
+pub(crate) fn render(cx: &Context) -> LocalBoxFuture<'_, View> {
     match cx.location.segments()[..] {
-        [] => overview::show(cx).await,
-        ["requests"] => requests::list(cx).await,
-        ["requests", "new"] => new_request::show(cx).await,
-        ["requests", namespace, name] => request::show(cx, namespace, name).await,
-        ["clusters"] => clusters::list(cx).await,
-        ["clusters", namespace, name] => cluster::show(cx, namespace, name).await,
-        ["control-planes"] => control_planes::list(cx).await,
-        ["control-planes", namespace, name] => control_plane::show(cx, namespace, name).await,
-        ["placement"] => placement::show(cx).await,
-        ["placement", "seeds", name] => seeds::show(cx, name).await,
-        ["placement", "shoots", namespace, name] => shoot::show(cx, namespace, name).await,
-        ["profiles"] => profiles::list(cx).await,
-        ["profiles", name] => profile::cloud(cx, name).await,
-        ["profiles", namespace, name] => profile::private(cx, namespace, name).await,
-        ["releases"] => releases::list(cx).await,
-        ["releases", provider, config] => releases::show(cx, provider, config).await,
-        ["search"] => search::show(cx).await,
-        _ => Err(Problem::NotFound("The console has no page at this address.".to_owned())),
+        [] => Box::pin(overview::show(cx)),
+        ["requests"] => Box::pin(requests::list(cx)),
+        ["requests", "new"] => Box::pin(new_request::show(cx)),
+        ["requests", namespace, name] => Box::pin(request::show(cx, namespace, name)),
+        ["clusters"] => Box::pin(clusters::list(cx)),
+        ["clusters", namespace, name] => Box::pin(cluster::show(cx, namespace, name)),
+        ["control-planes"] => Box::pin(control_planes::list(cx)),
+        ["control-planes", namespace, name] => Box::pin(control_plane::show(cx, namespace, name)),
+        ["placement"] => Box::pin(placement::show(cx)),
+        ["placement", "seeds", name] => Box::pin(seeds::show(cx, name)),
+        ["placement", "shoots", namespace, name] => Box::pin(shoot::show(cx, namespace, name)),
+        ["profiles"] => Box::pin(profiles::list(cx)),
+        ["profiles", name] => Box::pin(profile::cloud(cx, name)),
+        ["profiles", namespace, name] => Box::pin(profile::private(cx, namespace, name)),
+        ["releases"] => Box::pin(releases::list(cx)),
+        ["releases", provider, config] => Box::pin(releases::show(cx, provider, config)),
+        ["search"] => Box::pin(search::show(cx)),
+        _ => Box::pin(async { Err(Problem::NotFound("The console has no page at this address.".to_owned())) }),
     }
 }

@@ -128,7 +128,7 @@ fn watch(console: Rc<Console>, location: Location) -> Events {
                 let _ = timeout(MAX_RENDER_INTERVAL, reads.changed()).await;
             }
             let cx = console.context(location.clone());
-            let view = Box::pin(routes::render(&cx)).await;
+            let view = routes::render(&cx).await;
             let reads = cx.into_reads();
             let event = format!("data: {}\n\n", json!(layout::update(&console, &location, view, &reads)));
             let is_new = previous.is_none_or(|(_, last)| last != event);

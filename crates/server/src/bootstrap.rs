@@ -5,6 +5,7 @@ use allotment_landscape::Landscape;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use anyhow::{Context as _, Result};
+use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
@@ -39,17 +40,21 @@ pub struct Record {
 
 impl Record {
     /// Reads the record. A ConfigMap without a known state is not one.
-    pub async fn read(client: &Client) -> Result<Option<Self>> {
-        let stored = config_maps(client).get_opt(CONFIG_MAP).await;
-        let stored = stored.with_context(|| format!("cannot read ConfigMap {SYSTEM_NAMESPACE}/{CONFIG_MAP}"))?;
-        Ok(stored.and_then(|map| serde_json::from_value(json!(map.data)).ok()))
+    pub fn read(client: &Client) -> LocalBoxFuture<'_, Result<Option<Self>>> {
+        Box::pin(async move {
+            let stored = config_maps(client).get_opt(CONFIG_MAP).await;
+            let stored = stored.with_context(|| format!("cannot read ConfigMap {SYSTEM_NAMESPACE}/{CONFIG_MAP}"))?;
+            Ok(stored.and_then(|map| serde_json::from_value(json!(map.data)).ok()))
+        })
     }
 
-    pub async fn write(&self, client: &Client) -> Result<()> {
-        let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}, "data": self});
-        let params = PatchParams::apply("allot-bootstrap").force();
-        let written = config_maps(client).patch(CONFIG_MAP, &params, &Patch::Apply(map)).await;
-        written.map(drop).with_context(|| format!("cannot write ConfigMap {SYSTEM_NAMESPACE}/{CONFIG_MAP}"))
+    pub fn write<'a>(&'a self, client: &'a Client) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG_MAP}, "data": self});
+            let params = PatchParams::apply("allot-bootstrap").force();
+            let written = config_maps(client).patch(CONFIG_MAP, &params, &Patch::Apply(map)).await;
+            written.map(drop).with_context(|| format!("cannot write ConfigMap {SYSTEM_NAMESPACE}/{CONFIG_MAP}"))
+        })
     }
 
     /// Describes the destination.

@@ -38,6 +38,7 @@ use allotment_store::{EtcdOptions, Keyring};
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
+use futures::future::{BoxFuture, LocalBoxFuture};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::net::TcpListener;
@@ -135,115 +136,123 @@ enum TermEnd {
 
 impl Replica {
     /// Runs the startup checks and starts the webhooks. Cancelling `stop` makes the readiness probe fail.
-    pub async fn start(options: ReplicaOptions, stop: CancellationToken) -> Result<Self, Failure> {
-        // Validate local options before changing anything on the API server.
-        let dir = DataDir::inspect(&options.data_dir)?.with_keyring(options.keyring.clone());
-        dir.check_platform(None)?;
-        dir.undo_fs_group();
-        let uses_etcd = options.etcd.is_some();
-        storage::check_storage(&dir, uses_etcd)?;
-        if !uses_etcd {
-            dir.identity()?;
-        }
-        let control_planes = control_planes::options(
-            &options.control_planes,
-            RuntimeKind::Kubernetes,
-            dir.root(),
-            options.leaf_lifetime,
-            uses_etcd,
-        )?;
-        if options.webhook_address.is_none() {
-            check_reachable("--webhook-listen", options.webhook_listen, "--webhook-url or --webhook-service")?;
-        }
-        if options.url.is_none()
-            && !uses_etcd
-            && let Some(listen) = options.listen
-        {
-            check_reachable("--listen", listen, "--url")?;
-        }
-        let listener = TcpListener::bind(options.webhook_listen).await;
-        let listener = listener.map_err(|error| {
-            let code = if error.kind() == std::io::ErrorKind::AddrInUse { Code::AddressInUse } else { Code::Failed };
-            let message = format!("--webhook-listen: cannot listen on {}: {error}", options.webhook_listen);
-            Failure::new(code, message)
-        })?;
-        let address = listener.local_addr().context("cannot determine the webhook listen address")?;
-        let advertised = options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
-        let env = system_env();
-        let identity = lease_identity(&env);
-        let names = [advertised.server_name().as_str().into(), SubjectName::Ip(address.ip())];
-        let config = ExternalConfig {
-            client: options.client.clone(),
-            seams: env.clone(),
-            keys: Arc::new(RandomKeys),
-            address: advertised,
-            settings: options.settings,
-            environment: options.environment,
-            identity,
-        };
-        let external = ExternalLandscape::connect(config).await.map_err(anyhow::Error::from)?;
-        let missing = external.missing_permissions().await.map_err(anyhow::Error::from)?;
-        if !missing.is_empty() {
-            return Err(Failure::new(Code::Failed, missing_permissions_message(external.user(), &missing)));
-        }
-        external.check_kinds().await.map_err(anyhow::Error::from)?;
-        let external = external.with_gardener().await.map_err(anyhow::Error::from)?;
-        let external = external.with_scheduling_strategy(options.control_planes.scheduling_strategy);
-        let external = external.with_tenancy().await.map_err(anyhow::Error::from)?;
-        let external = Arc::new(external.with_control_planes(control_planes).await.map_err(anyhow::Error::from)?);
-        external.namespaces().await.map_err(anyhow::Error::from)?;
-        let system = Api::<Namespace>::all(options.client).get("kube-system").await;
-        let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
-        let platform = platform.metadata.uid.unwrap_or_default();
-        let claimed = match etcd::open_optional(options.etcd.clone()).await? {
-            Some(etcd) => Some(Claimed::etcd(&dir, etcd, options.listen, options.url.clone(), Some(&platform)).await?),
-            None => None,
-        };
-        let store_id: DataDirId = match &claimed {
-            Some(claimed) => {
-                dir.set_address(storage::local_address(&claimed.listener)?)?;
-                let id = claimed.identity.authority.certificate().fingerprint();
-                Arc::new(move || Some(id.clone()))
+    pub fn start(options: ReplicaOptions, stop: CancellationToken) -> LocalBoxFuture<'static, Result<Self, Failure>> {
+        Box::pin(async move {
+            // Validate local options before changing anything on the API server.
+            let dir = DataDir::inspect(&options.data_dir)?.with_keyring(options.keyring.clone());
+            dir.check_platform(None)?;
+            dir.undo_fs_group();
+            let uses_etcd = options.etcd.is_some();
+            storage::check_storage(&dir, uses_etcd)?;
+            if !uses_etcd {
+                dir.identity()?;
             }
-            None => Arc::new(move || data_dir_id(&dir)),
-        };
-        let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
-        let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
-        let webhooks =
-            Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
-        let mut replica = Replica {
-            external,
-            elector,
-            dir: options.data_dir,
-            keyring: options.keyring,
-            platform,
-            listen: options.listen,
-            url: options.url,
-            shared: None,
-            lease_duration: options.lease_duration,
-            leaf_lifetime: options.leaf_lifetime,
-            tenant_limits: options.tenant_limits,
-            simulate_rollouts: options.simulate_rollouts,
-            webhook_allowed_addresses: options.webhook_allowed_addresses,
-            audit_log: options.audit_log,
-            webhooks,
-            metrics,
-            tasks,
-            stop,
-        };
-        if let Some(claimed) = claimed {
-            let server = replica.start_server(claimed)?;
-            server.expect_stored_clusters().await?;
-            server.clusters.serve_shared_clusters();
-            replica.shared = Some(server);
-        }
-        Ok(replica)
+            let control_planes = control_planes::options(
+                &options.control_planes,
+                RuntimeKind::Kubernetes,
+                dir.root(),
+                options.leaf_lifetime,
+                uses_etcd,
+            )?;
+            if options.webhook_address.is_none() {
+                check_reachable("--webhook-listen", options.webhook_listen, "--webhook-url or --webhook-service")?;
+            }
+            if options.url.is_none()
+                && !uses_etcd
+                && let Some(listen) = options.listen
+            {
+                check_reachable("--listen", listen, "--url")?;
+            }
+            let listener = TcpListener::bind(options.webhook_listen).await;
+            let listener = listener.map_err(|error| {
+                let code =
+                    if error.kind() == std::io::ErrorKind::AddrInUse { Code::AddressInUse } else { Code::Failed };
+                let message = format!("--webhook-listen: cannot listen on {}: {error}", options.webhook_listen);
+                Failure::new(code, message)
+            })?;
+            let address = listener.local_addr().context("cannot determine the webhook listen address")?;
+            let advertised =
+                options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
+            let env = system_env();
+            let identity = lease_identity(&env);
+            let names = [advertised.server_name().as_str().into(), SubjectName::Ip(address.ip())];
+            let config = ExternalConfig {
+                client: options.client.clone(),
+                seams: env.clone(),
+                keys: Arc::new(RandomKeys),
+                address: advertised,
+                settings: options.settings,
+                environment: options.environment,
+                identity,
+            };
+            let external = ExternalLandscape::connect(config).await.map_err(anyhow::Error::from)?;
+            let missing = external.missing_permissions().await.map_err(anyhow::Error::from)?;
+            if !missing.is_empty() {
+                return Err(Failure::new(Code::Failed, missing_permissions_message(external.user(), &missing)));
+            }
+            external.check_kinds().await.map_err(anyhow::Error::from)?;
+            let external = external.with_gardener().await.map_err(anyhow::Error::from)?;
+            let external = external.with_scheduling_strategy(options.control_planes.scheduling_strategy);
+            let external = external.with_tenancy().await.map_err(anyhow::Error::from)?;
+            let external = Arc::new(external.with_control_planes(control_planes).await.map_err(anyhow::Error::from)?);
+            external.namespaces().await.map_err(anyhow::Error::from)?;
+            let system = Api::<Namespace>::all(options.client).get("kube-system").await;
+            let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
+            let platform = platform.metadata.uid.unwrap_or_default();
+            let claimed = match etcd::open_optional(options.etcd.clone()).await? {
+                Some(etcd) => {
+                    Some(Claimed::etcd(&dir, etcd, options.listen, options.url.clone(), Some(&platform)).await?)
+                }
+                None => None,
+            };
+            let store_id: DataDirId = match &claimed {
+                Some(claimed) => {
+                    dir.set_address(storage::local_address(&claimed.listener)?)?;
+                    let id = claimed.identity.authority.certificate().fingerprint();
+                    Arc::new(move || Some(id.clone()))
+                }
+                None => Arc::new(move || data_dir_id(&dir)),
+            };
+            let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
+            let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
+            let webhooks =
+                Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
+            let mut replica = Replica {
+                external,
+                elector,
+                dir: options.data_dir,
+                keyring: options.keyring,
+                platform,
+                listen: options.listen,
+                url: options.url,
+                shared: None,
+                lease_duration: options.lease_duration,
+                leaf_lifetime: options.leaf_lifetime,
+                tenant_limits: options.tenant_limits,
+                simulate_rollouts: options.simulate_rollouts,
+                webhook_allowed_addresses: options.webhook_allowed_addresses,
+                audit_log: options.audit_log,
+                webhooks,
+                metrics,
+                tasks,
+                stop,
+            };
+            if let Some(claimed) = claimed {
+                let server = replica.start_server(claimed)?;
+                server.expect_stored_clusters().await?;
+                server.clusters.serve_shared_clusters();
+                replica.shared = Some(server);
+            }
+            Ok(replica)
+        })
     }
 
     /// Takes part in leader election until the replica is stopped or fails. Calls `on_role` after each role change.
-    pub async fn run(self, on_role: impl FnMut(Role)) -> Result<(), Failure> {
-        let failure_signal = self.tasks.failure_signal().clone();
-        fatal::run_supervised(&failure_signal, self.election_loop(on_role)).await
+    pub fn run<'a>(self, on_role: Box<dyn FnMut(Role) + Send + 'a>) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let failure_signal = self.tasks.failure_signal().clone();
+            fatal::run_supervised(&failure_signal, self.election_loop(on_role)).await
+        })
     }
 
     async fn election_loop(mut self, mut on_role: impl FnMut(Role)) -> Result<(), Failure> {

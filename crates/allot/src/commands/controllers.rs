@@ -49,7 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
         }
     };
     let result = {
-        let mut running = std::pin::pin!(replica.run(on_role));
+        let mut running = replica.run(Box::new(on_role));
         tokio::select! {
             biased;
             result = &mut running => result,

@@ -39,6 +39,7 @@ use allotment_client::wait::with_timeout;
 use allotment_processes::providers::guard;
 use allotment_server::standalone::etcd;
 use allotment_system::exit::Outcome;
+use futures::future::LocalBoxFuture;
 
 use crate::cli::{
     AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, PlacementCommand,
@@ -47,77 +48,97 @@ use crate::cli::{
 
 /// Runs the selected command.
 pub(crate) async fn run(cli: Cli) -> Outcome {
-    let target = &Target::from(cli.target);
-    match cli.command {
+    dispatch(&cli.target.into(), cli.command).await
+}
+
+/// Boxes each command's future. Otherwise one state machine would hold the code and the variables of all commands.
+fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
+    match command {
         Command::Create(Create::Cluster(arguments)) => {
-            with_timeout(arguments.timeout, clusters::create::run(target, *arguments)).await
+            Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::create::run(target, *arguments))))
         }
-        Command::Create(Create::Manifests(arguments)) => release::create_manifests(&arguments).await,
-        Command::Release(command) => release::run(target, command).await,
+        Command::Create(Create::Manifests(arguments)) => {
+            Box::pin(async move { release::create_manifests(&arguments).await })
+        }
+        Command::Release(command) => Box::pin(release::run(target, command)),
         Command::Get(Get::Clusters(arguments)) | Command::List(arguments) => {
-            clusters::get::run(target, arguments).await
+            Box::pin(clusters::get::run(target, arguments))
         }
         Command::Delete(Delete::Cluster(arguments)) => {
-            with_timeout(arguments.timeout, clusters::delete::run(target, arguments)).await
+            Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::delete::run(target, arguments))))
         }
         Command::Share(Share::Cluster(arguments)) => {
-            with_timeout(arguments.timeout, clusters::share::run(target, arguments)).await
+            Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::share::run(target, arguments))))
         }
-        Command::Up(arguments) => up::run(target, arguments).await,
-        Command::Status(arguments) => local::status(target, arguments).await,
-        Command::Logs(arguments) => local::logs(target, arguments).await,
-        Command::Down(arguments) => local::down(target, arguments).await,
-        Command::Controllers(arguments) => controllers::run(target, arguments).await,
-        Command::Bootstrap(arguments) => bootstrap::run(target, arguments).await,
-        Command::Demo(arguments) => demo::run(arguments).await,
-        Command::Request(arguments) => with_timeout(arguments.waiting.timeout, request::run(target, arguments)).await,
-        Command::Access(arguments) => with_timeout(arguments.waiting.timeout, access::run(target, arguments)).await,
-        Command::Credential(arguments) => credential::run(target, arguments).await,
-        Command::Explain(Explain::Request(arguments)) if arguments.dry_run => dry_run::run(target, arguments).await,
-        Command::Explain(Explain::Request(arguments)) => explain::run(target, arguments).await,
-        Command::Explain(Explain::Ncp(arguments)) => explain::control_plane::run(target, arguments).await,
-        Command::Explain(Explain::Shoot(arguments)) => explain::shoot::run(target, arguments).await,
-        Command::Explain(Explain::CloudProfile(arguments)) => explain::profile::cloud_profile(target, arguments).await,
+        Command::Up(arguments) => Box::pin(up::run(target, arguments)),
+        Command::Status(arguments) => Box::pin(local::status(target, arguments)),
+        Command::Logs(arguments) => Box::pin(local::logs(target, arguments)),
+        Command::Down(arguments) => Box::pin(local::down(target, arguments)),
+        Command::Controllers(arguments) => Box::pin(controllers::run(target, arguments)),
+        Command::Bootstrap(arguments) => Box::pin(bootstrap::run(target, arguments)),
+        Command::Demo(arguments) => Box::pin(demo::run(arguments)),
+        Command::Request(arguments) => {
+            Box::pin(with_timeout(arguments.waiting.timeout, Box::pin(request::run(target, arguments))))
+        }
+        Command::Access(arguments) => {
+            Box::pin(with_timeout(arguments.waiting.timeout, Box::pin(access::run(target, arguments))))
+        }
+        Command::Credential(arguments) => Box::pin(credential::run(target, arguments)),
+        Command::Explain(Explain::Request(arguments)) if arguments.dry_run => Box::pin(dry_run::run(target, arguments)),
+        Command::Explain(Explain::Request(arguments)) => Box::pin(explain::run(target, arguments)),
+        Command::Explain(Explain::Ncp(arguments)) => Box::pin(explain::control_plane::run(target, arguments)),
+        Command::Explain(Explain::Shoot(arguments)) => Box::pin(explain::shoot::run(target, arguments)),
+        Command::Explain(Explain::CloudProfile(arguments)) => {
+            Box::pin(explain::profile::cloud_profile(target, arguments))
+        }
         Command::Explain(Explain::PrivateCloudProfile(arguments)) => {
-            explain::profile::private_profile(target, arguments).await
+            Box::pin(explain::profile::private_profile(target, arguments))
         }
-        Command::Tree(arguments) => tree::run(target, arguments).await,
-        Command::Top(arguments) => top::run(target, arguments).await,
-        Command::Console(arguments) => console::run(target, arguments).await,
-        Command::Placement(PlacementCommand::Map(arguments)) => placement::map::run(target, arguments).await,
-        Command::Shoot(ShootCommand::Migrate(arguments)) => placement::migrate::run(target, arguments).await,
-        Command::Simulate(arguments) => simulate::run(target, arguments).await,
-        Command::Catalog(Catalog::Render(arguments)) => catalog::render(&arguments),
-        Command::Catalog(Catalog::Lint(arguments)) => catalog::lint(target, &arguments).await,
-        Command::Catalog(Catalog::Diff(arguments)) => catalog::diff(target, &arguments).await,
-        Command::Catalog(Catalog::Expiring(arguments)) => catalog::expiring(target, &arguments).await,
-        Command::Store(Store::Check(arguments)) => store::check(arguments).await,
-        Command::Store(Store::Repair(arguments)) => store::repair(arguments).await,
-        Command::Store(Store::Migrate(arguments)) => store::migrate::run(arguments).await,
-        Command::Store(Store::NewKey(arguments)) => store::new_key::run(&arguments),
-        Command::Backup(arguments) => store::backup::run(target, arguments).await,
-        Command::Restore(arguments) => store::restore::run(arguments).await,
-        Command::Assets(AssetsCommand::Install(arguments)) => assets::install(target, arguments).await,
-        Command::Assets(AssetsCommand::List(arguments)) => assets::list(arguments),
-        Command::Channels(ChannelsCommand::Export(arguments)) => channels::export(&arguments),
-        Command::Certs(arguments) => with_timeout(arguments.timeout, certs::run(target, arguments)).await,
+        Command::Tree(arguments) => Box::pin(tree::run(target, arguments)),
+        Command::Top(arguments) => Box::pin(top::run(target, arguments)),
+        Command::Console(arguments) => Box::pin(console::run(target, arguments)),
+        Command::Placement(PlacementCommand::Map(arguments)) => Box::pin(placement::map::run(target, arguments)),
+        Command::Shoot(ShootCommand::Migrate(arguments)) => Box::pin(placement::migrate::run(target, arguments)),
+        Command::Simulate(arguments) => Box::pin(simulate::run(target, arguments)),
+        Command::Catalog(Catalog::Render(arguments)) => Box::pin(async move { catalog::render(&arguments) }),
+        Command::Catalog(Catalog::Lint(arguments)) => Box::pin(async move { catalog::lint(target, &arguments).await }),
+        Command::Catalog(Catalog::Diff(arguments)) => Box::pin(async move { catalog::diff(target, &arguments).await }),
+        Command::Catalog(Catalog::Expiring(arguments)) => {
+            Box::pin(async move { catalog::expiring(target, &arguments).await })
+        }
+        Command::Store(Store::Check(arguments)) => Box::pin(store::check(arguments)),
+        Command::Store(Store::Repair(arguments)) => Box::pin(store::repair(arguments)),
+        Command::Store(Store::Migrate(arguments)) => Box::pin(store::migrate::run(arguments)),
+        Command::Store(Store::NewKey(arguments)) => Box::pin(async move { store::new_key::run(&arguments) }),
+        Command::Backup(arguments) => Box::pin(store::backup::run(target, arguments)),
+        Command::Restore(arguments) => Box::pin(store::restore::run(arguments)),
+        Command::Assets(AssetsCommand::Install(arguments)) => Box::pin(assets::install(target, arguments)),
+        Command::Assets(AssetsCommand::List(arguments)) => Box::pin(async move { assets::list(arguments) }),
+        Command::Channels(ChannelsCommand::Export(arguments)) => Box::pin(async move { channels::export(&arguments) }),
+        Command::Certs(arguments) => Box::pin(with_timeout(arguments.timeout, Box::pin(certs::run(target, arguments)))),
         Command::Cp(CpCommand::Kubeconfig(arguments)) => {
-            with_timeout(arguments.timeout, cp::kubeconfig::run(target, arguments)).await
+            Box::pin(with_timeout(arguments.timeout, Box::pin(cp::kubeconfig::run(target, arguments))))
         }
-        Command::Cp(CpCommand::Backup(arguments)) => Ok(cp::backup::run(target, arguments).await?),
-        Command::Cp(CpCommand::Restore(arguments)) => Ok(cp::restore::run(target, arguments).await?),
-        Command::Cp(CpCommand::Templates(arguments)) => channels::templates(&arguments),
-        Command::Envtest(arguments) => envtest::run(&arguments),
-        Command::Apiserver(arguments) => substitutes::apiserver(*arguments).await,
-        Command::ControllerManager(arguments) => substitutes::controller_manager(target, arguments).await,
-        Command::EtcdStandIn(arguments) => etcd::run(&arguments.listen_client_urls, arguments.data_dir).await,
-        Command::Crds(arguments) => crds::run(arguments),
-        Command::Traits(arguments) => traits::run(arguments),
-        Command::Version(arguments) => version::run(arguments),
-        Command::Completion(arguments) => help::completion(arguments),
+        Command::Cp(CpCommand::Backup(arguments)) => {
+            Box::pin(async move { Ok(cp::backup::run(target, arguments).await?) })
+        }
+        Command::Cp(CpCommand::Restore(arguments)) => {
+            Box::pin(async move { Ok(cp::restore::run(target, arguments).await?) })
+        }
+        Command::Cp(CpCommand::Templates(arguments)) => Box::pin(async move { channels::templates(&arguments) }),
+        Command::Envtest(arguments) => Box::pin(async move { envtest::run(&arguments) }),
+        Command::Apiserver(arguments) => Box::pin(substitutes::apiserver(*arguments)),
+        Command::ControllerManager(arguments) => Box::pin(substitutes::controller_manager(target, arguments)),
+        Command::EtcdStandIn(arguments) => {
+            Box::pin(async move { etcd::run(&arguments.listen_client_urls, arguments.data_dir).await })
+        }
+        Command::Crds(arguments) => Box::pin(async move { crds::run(arguments) }),
+        Command::Traits(arguments) => Box::pin(async move { traits::run(arguments) }),
+        Command::Version(arguments) => Box::pin(async move { version::run(arguments) }),
+        Command::Completion(arguments) => Box::pin(async move { help::completion(arguments) }),
         Command::ProviderGuard(arguments) => {
-            guard::run(&arguments.lock, &arguments.program, &arguments.arguments).await
+            Box::pin(async move { guard::run(&arguments.lock, &arguments.program, &arguments.arguments).await })
         }
-        Command::Help(arguments) => help::run(&arguments),
+        Command::Help(arguments) => Box::pin(async move { help::run(&arguments) }),
     }
 }

@@ -8,6 +8,7 @@ use allotment_controllers::client::{Kubeconfig, RequestTimeout};
 use allotment_system::daemon::{self, Daemon};
 use allotment_system::terminal::note;
 use anyhow::bail;
+use futures::future::LocalBoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 
 use super::{PlatformClient, Target, file_list, has_kubeconfig_variable, locate, print_warning, select};
@@ -29,14 +30,14 @@ pub enum Discovered {
 }
 
 /// Finds the platform. Other servers receive only one discovery request.
-pub async fn discover(target: &Target) -> anyhow::Result<Discovered> {
-    find(target, false).await
+pub fn discover(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Discovered>> {
+    Box::pin(async move { find(target, false).await })
 }
 
 /// Finds the platform for a command that deletes or shares a cluster. Fails if `KUBECONFIG` selects anything else,
 /// because the local platform may have a different cluster with the same name.
-pub async fn discover_strictly(target: &Target) -> anyhow::Result<Discovered> {
-    find(target, true).await
+pub fn discover_strictly(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Discovered>> {
+    Box::pin(async move { find(target, true).await })
 }
 
 async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
@@ -97,19 +98,22 @@ pub fn selected_daemon(target: &Target) -> Option<Daemon> {
 
 impl Discovered {
     /// Connects to the platform. Fails if it is local and not running.
-    pub async fn connect(self) -> anyhow::Result<PlatformClient> {
-        match self {
-            Discovered::Configured(platform) => Ok(*platform),
-            Discovered::Local(daemon) if !daemon.kubeconfig().exists() && daemon.address().is_none() => {
-                bail!("no platform found; run `allot create cluster NAME` to start one, or pass --kubeconfig")
+    pub fn connect(self) -> LocalBoxFuture<'static, anyhow::Result<PlatformClient>> {
+        Box::pin(async move {
+            match self {
+                Discovered::Configured(platform) => Ok(*platform),
+                Discovered::Local(daemon) if !daemon.kubeconfig().exists() && daemon.address().is_none() => {
+                    bail!("no platform found; run `allot create cluster NAME` to start one, or pass --kubeconfig")
+                }
+                Discovered::Local(daemon) if !daemon.is_in_use() => {
+                    bail!("the local platform is stopped; start it with `{}`", daemon::start_command(&daemon))
+                }
+                Discovered::Local(daemon) => PlatformClient::open(
+                    &Target { kubeconfig: Some(daemon.kubeconfig()), context: None },
+                    Box::new(print_warning),
+                ),
             }
-            Discovered::Local(daemon) if !daemon.is_in_use() => {
-                bail!("the local platform is stopped; start it with `{}`", daemon::start_command(&daemon))
-            }
-            Discovered::Local(daemon) => {
-                PlatformClient::open(&Target { kubeconfig: Some(daemon.kubeconfig()), context: None }, print_warning)
-            }
-        }
+        })
     }
 }
 
@@ -157,7 +161,7 @@ fn has_no_context(files: &[PathBuf]) -> bool {
 
 /// Returns a connection to the server, or `None` if it does not serve the Allotment API.
 async fn probe(target: &Target, timeout: Duration) -> anyhow::Result<Option<PlatformClient>> {
-    let platform = PlatformClient::open(target, print_warning)?;
+    let platform = PlatformClient::open(target, Box::new(print_warning))?;
     let server = &platform.server;
     // The timeout excludes the credential plugin. A slow login must not make a command fall back to another platform.
     let request = http::Request::get(format!("/apis/{API_VERSION}")).extension(RequestTimeout(timeout));

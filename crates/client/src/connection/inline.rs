@@ -32,6 +32,6 @@ impl PlatformClient {
         let kubeconfig =
             kubeconfig.with_context(|| format!("{INLINE_KUBECONFIG} is damaged; ask for a new kubeconfig"))?;
         // kube-apiserver warns about every use of a token from a Secret, which the recipient cannot change.
-        PlatformClient::new(Selection::new(&kubeconfig, None).map_err(|error| unusable(&[], &error))?, |_| {})
+        PlatformClient::new(Selection::new(&kubeconfig, None).map_err(|error| unusable(&[], &error))?, Box::new(|_| {}))
     }
 }

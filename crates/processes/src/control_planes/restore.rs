@@ -11,6 +11,7 @@ use allotment_machinery::env::Clock as _;
 use allotment_system::env::WallClock;
 use allotment_system::files::create_private_dir;
 use anyhow::{Context as _, Result, bail, ensure};
+use futures::future::BoxFuture;
 use tempfile::{NamedTempFile, TempDir};
 use tokio::process::Command;
 
@@ -39,20 +40,27 @@ impl Restore {
     }
 
     /// Verifies a snapshot and turns it into the data of a single member.
-    pub async fn unpack(data_dir: &Path, etcdutl: &Path, snapshot: Snapshot, ports: Ports) -> Result<Self> {
-        let unpacked = TempDir::with_prefix_in(".restore-", data_dir)
-            .with_context(|| format!("cannot write to {}", data_dir.display()))?;
-        create_private_dir(unpacked.path())?;
-        let (name, peer_url) = (MemberId::etcd(0).to_string(), ports.peer_url(0));
-        let (bump, mut file) = (snapshot.revision_bump(WallClock.now()), NamedTempFile::new_in(unpacked.path())?);
-        snapshot.save(file.as_file_mut()).await?;
-        let mut command = Command::new(etcdutl);
-        command.args(["snapshot", "restore"]).arg(file.path()).arg("--data-dir").arg(unpacked.path().join(&name));
-        command.args(["--name", &name, "--initial-cluster", &format!("{name}={peer_url}")]);
-        command.args(["--initial-advertise-peer-urls", &peer_url]);
-        run(command.args(["--mark-compacted", "--bump-revision", &bump.to_string()])).await?;
-        ports.save(unpacked.path())?;
-        Ok(Restore { root: directory::root(data_dir), unpacked })
+    pub fn unpack<'a>(
+        data_dir: &'a Path,
+        etcdutl: &'a Path,
+        snapshot: Snapshot,
+        ports: Ports,
+    ) -> BoxFuture<'a, Result<Self>> {
+        Box::pin(async move {
+            let unpacked = TempDir::with_prefix_in(".restore-", data_dir)
+                .with_context(|| format!("cannot write to {}", data_dir.display()))?;
+            create_private_dir(unpacked.path())?;
+            let (name, peer_url) = (MemberId::etcd(0).to_string(), ports.peer_url(0));
+            let (bump, mut file) = (snapshot.revision_bump(WallClock.now()), NamedTempFile::new_in(unpacked.path())?);
+            snapshot.save(file.as_file_mut()).await?;
+            let mut command = Command::new(etcdutl);
+            command.args(["snapshot", "restore"]).arg(file.path()).arg("--data-dir").arg(unpacked.path().join(&name));
+            command.args(["--name", &name, "--initial-cluster", &format!("{name}={peer_url}")]);
+            command.args(["--initial-advertise-peer-urls", &peer_url]);
+            run(command.args(["--mark-compacted", "--bump-revision", &bump.to_string()])).await?;
+            ports.save(unpacked.path())?;
+            Ok(Restore { root: directory::root(data_dir), unpacked })
+        })
     }
 
     /// Hands the data to the runtime. Returns a path that exists until the runtime has switched to the data.

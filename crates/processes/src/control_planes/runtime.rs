@@ -17,7 +17,7 @@ use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::files::create_private_dir;
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use futures::future::join_all;
+use futures::future::{LocalBoxFuture, join_all};
 use k8s_openapi::api::core::v1::{Container, Service};
 use tokio::process::Command;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
@@ -292,10 +292,12 @@ impl fmt::Debug for ProcessRuntime {
 /// Stops all control planes in a data directory, keeps their data, and returns how many were running.
 ///
 /// The server must have exited, or it restarts them.
-pub async fn stop_all(data_dir: &Path) -> Result<usize> {
-    let dirs = directory::entries(&directory::root(data_dir))?;
-    let results = join_all(dirs.iter().filter(|dir| dir.is_dir()).map(|dir| stop_plane(dir))).await;
-    results.into_iter().map(|was_running| was_running.map(usize::from)).sum()
+pub fn stop_all(data_dir: &Path) -> LocalBoxFuture<'_, Result<usize>> {
+    Box::pin(async move {
+        let dirs = directory::entries(&directory::root(data_dir))?;
+        let results = join_all(dirs.iter().filter(|dir| dir.is_dir()).map(|dir| stop_plane(dir))).await;
+        results.into_iter().map(|was_running| was_running.map(usize::from)).sum()
+    })
 }
 
 async fn stop_plane(dir: &Path) -> Result<bool> {

@@ -18,6 +18,7 @@ use allotment_system::exit::Outcome;
 use allotment_system::lock_file::try_lock;
 use allotment_system::terminal;
 use anyhow::Context as _;
+use futures::future::LocalBoxFuture;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe::Receiver;
@@ -32,43 +33,45 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const SIGNAL_EXIT_BASE: i32 = 128;
 
 /// Runs the provider and exits with its exit code.
-pub async fn run(lock: &Path, program: &Path, arguments: &[OsString]) -> Outcome {
-    let mut terminate = signal(SignalKind::terminate()).context("cannot install a handler for SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot install a handler for SIGINT")?;
-    let lock = tokio::select! {
-        biased;
-        lock = acquire_lock(lock) => lock?,
-        () = stdin_closed() => return Ok(()),
-        _ = terminate.recv() => return Ok(()),
-        _ = interrupt.recv() => return Ok(()),
-    };
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).process_group(0);
-    let mut child = command.spawn().with_context(|| format!("cannot start {}", program.display()))?;
-    let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-    let exited = tokio::select! {
-        biased;
-        status = child.wait() => Some(status),
-        () = stdin_closed() => None,
-        _ = terminate.recv() => None,
-        _ = interrupt.recv() => None,
-    };
-    let status = match exited {
-        Some(status) => Some(status.context("cannot wait for the provider")?),
-        None => {
-            signal_group(group, Signal::TERM);
-            timeout(PROVIDER_STOP_TIMEOUT, child.wait()).await.ok().and_then(Result::ok)
-        }
-    };
-    // Kill any remaining children, and the provider itself if it ignored SIGTERM.
-    signal_group(group, Signal::KILL);
-    let status = match status {
-        Some(status) => status,
-        None => child.wait().await.context("cannot wait for the provider")?,
-    };
-    drop(lock);
-    let code = status.code().or_else(|| status.signal().map(|signal| SIGNAL_EXIT_BASE + signal)).unwrap_or(1);
-    std::process::exit(code)
+pub fn run<'a>(lock: &'a Path, program: &'a Path, arguments: &'a [OsString]) -> LocalBoxFuture<'a, Outcome> {
+    Box::pin(async move {
+        let mut terminate = signal(SignalKind::terminate()).context("cannot install a handler for SIGTERM")?;
+        let mut interrupt = signal(SignalKind::interrupt()).context("cannot install a handler for SIGINT")?;
+        let lock = tokio::select! {
+            biased;
+            lock = acquire_lock(lock) => lock?,
+            () = stdin_closed() => return Ok(()),
+            _ = terminate.recv() => return Ok(()),
+            _ = interrupt.recv() => return Ok(()),
+        };
+        let mut command = Command::new(program);
+        command.args(arguments).stdin(Stdio::null()).process_group(0);
+        let mut child = command.spawn().with_context(|| format!("cannot start {}", program.display()))?;
+        let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        let exited = tokio::select! {
+            biased;
+            status = child.wait() => Some(status),
+            () = stdin_closed() => None,
+            _ = terminate.recv() => None,
+            _ = interrupt.recv() => None,
+        };
+        let status = match exited {
+            Some(status) => Some(status.context("cannot wait for the provider")?),
+            None => {
+                signal_group(group, Signal::TERM);
+                timeout(PROVIDER_STOP_TIMEOUT, child.wait()).await.ok().and_then(Result::ok)
+            }
+        };
+        // Kill any remaining children, and the provider itself if it ignored SIGTERM.
+        signal_group(group, Signal::KILL);
+        let status = match status {
+            Some(status) => status,
+            None => child.wait().await.context("cannot wait for the provider")?,
+        };
+        drop(lock);
+        let code = status.code().or_else(|| status.signal().map(|signal| SIGNAL_EXIT_BASE + signal)).unwrap_or(1);
+        std::process::exit(code)
+    })
 }
 
 /// Waits for the lock. The provider does not inherit it.

@@ -9,6 +9,7 @@ use allotment_landscape::Landscape;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::Failure;
 use anyhow::Result;
+use futures::future::LocalBoxFuture;
 use kube::Client;
 
 use super::{Options, PlatformServer};
@@ -24,12 +25,19 @@ pub struct BootstrapServer {
 
 impl BootstrapServer {
     /// Starts the API server. It is frozen if the record says so.
-    pub async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
-        let settings = options.settings();
-        let (platform, landscape, credentials) =
-            PlatformServer::serve(Usage::Bootstrap, options, failure_signal.clone()).await?;
-        credentials.publish(&platform.tasks)?;
-        Ok(BootstrapServer { platform, landscape, settings, controllers: Tasks::with_failure_signal(failure_signal) })
+    pub fn start(options: Options, failure_signal: FailureSignal) -> LocalBoxFuture<'static, Result<Self, Failure>> {
+        Box::pin(async move {
+            let settings = options.settings();
+            let (platform, landscape, credentials) =
+                PlatformServer::serve(Usage::Bootstrap, options, failure_signal.clone()).await?;
+            credentials.publish(&platform.tasks)?;
+            Ok(BootstrapServer {
+                platform,
+                landscape,
+                settings,
+                controllers: Tasks::with_failure_signal(failure_signal),
+            })
+        })
     }
 
     /// Returns the client that can still write to a frozen server.
@@ -47,20 +55,26 @@ impl BootstrapServer {
     }
 
     /// Starts the controllers. Call it only while the state is `State::Preparing`.
-    pub async fn start_controllers(&self) -> Arc<Controllers> {
-        let controllers = self.landscape.start_controllers(&self.controllers, self.client(), &self.settings);
-        controllers.synced().await;
-        controllers
+    pub fn start_controllers(&self) -> LocalBoxFuture<'_, Arc<Controllers>> {
+        Box::pin(async move {
+            let controllers = self.landscape.start_controllers(&self.controllers, self.client(), &self.settings);
+            controllers.synced().await;
+            controllers
+        })
     }
 
     /// Stops the controllers, and rejects users' writes until the process exits.
-    pub async fn freeze(&self) {
-        self.landscape.freeze();
-        self.controllers.stop().await;
+    pub fn freeze(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.landscape.freeze();
+            self.controllers.stop().await;
+        })
     }
 
-    pub async fn stop(self) {
-        self.controllers.stop().await;
-        self.platform.stop().await;
+    pub fn stop(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.controllers.stop().await;
+            self.platform.stop().await;
+        })
     }
 }

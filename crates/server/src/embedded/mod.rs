@@ -26,6 +26,7 @@ use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::files::write_private;
 use anyhow::Context as _;
+use futures::future::LocalBoxFuture;
 use tracing::warn;
 
 use crate::bootstrap::Usage;
@@ -120,17 +121,21 @@ impl PlatformServer {
     /// Starts the platform, and returns once it can grant requests and the kubeconfig is written.
     ///
     /// `failure_signal` is triggered if an essential task fails, including during startup.
-    pub async fn start(options: Options, failure_signal: FailureSignal) -> Result<Self, Failure> {
-        let (settings, timing) = (options.settings(), LeaseTiming::new(options.lease_duration));
-        let (platform, landscape, credentials) =
-            PlatformServer::serve(Usage::Permanent, options, failure_signal).await?;
-        if platform.is_replica() {
-            landscape.run_replica(&platform.election, settings, replica::lease_identity(&system_env()), timing).await;
-        } else {
-            landscape.supervise_controllers(&platform.tasks, settings).await;
-        }
-        credentials.publish(&platform.tasks)?;
-        Ok(platform)
+    pub fn start(options: Options, failure_signal: FailureSignal) -> LocalBoxFuture<'static, Result<Self, Failure>> {
+        Box::pin(async move {
+            let (settings, timing) = (options.settings(), LeaseTiming::new(options.lease_duration));
+            let (platform, landscape, credentials) =
+                PlatformServer::serve(Usage::Permanent, options, failure_signal).await?;
+            if platform.is_replica() {
+                landscape
+                    .run_replica(&platform.election, settings, replica::lease_identity(&system_env()), timing)
+                    .await;
+            } else {
+                landscape.supervise_controllers(&platform.tasks, settings).await;
+            }
+            credentials.publish(&platform.tasks)?;
+            Ok(platform)
+        })
     }
 
     /// Serves the API and installs the platform's objects. The caller starts the controllers and publishes the
@@ -257,12 +262,14 @@ impl PlatformServer {
     }
 
     /// Stops the controllers and the API server, then closes the store.
-    pub async fn stop(self) {
-        // Releasing the Lease needs the API server.
-        self.election.stop().await;
-        // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
-        tokio::join!(self.tasks.stop(), self.server.stop());
-        self.store.close().await;
+    pub fn stop(self) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            // Releasing the Lease needs the API server.
+            self.election.stop().await;
+            // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
+            tokio::join!(self.tasks.stop(), self.server.stop());
+            self.store.close().await;
+        })
     }
 }
 

@@ -76,7 +76,7 @@ impl TestReplica {
         let replica =
             Replica::start(options, stop.clone()).await.map_err(|failure| failure.error).expect("startup succeeds");
         let (sender, roles) = unbounded_channel();
-        let running = tokio::spawn(replica.run(move |role| _ = sender.send(role)));
+        let running = tokio::spawn(replica.run(Box::new(move |role| _ = sender.send(role))));
         TestReplica { armed, roles, stop, running }
     }
 

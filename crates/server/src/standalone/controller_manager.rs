@@ -20,6 +20,7 @@ use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net::bind_flag;
 use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, ensure};
+use futures::future::LocalBoxFuture;
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
 use kube::Client;
@@ -51,23 +52,25 @@ const CERTIFICATE_LIFETIME_SECS: i64 = 365 * 24 * 3600;
 struct UnsupportedServer;
 
 /// Runs until it receives a stop signal.
-pub async fn run(client: Client, address: SocketAddr) -> Outcome {
-    let (key, now) = (RandomKeys.generate()?, system_env().now().as_second());
-    let certificate = CertificateAuthority::new("localhost", key, now, CERTIFICATE_LIFETIME_SECS)?;
-    let tls = server_config(Arc::new(ServingCertificates::new(certificate.pair())?))?;
-    let stop = stop_signal()?;
-    let socket = bind_flag("--secure-port", address).await?;
-    let (tasks, health) = (Tasks::default(), Health::default());
-    serve_handler(&tasks, socket, tls, health.clone());
-    tokio::select! {
-        biased;
-        () = stop => {}
-        error = keep_running(&client, &health) => return Err(Failure::new(Code::Failed, error.to_string())),
-    }
-    if !matches!(timeout(RELEASE_TIMEOUT, lease::release(&client)).await, Ok(Ok(()))) {
-        warn!("failed to release the Lease; the controllers stop when it expires");
-    }
-    Ok(())
+pub fn run(client: Client, address: SocketAddr) -> LocalBoxFuture<'static, Outcome> {
+    Box::pin(async move {
+        let (key, now) = (RandomKeys.generate()?, system_env().now().as_second());
+        let certificate = CertificateAuthority::new("localhost", key, now, CERTIFICATE_LIFETIME_SECS)?;
+        let tls = server_config(Arc::new(ServingCertificates::new(certificate.pair())?))?;
+        let stop = stop_signal()?;
+        let socket = bind_flag("--secure-port", address).await?;
+        let (tasks, health) = (Tasks::default(), Health::default());
+        serve_handler(&tasks, socket, tls, health.clone());
+        tokio::select! {
+            biased;
+            () = stop => {}
+            error = keep_running(&client, &health) => return Err(Failure::new(Code::Failed, error.to_string())),
+        }
+        if !matches!(timeout(RELEASE_TIMEOUT, lease::release(&client)).await, Ok(Ok(()))) {
+            warn!("failed to release the Lease; the controllers stop when it expires");
+        }
+        Ok(())
+    })
 }
 
 /// Renews the Lease and updates `health`. Returns only if that can never succeed.

@@ -16,6 +16,7 @@ use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net;
 use allotment_system::signal::stop_signal;
 use anyhow::{Result, bail};
+use futures::future::LocalBoxFuture;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use tokio_util::sync::CancellationToken;
@@ -31,26 +32,31 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE_BYTES: usize = 1024;
 
 /// Runs the stand-in until it receives a stop signal.
-pub async fn run(listen_client_urls: &str, data_dir: Option<PathBuf>) -> Outcome {
-    let Some(address) = loopback_address(listen_client_urls) else {
-        return Err(Failure::new(Code::Usage, "--listen-client-urls must be one URL such as http://127.0.0.1:2379"));
-    };
-    if let Some(dir) = data_dir.filter(|dir| dir.join("member").exists()) {
-        let message = format!(
-            "--data-dir: {} contains the data of a real etcd, which this stand-in cannot read; use an empty directory",
-            dir.display()
-        );
-        return Err(Failure::new(Code::DataDirForeign, message));
-    }
-    let stop = stop_signal()?;
-    let socket = net::bind_flag("--listen-client-urls", address).await?;
-    tokio::select! {
-        biased;
-        () = stop => Ok(()),
-        served = listener::serve(socket, None, StandIn::default(), Limits::default(), CancellationToken::new()) => {
-            Ok(served?)
+pub fn run(listen_client_urls: &str, data_dir: Option<PathBuf>) -> LocalBoxFuture<'_, Outcome> {
+    Box::pin(async move {
+        let Some(address) = loopback_address(listen_client_urls) else {
+            return Err(Failure::new(
+                Code::Usage,
+                "--listen-client-urls must be one URL such as http://127.0.0.1:2379",
+            ));
+        };
+        if let Some(dir) = data_dir.filter(|dir| dir.join("member").exists()) {
+            let message = format!(
+                "--data-dir: {} contains the data of a real etcd, which this stand-in cannot read; use an empty directory",
+                dir.display()
+            );
+            return Err(Failure::new(Code::DataDirForeign, message));
         }
-    }
+        let stop = stop_signal()?;
+        let socket = net::bind_flag("--listen-client-urls", address).await?;
+        tokio::select! {
+            biased;
+            () = stop => Ok(()),
+            served = listener::serve(socket, None, StandIn::default(), Limits::default(), CancellationToken::new()) => {
+                Ok(served?)
+            }
+        }
+    })
 }
 
 /// Claims the stand-in at `url`, which permits an in-memory store. Returns `false` for anything else, such as a real etcd.

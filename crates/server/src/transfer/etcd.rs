@@ -15,6 +15,7 @@ use allotment_system::data_dir::marker::Marker;
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
 use async_trait::async_trait;
+use futures::future::LocalBoxFuture;
 
 use super::{Content, Location, PlatformData, Side, cannot_write, is_internal, no_platform, taken};
 use crate::etcd::open_etcd;
@@ -59,12 +60,14 @@ pub(crate) async fn wait_until_marked(store: &Etcd) {
 
 impl EtcdLocation {
     /// Connects to one side of a transfer. Only a target is initialized if it is empty.
-    pub async fn connect(options: Option<EtcdOptions>, side: Side) -> Result<Self, Failure> {
-        let mut options = options.context("pass --etcd-servers")?;
-        options.create = side == Side::Target;
-        // Maintenance is the servers' job. They may not have this key file yet.
-        (options.reencrypt, options.compaction_interval) = (false, None);
-        Ok(EtcdLocation { store: open_etcd(options.clone()).await?, options, lock: None })
+    pub fn connect(options: Option<EtcdOptions>, side: Side) -> LocalBoxFuture<'static, Result<Self, Failure>> {
+        Box::pin(async move {
+            let mut options = options.context("pass --etcd-servers")?;
+            options.create = side == Side::Target;
+            // Maintenance is the servers' job. They may not have this key file yet.
+            (options.reencrypt, options.compaction_interval) = (false, None);
+            Ok(EtcdLocation { store: open_etcd(options.clone()).await?, options, lock: None })
+        })
     }
 
     /// Keeps servers and other transfers out. Fails if a server is present.

@@ -26,7 +26,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
     let (timeout, started) = (arguments.timeout, tokio::time::Instant::now());
     let prepare =
         async { Ok((load(arguments.payload.reference()).await?, connection::connect_cluster(target).await?)) };
-    let (payload, client) = with_timeout(timeout, prepare).await?;
+    let (payload, client) = with_timeout(timeout, Box::pin(prepare)).await?;
     let options = ApplyOptions {
         selector,
         origin: Some(profile.origin),
