@@ -87,7 +87,9 @@ pub(crate) fn build() -> Result<&'static [Artifact]> {
         fs::read_to_string(file).context("cannot read the messages of the build")?
     } else {
         let arguments = ["build", "--locked", "--workspace", "--message-format=json-render-diagnostics"];
-        let messages = output(cargo().args(arguments).args(TARGETS).stderr(Stdio::inherit()))?;
+        // No test runs the benchmarks, and clippy checks them.
+        let exclude = ["--exclude", "allotment-bench"];
+        let messages = output(cargo().args(arguments).args(exclude).args(TARGETS).stderr(Stdio::inherit()))?;
         fs::write(messages_file()?, &messages)?;
         messages
     };
