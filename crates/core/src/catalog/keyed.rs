@@ -9,8 +9,12 @@ pub(super) struct KeyIndex {
 impl KeyIndex {
     /// Indexes the first `u32::MAX` entries. Among equal keys, lookups return the first.
     pub(super) fn new<T>(list: &[T], key: impl Fn(&T) -> &str) -> Self {
-        let mut order: Vec<u32> = (0..u32::try_from(list.len()).unwrap_or(u32::MAX)).collect();
-        order.sort_by(|left, right| key(&list[*left as usize]).cmp(key(&list[*right as usize])));
+        KeyIndex::of_keys(&list.iter().map(key).collect::<Vec<_>>())
+    }
+
+    fn of_keys(keys: &[&str]) -> Self {
+        let mut order: Vec<u32> = (0..u32::try_from(keys.len()).unwrap_or(u32::MAX)).collect();
+        order.sort_by_key(|index| keys[*index as usize]);
         KeyIndex { order }
     }
 

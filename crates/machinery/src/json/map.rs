@@ -104,7 +104,7 @@ impl Map {
     pub(super) fn from_unsorted(mut entries: Vec<(String, Value)>, mut on_duplicate: impl FnMut(&str)) -> Self {
         entries.shrink_to_fit();
         if !entries.is_sorted_by(|left, right| compare_keys(&left.0, &right.0).is_lt()) {
-            entries.sort_by(|left, right| compare_keys(&left.0, &right.0));
+            sort_entries(&mut entries);
             entries.dedup_by(|later, earlier| {
                 let same = later.0 == earlier.0;
                 if same {
@@ -116,6 +116,11 @@ impl Map {
         }
         Map { entries }
     }
+}
+
+/// Sorts entries by key. A closure in a generic function would compile the sort again for each of its callers.
+fn sort_entries(entries: &mut [(String, Value)]) {
+    entries.sort_by(|left, right| compare_keys(&left.0, &right.0));
 }
 
 impl FromIterator<(String, Value)> for Map {

@@ -177,8 +177,10 @@ impl Schema {
 
     /// Creates an object schema. The properties may be in any order.
     pub fn object<N: Into<Box<str>>>(properties: impl IntoIterator<Item = (N, SchemaRef)>) -> Self {
-        let mut properties: Vec<(Box<str>, SchemaRef)> =
-            properties.into_iter().map(|(name, schema)| (name.into(), schema)).collect();
+        Schema::with_properties(properties.into_iter().map(|(name, schema)| (name.into(), schema)).collect())
+    }
+
+    fn with_properties(mut properties: Vec<(Box<str>, SchemaRef)>) -> Self {
         properties.sort_by(|left, right| left.0.cmp(&right.0));
         Schema { properties: properties.into(), ..Schema::of(Shape::Object) }
     }
