@@ -42,7 +42,9 @@ impl<S: CacheState> Executor<S> {
         K: Resource<DynamicType = ()> + DeserializeOwned,
         C: Cached<S>,
     {
-        let Some(object) = operation.send(&self.client, self.field_manager, key).await? else { return Ok(false) };
+        let Some(object) = operation.send_for_cache(&self.client, self.field_manager, key).await? else {
+            return Ok(false);
+        };
         self.cache.apply_response(convert(object));
         Ok(true)
     }
@@ -56,10 +58,9 @@ impl<S: CacheState> Executor<S> {
     where
         K: Cached<S> + Resource<DynamicType = ()> + Clone + DeserializeOwned,
     {
-        let Some(mut object) = operation.send::<K>(&self.client, self.field_manager, key).await? else {
+        let Some(object) = operation.send_for_cache::<K>(&self.client, self.field_manager, key).await? else {
             return Ok(None);
         };
-        object.meta_mut().managed_fields = None;
         self.cache.apply_response(object.clone());
         Ok(Some(object))
     }

@@ -5,12 +5,15 @@
 mod cache;
 mod concurrency;
 mod decision_log;
+mod decode;
 mod drift;
 mod env;
 mod events;
 mod executor;
 mod failure_signal;
+mod key_map;
 mod leader_election;
+mod list_watch;
 mod log_throttle;
 mod metrics;
 mod object_cache;
@@ -42,6 +45,8 @@ pub(crate) use executor::Executor;
 pub use failure_signal::FailureSignal;
 pub(crate) use failure_signal::{catch_panic, catch_panic_sync};
 pub use leader_election::{Acquired, DataDirId, LeaderElector, LeaseTiming, Term, TermEnded};
+#[doc(hidden)]
+pub use list_watch::{watch_events, watch_object};
 pub use log_throttle::LogThrottle;
 pub(crate) use metrics::Labels;
 pub use object_cache::{Change, ObjectCache};

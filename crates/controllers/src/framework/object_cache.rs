@@ -7,6 +7,7 @@ use kube::Resource;
 use kube::runtime::watcher::Event;
 
 use super::ObjectKey;
+use super::key_map::KeyMap;
 
 /// A change to one cached object.
 #[derive(Clone, Debug)]
@@ -33,9 +34,9 @@ pub struct Change<K> {
 /// update that omits it leaves it unchanged on the server.
 #[derive(Debug)]
 pub struct ObjectCache<K> {
-    objects: BTreeMap<ObjectKey, Arc<K>>,
+    objects: KeyMap<Arc<K>>,
     /// Objects of the relist in progress.
-    incoming: Option<BTreeMap<ObjectKey, Arc<K>>>,
+    incoming: Option<KeyMap<Arc<K>>>,
     /// The highest resource version that the watch has delivered.
     watch_version: u64,
     /// The last known versions of the objects that were evicted ahead of the watch.
@@ -48,7 +49,7 @@ pub struct ObjectCache<K> {
 impl<K> Default for ObjectCache<K> {
     fn default() -> Self {
         ObjectCache {
-            objects: BTreeMap::new(),
+            objects: KeyMap::default(),
             incoming: None,
             watch_version: 0,
             tombstones: BTreeMap::new(),
@@ -86,7 +87,7 @@ impl<K: Resource> ObjectCache<K> {
     pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&ObjectKey, &Arc<K>)> {
         let namespace = namespace.to_owned();
         let first = ObjectKey::new(namespace.clone(), "");
-        self.objects.range(first..).take_while(move |(key, _)| key.namespace == namespace)
+        self.objects.iter_from(&first).take_while(move |(key, _)| key.namespace == namespace)
     }
 
     /// Returns the number of objects.
@@ -96,7 +97,7 @@ impl<K: Resource> ObjectCache<K> {
 
     /// Returns whether the cache is empty.
     pub fn is_empty(&self) -> bool {
-        self.objects.is_empty()
+        self.objects.len() == 0
     }
 
     /// Returns whether the initial list has completed.
@@ -165,7 +166,7 @@ impl<K: Resource> ObjectCache<K> {
 
     /// Starts a relist.
     pub fn begin_reset(&mut self) {
-        self.incoming = Some(BTreeMap::new());
+        self.incoming = Some(KeyMap::default());
     }
 
     /// Buffers an object of the relist. It has no effect until the relist completes, so responses that arrive in the
@@ -178,13 +179,13 @@ impl<K: Resource> ObjectCache<K> {
     /// Completes the relist. Removes unlisted objects unless they are newer than everything in the list.
     pub fn end_reset(&mut self) -> Vec<Change<K>> {
         let incoming = self.incoming.take().unwrap_or_default();
-        let newest = incoming.values().map(|object| version(object.as_ref())).max().unwrap_or(0);
+        let newest = incoming.iter().map(|(_, object)| version(object.as_ref())).max().unwrap_or(0);
         self.advance_watch(newest);
         let mut changes = Vec::new();
         let deleted: Vec<ObjectKey> = self
             .objects
             .iter()
-            .filter(|(key, object)| !incoming.contains_key(*key) && version(object.as_ref()) <= self.watch_version)
+            .filter(|(key, object)| incoming.get(key).is_none() && version(object.as_ref()) <= self.watch_version)
             .map(|(key, _)| key.clone())
             .collect();
         changes.extend(deleted.iter().filter_map(|key| self.remove(key)));

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use allotment_core::write::{Kind, ObjectKey, Write, merge_diff};
+use futures::future::BoxFuture;
 use http::header::{ACCEPT, HeaderValue};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::Request;
@@ -11,6 +12,8 @@ use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+use super::decode::{decode, decode_for_cache};
 
 /// Timeout for one API call. Connections have no timeout of their own, so a frozen server would block a worker
 /// forever. Writes are conditional, which makes the retry safe.
@@ -79,8 +82,20 @@ impl<'a> Operation<'a> {
     where
         K: Resource<DynamicType = ()> + DeserializeOwned,
     {
-        let namespace = Some(key.namespace.as_str()).filter(|namespace| !namespace.is_empty());
-        self.send_to(client, manager, K::url_path(&(), namespace), &key.name).await
+        decode_response(self.send_raw(client, manager, Target::of::<K>(key)).await, decode)
+    }
+
+    /// Sends the operation like [`Self::send`], and drops the managed fields of the response.
+    pub(super) async fn send_for_cache<K>(
+        &self,
+        client: &Client,
+        manager: &str,
+        key: &ObjectKey,
+    ) -> Result<Option<K>, kube::Error>
+    where
+        K: Resource<DynamicType = ()> + DeserializeOwned,
+    {
+        decode_response(self.send_raw(client, manager, Target::of::<K>(key)).await, decode_for_cache)
     }
 
     /// Sends the operation for the object `name` in the collection at `url_path`.
@@ -94,14 +109,28 @@ impl<'a> Operation<'a> {
     where
         K: Resource + DeserializeOwned,
     {
-        let mut request = self.request(&Request::new(url_path), manager, name).map_err(kube::Error::BuildRequest)?;
-        if K::metadata_api() {
-            request.headers_mut().insert(ACCEPT, METADATA_ONLY);
-        }
-        match self {
-            Operation::Delete { .. } => Ok(with_timeout(client.request_status(request)).await?.left()),
-            _ => with_timeout(client.request(request)).await.map(Some),
-        }
+        let target = Target { url_path, name, metadata_only: K::metadata_api() };
+        decode_response(self.send_raw(client, manager, target).await, decode)
+    }
+
+    /// Returns the JSON of the object in the response. The boxed future keeps the generic callers small.
+    fn send_raw<'f>(
+        &'f self,
+        client: &'f Client,
+        manager: &'f str,
+        target: Target<'f>,
+    ) -> BoxFuture<'f, Result<Option<String>, kube::Error>> {
+        Box::pin(async move {
+            let request = self.request(&Request::new(target.url_path), manager, target.name);
+            let mut request = request.map_err(kube::Error::BuildRequest)?;
+            if target.metadata_only {
+                request.headers_mut().insert(ACCEPT, METADATA_ONLY);
+            }
+            let json = with_timeout(client.request_text(request)).await?;
+            let is_status = matches!(self, Operation::Delete { .. })
+                && decode::<Value>(&json).map_err(kube::Error::SerdeError)?["kind"] == "Status";
+            Ok((!is_status).then_some(json))
+        })
     }
 
     fn request(
@@ -141,6 +170,28 @@ impl<'a> Operation<'a> {
         request.extensions_mut().insert(span_name);
         Ok(request)
     }
+}
+
+/// The object that an operation writes.
+struct Target<'a> {
+    url_path: String,
+    name: &'a str,
+    metadata_only: bool,
+}
+
+impl<'a> Target<'a> {
+    fn of<K: Resource<DynamicType = ()>>(key: &'a ObjectKey) -> Self {
+        let namespace = Some(key.namespace.as_str()).filter(|namespace| !namespace.is_empty());
+        Target { url_path: K::url_path(&(), namespace), name: &key.name, metadata_only: K::metadata_api() }
+    }
+}
+
+fn decode_response<K>(
+    response: Result<Option<String>, kube::Error>,
+    decode: fn(&str) -> serde_json::Result<K>,
+) -> Result<Option<K>, kube::Error> {
+    let Some(json) = response? else { return Ok(None) };
+    decode(&json).map(Some).map_err(kube::Error::SerdeError)
 }
 
 /// Limits an API call to [`API_TIMEOUT`]. A write that times out may still have been applied.

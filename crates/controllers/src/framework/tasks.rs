@@ -4,6 +4,7 @@ use std::future::Future;
 use std::panic::{AssertUnwindSafe, Location};
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -42,6 +43,17 @@ impl Tasks {
     /// Spawns `task`. When the group stops, the task is dropped at its next await.
     #[track_caller]
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_until_stopped(Box::pin(task));
+    }
+
+    /// Spawns a task that shuts down gracefully. It must finish once [`Tasks::stopping`] is cancelled.
+    #[track_caller]
+    pub fn spawn_draining(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    #[track_caller]
+    fn spawn_until_stopped(&self, task: BoxFuture<'static, ()>) {
         let stop = self.stop.clone();
         self.spawn_draining(async move {
             tokio::select! {
@@ -52,9 +64,9 @@ impl Tasks {
         });
     }
 
-    /// Spawns a task that shuts down gracefully. It must finish once [`Tasks::stopping`] is cancelled.
+    /// Takes a boxed future, so that Tokio's task code is compiled once instead of once for each caller.
     #[track_caller]
-    pub fn spawn_draining(&self, task: impl Future<Output = ()> + Send + 'static) {
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
         let (failure_signal, location, parent_token) =
             (self.failure_signal.clone(), Location::caller(), self.parent.as_ref().map(TaskTracker::token));
         self.tracker.spawn(async move {

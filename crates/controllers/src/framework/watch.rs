@@ -15,6 +15,8 @@ use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 
 use super::LogThrottle;
+use super::decode::decode;
+use super::list_watch::{AnyObject, ListWatch, downcast};
 
 /// Delay after the first watch failure.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
@@ -81,8 +83,7 @@ pub async fn run_watch<K>(api: Api<K>, labels: &str, synced: Synced, sink: impl 
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let config = watcher::Config::default().page_size(PAGE_SIZE).labels(labels);
-    run_watcher(api, config, synced, sink).await;
+    run_typed(api, watcher::Config::default().page_size(PAGE_SIZE).labels(labels), synced, sink).await;
 }
 
 /// Watches all objects like [`run_watch`], with a custom list page size for large objects.
@@ -90,18 +91,25 @@ pub async fn run_watch_paged<K>(api: Api<K>, page_size: u32, synced: Synced, sin
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    run_watcher(api, watcher::Config::default().page_size(page_size), synced, sink).await;
+    run_typed(api, watcher::Config::default().page_size(page_size), synced, sink).await;
 }
 
-pub(super) async fn run_watcher<K>(
-    api: Api<K>,
-    config: watcher::Config,
-    synced: Synced,
-    mut sink: impl FnMut(Event<K>) + Send,
-) where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+async fn run_typed<K>(api: Api<K>, config: watcher::Config, synced: Synced, mut sink: impl FnMut(Event<K>) + Send)
+where
+    K: Resource<DynamicType = ()> + DeserializeOwned + Send + 'static,
 {
-    let mut events = std::pin::pin!(watcher::watcher(api, config));
+    let watch = ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new));
+    run_watcher(watch, K::plural(&()).into_owned(), synced, Box::new(move |event| sink(downcast(event)))).await;
+}
+
+/// Passes the events of `watch` to `sink`, and retries after errors. `resource` names the watch in logs.
+pub(super) async fn run_watcher(
+    watch: ListWatch,
+    resource: String,
+    synced: Synced,
+    mut sink: Box<dyn FnMut(Event<AnyObject>) + Send + '_>,
+) {
+    let mut events = watch.events();
     let (mut listed, mut failures) = (false, 0u32);
     while let Some(event) = events.next().await {
         match event {
@@ -121,7 +129,7 @@ pub(super) async fn run_watcher<K>(
                 if failures == 0 {
                     synced.0.failing.fetch_add(1, Ordering::AcqRel);
                 }
-                log_failure(&synced.0.throttle, &format!("watch of {} failed, retrying", K::plural(&())), &error);
+                log_failure(&synced.0.throttle, &format!("watch of {resource} failed, retrying"), &error);
                 tokio::time::sleep(backoff(failures)).await;
                 failures = failures.saturating_add(1);
             }

@@ -8,6 +8,8 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
+use super::decode::decode_for_cache;
+use super::list_watch::{AnyObject, ListWatch, downcast};
 use super::watch::{PAGE_SIZE, run_watcher};
 use super::{Synced, Tasks};
 
@@ -99,12 +101,12 @@ where
     fn spawn(self: Box<Self>, tasks: &Tasks, client: Client, synced: Synced) {
         let Watch { options, mut sinks } = *self;
         let api = (options.api)(client, &options.namespace);
-        tasks.spawn(run_watcher(api, options.config, synced, move |event: Event<K>| {
-            // Caches drop the managed fields, which cost more to clone than the rest of the object.
-            let event = event.modify(|object| object.meta_mut().managed_fields = None);
+        let watch = ListWatch::new(api, options.config, |json| decode_for_cache::<K>(json).map(AnyObject::new));
+        let sink = Box::new(move |event| {
             // The last sink gets the original, so a watch with one sink never clones.
-            let events = std::iter::repeat_n(event, sinks.len());
+            let events = std::iter::repeat_n(downcast::<K>(event), sinks.len());
             sinks.iter_mut().zip(events).for_each(|(sink, event)| sink(event));
-        }));
+        });
+        tasks.spawn(run_watcher(watch, K::plural(&()).into_owned(), synced, sink));
     }
 }

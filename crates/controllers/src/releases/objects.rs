@@ -9,10 +9,9 @@ use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta, Preconditions};
 use kube::core::PartialObjectMeta;
-use kube::runtime::watcher::watch_object;
 use kube::{Api, Client, Resource};
 
-use crate::framework::{Operation, error_chain, is_not_found, redacted_error, with_timeout};
+use crate::framework::{Operation, error_chain, is_not_found, redacted_error, watch_object, with_timeout};
 
 const MAX_RETRIES: u32 = 5;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
@@ -57,7 +56,7 @@ impl<'a> Object<'a> {
 
     /// Watches the object until it is ready or has failed. Passes each reason for waiting to `on_wait`.
     pub(super) async fn wait(&self, check: &ReadinessCheck, on_wait: impl Fn(String)) -> Result<(), ApplyError> {
-        let mut events = watch_object(self.api::<DynamicObject>(), &self.id.name).boxed();
+        let mut events = watch_object(self.api::<DynamicObject>(), &self.id.name);
         let mut failures = 0;
         while let Some(event) = events.next().await {
             match event.map(|live| evaluate(check, live)) {

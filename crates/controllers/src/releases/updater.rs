@@ -11,7 +11,6 @@ use allotment_core::releases::Payload;
 use allotment_core::releases::apply::{ApplyError, Progress, UpdaterRule, with_idle_updater, with_rejection};
 use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
-use kube::runtime::watcher::watch_object;
 use kube::{Api, Client};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +20,7 @@ use super::PayloadSource;
 use super::engine::{ApplyOptions, Engine, Report};
 use super::objects::backoff;
 use super::record::{Recorder, ensure_namespace, observe_record};
-use crate::framework::{Acquired, Env, LeaderElector, LeaseTiming, LogThrottle};
+use crate::framework::{Acquired, Env, LeaderElector, LeaseTiming, LogThrottle, watch_object};
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
@@ -229,7 +228,7 @@ async fn spec_change(client: &Client, seen: Option<ClusterVersion>) {
         ..object.map(|object| object.spec).unwrap_or_default()
     };
     let (seen, mut failures) = (request(seen), 0);
-    let mut events = watch_object(Api::<ClusterVersion>::all(client.clone()), CLUSTER_VERSION).boxed();
+    let mut events = watch_object(Api::<ClusterVersion>::all(client.clone()), CLUSTER_VERSION);
     while let Some(event) = events.next().await {
         match event.map(request) {
             Ok(current) if current != seen => return,

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
-use allotment_controllers::framework::{LogThrottle, is_conflict, log_failure};
-use futures::future::try_join_all;
+use allotment_controllers::framework::{LogThrottle, is_conflict, log_failure, watch_object};
+use futures::TryStreamExt;
+use futures::future::{ready, try_join_all};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
-use kube::runtime::wait::await_condition;
 use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 
@@ -149,7 +149,7 @@ impl<'a> Installer<'a> {
         if is_established(Some(&current)) {
             return Ok(());
         }
-        let established = await_condition(api, &name, is_established);
+        let established = watch_object(api, &name).try_any(|crd| ready(is_established(crd.as_ref())));
         match tokio::time::timeout(ESTABLISHED_TIMEOUT, established).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => {

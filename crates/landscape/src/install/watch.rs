@@ -4,14 +4,14 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_controllers::framework::{LogThrottle, log_failure};
+use allotment_controllers::framework::{LogThrottle, log_failure, watch_events};
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::PartialObjectMeta;
-use kube::runtime::watcher::{self, Event, watcher};
+use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
@@ -62,7 +62,7 @@ where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let throttle = throttle.clone();
-    watcher(api, config)
+    watch_events(api, config)
         .try_filter(move |event| {
             std::future::ready(match event {
                 Event::Apply(object) | Event::Delete(object) => is_relevant(object.name_any()),

@@ -14,7 +14,7 @@ use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::framework::{ObjectKey, Queue, Tasks, catch_panic, error_chain};
+use crate::framework::{ObjectKey, Queue, Tasks, catch_panic, error_chain, watch_events};
 
 /// The API version of ProviderConfigs in every group.
 const VERSION: &str = "v1alpha1";
@@ -130,7 +130,7 @@ async fn supervise_watch(api: Api<DynamicObject>, cached: Arc<Mutex<Group>>, pro
 async fn watch(api: Api<DynamicObject>, cached: Arc<Mutex<Group>>, providers: Arc<Queue<ObjectKey>>) {
     loop {
         let config = watcher::Config::default().page_size(PAGE_SIZE);
-        let mut events = std::pin::pin!(watcher::watcher(api.clone(), config));
+        let mut events = watch_events(api.clone(), config);
         while let Some(event) = events.next().await {
             match event {
                 Ok(event) => {

@@ -15,7 +15,7 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use tracing::debug;
 
-use crate::framework::{ObjectKey, Queue, Tasks, error_chain};
+use crate::framework::{ObjectKey, Queue, Tasks, error_chain, watch_events};
 
 /// Delay after a failed watch.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -80,7 +80,7 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 async fn watch(secrets: Api<PartialObjectMeta<Secret>>, state: Arc<Mutex<State>>, providers: Arc<Queue<ObjectKey>>) {
     loop {
         let config = watcher::Config::default().labels(READ_BY).page_size(PAGE_SIZE);
-        let mut events = std::pin::pin!(watcher::watcher(secrets.clone(), config));
+        let mut events = watch_events(secrets.clone(), config);
         while let Some(event) = events.next().await {
             match event {
                 Ok(event) => {

@@ -1,0 +1,93 @@
+//! An ordered map from object keys to values.
+//!
+//! `BTreeMap` is compiled again for each value type, and the caches hold dozens of kinds. This map keeps positions in the
+//! B-tree and the values in a vector, so all kinds share one B-tree type.
+
+use std::collections::BTreeMap;
+
+use super::ObjectKey;
+
+#[derive(Debug)]
+pub(super) struct KeyMap<V> {
+    positions: BTreeMap<ObjectKey, usize>,
+    values: Vec<Option<V>>,
+    /// The positions of removed values, for reuse.
+    vacant: Vec<usize>,
+}
+
+impl<V> Default for KeyMap<V> {
+    fn default() -> Self {
+        KeyMap { positions: BTreeMap::new(), values: Vec::new(), vacant: Vec::new() }
+    }
+}
+
+impl<V> KeyMap<V> {
+    pub(super) fn len(&self) -> usize {
+        self.positions.len()
+    }
+
+    pub(super) fn get(&self, key: &ObjectKey) -> Option<&V> {
+        self.values[*self.positions.get(key)?].as_ref()
+    }
+
+    pub(super) fn insert(&mut self, key: ObjectKey, value: V) {
+        let free = self.vacant.last().copied().unwrap_or(self.values.len());
+        let position = *self.positions.entry(key).or_insert(free);
+        if position == free && self.vacant.pop().is_none() {
+            self.values.push(None);
+        }
+        self.values[position] = Some(value);
+    }
+
+    pub(super) fn remove(&mut self, key: &ObjectKey) -> Option<V> {
+        let position = self.positions.remove(key)?;
+        self.vacant.push(position);
+        self.values[position].take()
+    }
+
+    /// Iterates in key order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&ObjectKey, &V)> {
+        self.positions.iter().map(|(key, position)| (key, self.value(*position)))
+    }
+
+    /// Iterates in key order, starting at `first`.
+    pub(super) fn iter_from<'a>(
+        &'a self,
+        first: &ObjectKey,
+    ) -> impl Iterator<Item = (&'a ObjectKey, &'a V)> + use<'a, V> {
+        self.positions.range::<ObjectKey, _>(first..).map(|(key, position)| (key, self.value(*position)))
+    }
+
+    /// Returns the values in key order.
+    pub(super) fn into_values(self) -> impl Iterator<Item = V> {
+        let KeyMap { positions, mut values, .. } = self;
+        positions.into_values().filter_map(move |position| values[position].take())
+    }
+
+    fn value(&self, position: usize) -> &V {
+        self.values[position].as_ref().expect("every key has a value")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn behaves_like_a_btree_map_and_reuses_positions() {
+        let (mut map, mut model) = (KeyMap::default(), BTreeMap::new());
+        for step in 0..500_usize {
+            let key = ObjectKey::new("n", (step * step / 3 % 11).to_string());
+            if step % 5 < 3 {
+                map.insert(key.clone(), step);
+                model.insert(key.clone(), step);
+            } else {
+                assert_eq!(map.remove(&key), model.remove(&key));
+            }
+            assert_eq!((map.get(&key), map.len()), (model.get(&key), model.len()));
+            assert!(map.iter().eq(&model) && map.iter_from(&key).eq(model.range(key.clone()..)));
+        }
+        assert!(map.values.len() <= 11);
+        assert!(map.into_values().eq(model.into_values()));
+    }
+}

@@ -1,0 +1,285 @@
+//! Lists a collection and then watches it, with the events and errors of kube's `watcher`.
+//!
+//! kube's watcher is generic, so it is compiled again for every kind, together with a second decoder for that kind. This
+//! one works on JSON text, and only its [`Decode`] function knows the kind.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::io;
+use std::time::Duration;
+
+use futures::stream::{self, BoxStream};
+use futures::{AsyncBufReadExt, StreamExt};
+use http::header::{ACCEPT_ENCODING, HeaderValue};
+use kube::api::{ListParams, WatchParams};
+use kube::core::{ListMeta, Request, Status};
+use kube::runtime::watcher::{Config, Error, Event};
+use kube::{Api, Client, Resource};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
+
+use super::decode::{decode, field, items};
+
+/// Time without an event after which a connection counts as dead. The server ends each watch after 290 seconds.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(295);
+
+/// A function that decodes one object of the watched kind.
+pub(super) type Decode = fn(&str) -> serde_json::Result<AnyObject>;
+
+/// A decoded object with its type erased.
+pub(super) struct AnyObject {
+    resource_version: Option<String>,
+    object: Box<dyn Any + Send>,
+}
+
+impl AnyObject {
+    pub(super) fn new<K: Resource + Send + 'static>(object: K) -> Self {
+        AnyObject { resource_version: object.meta().resource_version.clone(), object: Box::new(object) }
+    }
+}
+
+/// Returns the events of the objects that `config` selects. Use this instead of kube's `watcher`.
+///
+/// The stream never ends. After an error, the next poll retries at once, so the caller must back off.
+#[doc(hidden)]
+pub fn watch_events<K>(api: Api<K>, config: Config) -> BoxStream<'static, Result<Event<K>, Error>>
+where
+    K: Resource + DeserializeOwned + Send + 'static,
+{
+    let events = ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new)).events();
+    events.map(|event| event.map(downcast)).boxed()
+}
+
+/// Returns the state of one object at the start and after each change. `None` means that it does not exist.
+#[doc(hidden)]
+pub fn watch_object<K>(api: Api<K>, name: &str) -> BoxStream<'static, Result<Option<K>, Error>>
+where
+    K: Resource + DeserializeOwned + Send + 'static,
+{
+    let mut listed = None;
+    let states =
+        watch_events(api, Config::default().fields(&format!("metadata.name={name}"))).filter_map(move |event| {
+            std::future::ready(match event {
+                Ok(Event::Init) => {
+                    listed = None;
+                    None
+                }
+                Ok(Event::InitApply(object)) => {
+                    listed = Some(object);
+                    None
+                }
+                Ok(Event::InitDone) => Some(Ok(listed.take())),
+                Ok(Event::Apply(object)) => Some(Ok(Some(object))),
+                Ok(Event::Delete(_)) => Some(Ok(None)),
+                Err(error) => Some(Err(error)),
+            })
+        });
+    states.boxed()
+}
+
+/// Restores the type of an event's object, which must be a `K`.
+pub(super) fn downcast<K: 'static>(event: Event<AnyObject>) -> Event<K> {
+    let typed = |erased: AnyObject| *erased.object.downcast().expect("a watch decodes objects of one type");
+    match event {
+        Event::Init => Event::Init,
+        Event::InitApply(object) => Event::InitApply(typed(object)),
+        Event::InitDone => Event::InitDone,
+        Event::Apply(object) => Event::Apply(typed(object)),
+        Event::Delete(object) => Event::Delete(typed(object)),
+    }
+}
+
+/// The watch of one collection.
+pub(super) struct ListWatch {
+    source: Source,
+    state: State,
+}
+
+struct Source {
+    client: Client,
+    collection: Request,
+    /// Only the selectors and the page size apply.
+    config: Config,
+    metadata_only: bool,
+    decode: Decode,
+}
+
+enum State {
+    Unlisted,
+    /// The objects of a page that have not been delivered yet, and what follows them.
+    Listing(VecDeque<AnyObject>, AfterPage),
+    /// Events after `resource_version` come next. `lines` is `None` until the watch is open.
+    Watching {
+        resource_version: String,
+        lines: Option<BoxStream<'static, io::Result<String>>>,
+    },
+}
+
+enum AfterPage {
+    List { continue_token: Option<String> },
+    Watch { resource_version: String },
+}
+
+/// A list or a bookmark, without its contents.
+#[derive(Deserialize)]
+struct Listed {
+    #[serde(default)]
+    metadata: ListMeta,
+}
+
+/// One line of a watch response.
+enum Line {
+    Applied(AnyObject),
+    Deleted(AnyObject),
+    Bookmark(Listed),
+    Failure(Box<Status>),
+}
+
+impl ListWatch {
+    pub(super) fn new<K: Resource>(api: Api<K>, config: Config, decode: Decode) -> Self {
+        let (collection, metadata_only) = (Request::new(api.resource_url()), K::metadata_api());
+        let source = Source { client: api.into_client(), collection, config, metadata_only, decode };
+        ListWatch { source, state: State::Unlisted }
+    }
+
+    pub(super) fn events(self) -> BoxStream<'static, Result<Event<AnyObject>, Error>> {
+        let next = async |mut watch: Self| loop {
+            if let Some(event) = watch.step().await.transpose() {
+                return Some((event, watch));
+            }
+        };
+        stream::unfold(self, next).boxed()
+    }
+
+    /// Advances the state. Returns `None` if the step produced no event.
+    async fn step(&mut self) -> Result<Option<Event<AnyObject>>, Error> {
+        let ListWatch { source, state } = self;
+        match state {
+            State::Unlisted => {
+                *state = State::Listing(VecDeque::new(), AfterPage::List { continue_token: None });
+                Ok(Some(Event::Init))
+            }
+            State::Listing(objects, _) if !objects.is_empty() => Ok(objects.pop_front().map(Event::InitApply)),
+            State::Listing(_, AfterPage::List { continue_token }) => {
+                let continue_token = continue_token.take();
+                // A list that fails starts again from its first page.
+                *state = State::Unlisted;
+                *state = source.list(continue_token).await?;
+                Ok(None)
+            }
+            State::Listing(_, AfterPage::Watch { resource_version }) => {
+                *state = State::Watching { resource_version: std::mem::take(resource_version), lines: None };
+                Ok(Some(Event::InitDone))
+            }
+            State::Watching { resource_version, lines: lines @ None } => {
+                *lines = Some(source.watch(resource_version).await.map_err(Error::WatchStartFailed)?);
+                Ok(None)
+            }
+            State::Watching { lines: Some(lines), .. } => {
+                match tokio::time::timeout(IDLE_TIMEOUT, lines.next()).await {
+                    Ok(Some(Ok(line))) => self.apply_line(&line),
+                    Ok(Some(Err(error))) if !is_disconnect(&error) => {
+                        self.reconnect();
+                        Err(Error::WatchFailed(kube::Error::ReadEvents(error)))
+                    }
+                    Ok(_) | Err(_) => {
+                        self.reconnect();
+                        Ok(None)
+                    }
+                }
+            }
+        }
+    }
+
+    fn apply_line(&mut self, line: &str) -> Result<Option<Event<AnyObject>>, Error> {
+        let (version, event) = match parse_line(line, self.source.decode) {
+            Ok(Line::Applied(object)) => (object.resource_version.clone(), Some(Event::Apply(object))),
+            Ok(Line::Deleted(object)) => (object.resource_version.clone(), Some(Event::Delete(object))),
+            Ok(Line::Bookmark(bookmark)) => (bookmark.metadata.resource_version, None),
+            Ok(Line::Failure(status)) => {
+                if status.code == 410 {
+                    self.state = State::Unlisted;
+                }
+                return Err(Error::WatchError(status));
+            }
+            // The connection ended within the line. The next watch repeats the event.
+            Err(error) if error.is_eof() => return Ok(None),
+            Err(error) => return Err(Error::WatchFailed(kube::Error::SerdeError(error))),
+        };
+        let Some(version) = version.filter(|version| !version.is_empty()) else {
+            self.state = State::Unlisted;
+            return Err(Error::NoResourceVersion);
+        };
+        if let State::Watching { resource_version, .. } = &mut self.state {
+            *resource_version = version;
+        }
+        Ok(event)
+    }
+
+    fn reconnect(&mut self) {
+        if let State::Watching { lines, .. } = &mut self.state {
+            *lines = None;
+        }
+    }
+}
+
+impl Source {
+    async fn list(&self, continue_token: Option<String>) -> Result<State, Error> {
+        let (objects, metadata) = self.page(continue_token).await.map_err(Error::InitialListFailed)?;
+        let present = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let next = match (present(metadata.continue_), present(metadata.resource_version)) {
+            (continue_token @ Some(_), _) => AfterPage::List { continue_token },
+            (None, Some(resource_version)) => AfterPage::Watch { resource_version },
+            (None, None) => return Err(Error::NoResourceVersion),
+        };
+        Ok(State::Listing(objects, next))
+    }
+
+    async fn page(&self, continue_token: Option<String>) -> Result<(VecDeque<AnyObject>, ListMeta), kube::Error> {
+        let Config { label_selector, field_selector, page_size: limit, .. } = self.config.clone();
+        let params = ListParams { label_selector, field_selector, limit, continue_token, ..ListParams::default() };
+        let request =
+            if self.metadata_only { self.collection.list_metadata(&params) } else { self.collection.list(&params) };
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        // kube's tracing layer names the request's span after this extension.
+        request.extensions_mut().insert("list");
+        let text = self.client.request_text(request).await?;
+        let Listed { metadata } = decode(&text).map_err(kube::Error::SerdeError)?;
+        let objects: Result<_, _> = field(&text, "items").into_iter().flat_map(items).map(self.decode).collect();
+        Ok((objects.map_err(kube::Error::SerdeError)?, metadata))
+    }
+
+    async fn watch(&self, resource_version: &str) -> Result<BoxStream<'static, io::Result<String>>, kube::Error> {
+        let Config { label_selector, field_selector, .. } = self.config.clone();
+        let params = WatchParams { label_selector, field_selector, ..WatchParams::default() };
+        let request = if self.metadata_only {
+            self.collection.watch_metadata(&params, resource_version)
+        } else {
+            self.collection.watch(&params, resource_version)
+        };
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        request.extensions_mut().insert("watch");
+        // Kubernetes 1.37 compresses each event separately, which kube's decompression cannot read.
+        request.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+        Ok(self.client.request_stream(request).await?.lines().boxed())
+    }
+}
+
+fn parse_line(line: &str, decode_object: Decode) -> serde_json::Result<Line> {
+    match (field(line, "type"), field(line, "object")) {
+        (Some(r#""ADDED""# | r#""MODIFIED""#), Some(object)) => decode_object(object).map(Line::Applied),
+        (Some(r#""DELETED""#), Some(object)) => decode_object(object).map(Line::Deleted),
+        (Some(r#""BOOKMARK""#), Some(object)) => decode(object).map(Line::Bookmark),
+        (Some(r#""ERROR""#), Some(object)) => decode(object).map(Line::Failure),
+        _ => decode::<IgnoredAny>(line).and(Err(serde_json::Error::custom("the line is not a watch event"))),
+    }
+}
+
+/// Returns whether the server or a proxy closed the connection, which is routine for a long watch.
+fn is_disconnect(error: &io::Error) -> bool {
+    let mut causes = std::iter::successors(Some(error as &dyn std::error::Error), |cause| cause.source());
+    causes.any(|cause| cause.downcast_ref::<io::Error>().is_some_and(|io| io.kind() == io::ErrorKind::UnexpectedEof))
+}
+
+#[cfg(test)]
+mod tests;
