@@ -16,8 +16,8 @@ use allotment_core::access::{ClusterScopedWrite, NamesAllowed, is_access_object,
 use allotment_core::requests::owns;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
 use allotment_store::{Key, Resource, Store};
-use async_trait::async_trait;
 use kube::{Api, Client, ResourceExt};
 use tokio::time::{sleep, timeout};
 
@@ -135,7 +135,7 @@ impl PrefixPolicy {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for PrefixPolicy {
     fn covers(&self, group: &str, _resource: &str, namespace: &str) -> bool {
         namespace.is_empty() && !REVIEW_GROUPS.contains(&group)

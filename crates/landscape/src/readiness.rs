@@ -1,7 +1,7 @@
 //! The `controllers` check of `/readyz`.
 
 use allotment_apiserver::ReadinessCheck;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use crate::controllers::CurrentControllers;
 
@@ -11,7 +11,7 @@ pub(crate) struct ControllersSynced {
     pub(crate) controllers: CurrentControllers,
 }
 
-#[async_trait]
+#[async_impl]
 impl ReadinessCheck for ControllersSynced {
     fn name(&self) -> &str {
         "controllers"

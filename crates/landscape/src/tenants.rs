@@ -15,9 +15,9 @@ use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tena
 use allotment_core::quota::QuotaUsage;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
+use allotment_macros::async_impl;
 use allotment_pki::{CaBundle, CertificatePair, ServiceAccountKeys};
 use allotment_store::{Entry, Expect, ListQuery, Scope, Store, Template, Tenant as StorageTenant, Write};
-use async_trait::async_trait;
 use futures::future::try_join_all;
 use kube::Client;
 
@@ -113,7 +113,7 @@ fn failed(error: impl std::fmt::Display) -> TenantError {
     TenantError { message: error.to_string() }
 }
 
-#[async_trait]
+#[async_impl]
 impl Tenants for LogicalTenants {
     async fn ensure(&self, tenant: &Tenant) -> Result<(), TenantError> {
         // Register the Cluster before serving it, so that no request bypasses the name prefix policy.
@@ -168,7 +168,7 @@ impl Tenants for LogicalTenants {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl NestedTenants for LogicalTenants {
     async fn has_storage(&self, id: &str) -> Result<bool, TenantError> {
         Ok(!self.server.store().resources(&StorageTenant::logical(id)).await.map_err(failed)?.is_empty())

@@ -10,7 +10,7 @@ use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProces
 use allotment_apiserver::status::ApiError;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::metadata_mut;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use crate::cluster_index::ClusterIndex;
 use crate::controllers::CurrentControllers;
@@ -39,7 +39,7 @@ impl Workloads {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for Workloads {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         needs_pods(group, resource) || is_simulated_resource(group, resource)

@@ -3,8 +3,8 @@
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
 use allotment_pki::{BoundObject, Claims, KubernetesClaims, SECRET_TOKEN_ISSUER, SecretTokenClaims, Zeroizing};
-use async_trait::async_trait;
 use jiff::{SignedDuration, Timestamp};
 
 use super::ServiceAccountIssuer;
@@ -22,7 +22,7 @@ const MAX_LIFETIME_SECS: i64 = 1 << 32;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokenRequest;
 
-#[async_trait]
+#[async_impl]
 impl Connect for TokenRequest {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         let (namespace, name) = (cx.info.namespace.as_str(), cx.info.name.as_str());

@@ -14,7 +14,7 @@ use allotment_core::access::{
     RemoteState, TargetCluster, decide_access,
 };
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Client, ResourceExt};
@@ -363,7 +363,7 @@ impl AccessController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for AccessController {
     fn name(&self) -> &'static str {
         "accessrequests"

@@ -11,7 +11,7 @@ use allotment_api::requests::ObjectRef;
 use allotment_core::agent::{Hosting, Record, SeedFault, Site, hosting_cluster, seed_status};
 use allotment_core::providers::ProbeResult;
 use allotment_machinery::backoff::exponential;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
 use super::cache::{AgentCache, State};
@@ -36,7 +36,7 @@ pub(super) struct SeedController {
     pub(super) context: Arc<HostContext>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for SeedController {
     fn name(&self) -> &'static str {
         "seed-health"

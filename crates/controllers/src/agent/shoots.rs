@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_api::catalog::Shoot;
 use allotment_core::agent::{Observed, Outcome, Plan, PlaneState, Record, Site, decide, shoot_status, technical_id};
 use allotment_core::metadata::has_finalizer;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::{Api, Client, ResourceExt};
 
 use super::cache::{AgentCache, State};
@@ -37,7 +37,7 @@ pub(super) struct ShootController {
 /// The outcome to report, or `None` if a write calls for another decision. Errors are reported too.
 pub(super) type Applied = Result<Option<Outcome>, RuntimeError>;
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ShootController {
     fn name(&self) -> &'static str {
         "seed-agent"

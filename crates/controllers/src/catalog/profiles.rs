@@ -10,7 +10,7 @@ use allotment_core::catalog::{
     UndecodableProfile, decide_profile,
 };
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::Client;
 use kube::api::ObjectMeta;
 
@@ -206,7 +206,7 @@ fn same_generation(cached: &ObjectMeta, written: &ObjectMeta) -> bool {
     cached.uid == written.uid && cached.generation == written.generation
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ProfileController {
     fn name(&self) -> &'static str {
         "catalog"

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allotment_api::reasons::EventReason;
 use allotment_core::catalog::CachedShoot;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::Client;
 
 use super::cache::CatalogCache;
@@ -23,7 +23,7 @@ impl UndecodableShootController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for UndecodableShootController {
     fn name(&self) -> &'static str {
         "undecodable-shoots"

@@ -13,7 +13,7 @@ use allotment_core::access::released::{
 use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
@@ -246,7 +246,7 @@ impl CleanupController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for CleanupController {
     fn name(&self) -> &'static str {
         "cleanup"

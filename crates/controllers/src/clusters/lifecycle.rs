@@ -7,7 +7,7 @@ use std::time::Duration;
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::ClusterRequest;
 use allotment_core::requests::{ClusterPlan, ConfirmAbsent, decide_cluster};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::{Api, Client, ResourceExt};
 
 use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit_warning, run_steps};
@@ -73,7 +73,7 @@ impl LifecycleController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for LifecycleController {
     fn name(&self) -> &'static str {
         "clusters"

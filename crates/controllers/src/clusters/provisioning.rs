@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allotment_core::fleet::mark_new_cluster;
 use allotment_core::providers::{ProviderResponse, ProvisioningObserved, ProvisioningPlan, decide_provisioning};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::Client;
 
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
@@ -72,7 +72,7 @@ impl ProvisioningController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ProvisioningController {
     fn name(&self) -> &'static str {
         "provisioning"

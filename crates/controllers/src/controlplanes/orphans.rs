@@ -8,7 +8,7 @@ use allotment_api::reasons::ControlPlaneReason;
 use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::ownership::{is_external, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::cache::State;
 use super::writes::Writes;
@@ -21,7 +21,7 @@ pub(super) struct OrphanController {
     pub(super) env: Env,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for OrphanController {
     fn name(&self) -> &'static str {
         "control-plane-components"

@@ -8,7 +8,7 @@ use allotment_api::requests::{Cluster, FleetRelease};
 use allotment_core::fleet::{FleetObserved, Member, Step, decide_fleet, decide_leave};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use futures::StreamExt;
 use kube::{Client, Resource, ResourceExt};
 use tokio::sync::Semaphore;
@@ -152,7 +152,7 @@ impl FleetController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for FleetController {
     fn name(&self) -> &'static str {
         "fleets"

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -71,7 +71,7 @@ pub(super) struct Measured<C> {
     duration: Histogram,
 }
 
-#[async_trait]
+#[async_impl]
 impl<C: Reconcile> Reconcile for Measured<C> {
     fn name(&self) -> &'static str {
         self.controller.name()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_core::placement::{Choice, Scheduler, ShootEntry};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use kube::Client;
@@ -39,7 +39,7 @@ pub(super) struct ShootScheduler {
     pub(super) throttle: LogThrottle,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ShootScheduler {
     fn name(&self) -> &'static str {
         "shoot-scheduler"

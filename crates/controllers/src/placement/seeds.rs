@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_api::placement::{SEED_FINALIZER, Seed};
 use allotment_api::reasons::EventReason;
 use allotment_core::placement::{SeedPlan, decide_seed};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
 use super::Binder;
@@ -26,7 +26,7 @@ pub(super) struct SeedController {
     pub(super) env: Env,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for SeedController {
     fn name(&self) -> &'static str {
         "seeds"

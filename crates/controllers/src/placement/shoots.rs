@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allotment_api::catalog::{Shoot, ShootSpec};
 use allotment_api::placement::ShootStatus;
 use allotment_core::placement::{Scheduler, ShootEntry, bound_status, pending_status, status_events};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::core::ObjectMeta;
 use kube::{Client, Resource};
 
@@ -27,7 +27,7 @@ pub(super) struct PolicyAudit {
     pub(super) env: Env,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ShootStatusController {
     fn name(&self) -> &'static str {
         "shoot-placement"
@@ -75,7 +75,7 @@ impl ShootStatusController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for PolicyAudit {
     fn name(&self) -> &'static str {
         "placement-audit"

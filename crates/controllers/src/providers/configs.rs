@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::ProviderRegistry;
 use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError};
@@ -20,7 +20,7 @@ impl ConfigController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ConfigController {
     fn name(&self) -> &'static str {
         "providerconfigs"

@@ -10,7 +10,7 @@ use allotment_core::providers::{
     Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, external_group,
     is_served,
 };
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
 use super::{Config, OfferedProfile, ProviderRegistry};
@@ -140,7 +140,7 @@ fn publish(mut offer: OfferedProfile, opt_in_trait: Option<&str>) -> Profile {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ProviderController {
     fn name(&self) -> &'static str {
         "clusterproviders"

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use allotment_core::requests::{Plan, decide_request, proposals};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use futures::future::join_all;
 use kube::Client;
 
@@ -100,7 +100,7 @@ impl Scheduler {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for Scheduler {
     fn name(&self) -> &'static str {
         "clusterrequests"

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use allotment_core::requests::{PurposePlan, decide_purpose, proposals};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::Client;
 
 use super::cache::{RequestsCache, State};
@@ -50,7 +50,7 @@ impl SparesController {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for SparesController {
     fn name(&self) -> &'static str {
         "purposes"

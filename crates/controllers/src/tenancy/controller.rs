@@ -8,7 +8,7 @@ use allotment_api::placement::Seed;
 use allotment_api::reasons::TenancyReason;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
@@ -37,7 +37,7 @@ pub(super) struct Controller {
     pub(super) env: Env,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for Controller {
     fn name(&self) -> &'static str {
         self.name

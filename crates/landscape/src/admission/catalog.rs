@@ -23,8 +23,8 @@ use allotment_apiserver::status::ApiError;
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
 use allotment_store::{Entry, ListQuery, LockMode, Resource, Scope, Tenant};
-use async_trait::async_trait;
 use kube::{Api, Client};
 use tokio::sync::Mutex;
 
@@ -53,7 +53,7 @@ pub(crate) struct CatalogAdmission {
     full_list: Mutex<()>,
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for CatalogAdmission {
     fn covers(&self, group: &str, _resource: &str, _namespace: &str) -> bool {
         // The rules skip the other kinds in this group.
@@ -270,7 +270,7 @@ struct CatalogResolver<'a> {
     name: &'a str,
 }
 
-#[async_trait]
+#[async_impl]
 impl Resolver for CatalogResolver<'_> {
     type Lookup = Lookup;
     type Value = Found;

@@ -4,7 +4,7 @@ use allotment_admission::check_quoted_versions;
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::context::denial_error;
 
@@ -38,7 +38,7 @@ impl Chain {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for Chain {
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
         self.plugins.iter().any(|plugin| plugin.covers(group, resource, namespace))
@@ -108,7 +108,7 @@ mod tests {
         lock: Arc<()>,
     }
 
-    #[async_trait]
+    #[async_impl]
     impl InProcessAdmission for Fake {
         fn covers(&self, _group: &str, resource: &str, _namespace: &str) -> bool {
             resource == self.resource

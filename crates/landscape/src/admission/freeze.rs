@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use allotment_admission::Denial;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::CONTROLLERS;
 use super::context::denial_error;
@@ -23,7 +23,7 @@ impl Freeze {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for Freeze {
     fn covers(&self, _group: &str, _resource: &str, _namespace: &str) -> bool {
         self.0.load(Ordering::SeqCst)

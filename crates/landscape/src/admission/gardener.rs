@@ -17,7 +17,7 @@ use allotment_core::providers::gardener::CloudProfileSource;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kube::{Api, ResourceExt};
@@ -68,7 +68,7 @@ impl GardenerAdmission {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for GardenerAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         matches!(
@@ -111,7 +111,7 @@ fn validate_config(request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiErr
     Ok(Vec::from_iter(CloudProfileSource::of(&config.spec.shoot_template).err()))
 }
 
-#[async_trait]
+#[async_impl]
 impl Connect for AdminKubeconfigs {
     async fn create(&self, cx: &server::Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         let (namespace, name) = (cx.info.namespace.as_str(), cx.info.name.as_str());

@@ -22,7 +22,7 @@ use allotment_core::placement::{ShootEntry, Snapshot, bound_status};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_machinery::names::dns1123_subdomain;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use serde::de::DeserializeOwned;
@@ -41,7 +41,7 @@ pub(crate) struct PlacementAdmission {
     seeds: KeyedLocks<String>,
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for PlacementAdmission {
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
         let is_group_profile = resource == "privatecloudprofiles" && namespace.starts_with(GROUP_NAMESPACE_PREFIX);
@@ -203,7 +203,7 @@ struct PlacementResolver<'a> {
     request: &'a AdmissionRequest<'a>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Resolver for PlacementResolver<'_> {
     type Lookup = Lookup;
     type Value = Found;

@@ -6,7 +6,7 @@ use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::context::denial_error;
 
@@ -14,7 +14,7 @@ use super::context::denial_error;
 #[derive(Debug)]
 pub(crate) struct ReleaseAdmission;
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for ReleaseAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         group == GROUP && resource == "clusterversions"

@@ -14,7 +14,7 @@ use allotment_core::access::reserved_rules::{deny_purposes, has_reserved_rules};
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::Api;
 
 use super::context::{Context, caller, denial_error, operation, to_json};
@@ -97,7 +97,7 @@ impl RequestsAdmission {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for RequestsAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         is_platform_group(group) || is_provider_restricted(group, resource)

@@ -17,7 +17,7 @@ use allotment_apiserver::status::ApiError;
 use allotment_core::tenancy::{TeamKey, TeamKind};
 use allotment_machinery::names::dns1123_label;
 use allotment_machinery::patch::merge;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
@@ -35,7 +35,7 @@ pub(crate) struct TenancyAdmission {
     context: Arc<Context>,
 }
 
-#[async_trait]
+#[async_impl]
 impl InProcessAdmission for TenancyAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         group == GROUP && matches!(resource, "projects" | "projectgroups" | "seedbindings")
@@ -86,7 +86,7 @@ struct TenancyResolver<'a> {
     slots: Semaphore,
 }
 
-#[async_trait]
+#[async_impl]
 impl Resolver for TenancyResolver<'_> {
     type Lookup = Lookup;
     type Value = Found;

@@ -12,9 +12,9 @@ use allotment_apiserver::status::ApiError;
 use allotment_controllers::framework::{LogThrottle, ObjectKey};
 use allotment_controllers::runtimes::logical::{NestedTenants as _, TenantError};
 use allotment_machinery::sync::IgnorePoison;
+use allotment_macros::async_impl;
 use allotment_pki::CertificatePair;
 use allotment_store::{Entry, Revision, Store, StoreError, Template, Tenant, WatchScope, Write};
-use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
@@ -183,7 +183,7 @@ impl Follower {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl TenantSource for Follower {
     async fn run(&self) {
         loop {

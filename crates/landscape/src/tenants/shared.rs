@@ -16,9 +16,9 @@ use allotment_controllers::framework::{ObjectKey, Term};
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 use allotment_machinery::sync::IgnorePoison;
+use allotment_macros::async_impl;
 use allotment_pki::{CertificatePair, PublicKey};
 use allotment_store::{Expect, LockGuard, LockMode, Revision, StoreError, Tenant as StorageTenant, Write};
-use async_trait::async_trait;
 use futures::future::{join, join_all};
 use kube::Client;
 use tokio::sync::Notify;
@@ -191,7 +191,7 @@ impl SharedTenants {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Tenants for SharedTenants {
     async fn ensure(&self, tenant: &Tenant) -> Result<(), TenantError> {
         let server = Server {
@@ -256,7 +256,7 @@ impl Tenants for SharedTenants {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl NestedTenants for SharedTenants {
     async fn has_storage(&self, id: &str) -> Result<bool, TenantError> {
         self.local.has_storage(id).await

@@ -3,7 +3,7 @@
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::rbac::ResourceRequest;
 use allotment_machinery::selector::{FieldSelector, LabelSelector, Operator, Requirement};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::validation::{check_local, check_self, check_subject};
 use super::{AUTHORIZATION, review_response, strings, text};
@@ -16,7 +16,7 @@ use crate::status::ApiError;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SubjectAccessReview;
 
-#[async_trait]
+#[async_impl]
 impl Connect for SubjectAccessReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         check_subject(&object)?;
@@ -29,7 +29,7 @@ impl Connect for SubjectAccessReview {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SelfSubjectAccessReview;
 
-#[async_trait]
+#[async_impl]
 impl Connect for SelfSubjectAccessReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         check_self(&object)?;
@@ -42,7 +42,7 @@ impl Connect for SelfSubjectAccessReview {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LocalSubjectAccessReview;
 
-#[async_trait]
+#[async_impl]
 impl Connect for LocalSubjectAccessReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         check_local(&object, &cx.info.namespace)?;

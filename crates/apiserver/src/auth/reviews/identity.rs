@@ -1,7 +1,7 @@
 //! SelfSubjectReview and TokenReview.
 
 use allotment_machinery::json::{Map, Value};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::{AUTHENTICATION, list, review_response, strings, text};
 use crate::auth::authenticate::{TokenRejection, authenticate_token};
@@ -14,7 +14,7 @@ use crate::status::ApiError;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SelfSubjectReview;
 
-#[async_trait]
+#[async_impl]
 impl Connect for SelfSubjectReview {
     async fn create(&self, cx: &Context, _object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         let mut metadata = Map::new();
@@ -31,7 +31,7 @@ impl Connect for SelfSubjectReview {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TokenReview;
 
-#[async_trait]
+#[async_impl]
 impl Connect for TokenReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         let spec = object.get("spec");

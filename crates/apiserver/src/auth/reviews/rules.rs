@@ -2,7 +2,7 @@
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::rbac::PolicyRule;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::{AUTHORIZATION, review_response, text};
 use crate::auth::rbac::format_aggregate;
@@ -14,7 +14,7 @@ use crate::status::ApiError;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SelfSubjectRulesReview;
 
-#[async_trait]
+#[async_impl]
 impl Connect for SelfSubjectRulesReview {
     async fn create(&self, cx: &Context, object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         let namespace = text(object.get("spec"), "namespace");

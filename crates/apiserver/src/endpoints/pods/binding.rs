@@ -3,8 +3,8 @@
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
+use allotment_macros::async_impl;
 use allotment_store::Expect;
-use async_trait::async_trait;
 
 use super::super::store::{self, WriteError};
 use super::super::update::{MAX_ATTEMPTS, MODIFIED};
@@ -17,7 +17,7 @@ use crate::status::{ApiError, ErrorSubject};
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Binding;
 
-#[async_trait]
+#[async_impl]
 impl Connect for Binding {
     async fn create(&self, cx: &Context, object: Value, dry_run: bool) -> Result<Value, ApiError> {
         check_name(cx, &object, "Binding")?;

@@ -4,8 +4,8 @@
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
 use allotment_machinery::selector::LabelSelector;
+use allotment_macros::async_impl;
 use allotment_store::{Entry, Expect, ListQuery, Resource, Scope};
-use async_trait::async_trait;
 use std::sync::Arc;
 
 use super::super::delete::delete_evicted;
@@ -29,7 +29,7 @@ const VIOLATED: &str = "Cannot evict pod as it would violate the pod's disruptio
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Eviction;
 
-#[async_trait]
+#[async_impl]
 impl Connect for Eviction {
     async fn create(&self, cx: &Context, object: Value, dry_run: bool) -> Result<Value, ApiError> {
         check_name(cx, &object, "Eviction")?;

@@ -4,8 +4,8 @@
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_str;
+use allotment_macros::async_impl;
 use allotment_store::Resource;
-use async_trait::async_trait;
 
 use super::super::create::authorize_create;
 use super::super::store;
@@ -26,7 +26,7 @@ pub(crate) enum Stream {
     Proxy,
 }
 
-#[async_trait]
+#[async_impl]
 impl Connect for Stream {
     async fn create(&self, _cx: &Context, _object: Value, _dry_run: bool) -> Result<Value, ApiError> {
         Err(ApiError::method_not_allowed())

@@ -23,8 +23,8 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::ownership::{is_external, is_paused};
 use allotment_core::controlplanes::status::{ComponentReport, Report};
 use allotment_core::controlplanes::{ControlPlane, Problem, Secrets};
+use allotment_macros::async_impl;
 use allotment_pki::KeySource;
-use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 
 use super::cache::State;
@@ -60,7 +60,7 @@ struct Pass<'a> {
     requeue: Option<Duration>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for ControlPlaneController {
     fn name(&self) -> &'static str {
         "control-planes"

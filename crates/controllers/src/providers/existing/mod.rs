@@ -31,7 +31,7 @@ use allotment_core::providers::{
 };
 use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::text::join_truncated;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use tokio::time::timeout;
@@ -177,7 +177,7 @@ fn summarize(names: &BTreeSet<String>) -> String {
     if names.is_empty() { "none".to_owned() } else { join_truncated(names, MAX_NAMES_PER_EVENT) }
 }
 
-#[async_trait]
+#[async_impl]
 impl Provider for Existing {
     fn package(&self) -> &'static str {
         EXISTING

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use kube::Client;
 use serde_json::Value;
 
@@ -41,7 +41,7 @@ fn failed(what: &'static str, provider: &str) -> impl FnOnce(kube::Error) -> Run
     move |error| RunnerError { what, provider, source: Box::new(error) }
 }
 
-#[async_trait]
+#[async_impl]
 impl Runner for Deployments {
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal> {
         match package {

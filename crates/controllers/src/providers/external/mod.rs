@@ -21,6 +21,7 @@ use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessBy, Cluster, ClusterProvider};
 use allotment_core::providers::{ExternalIdentity, Heartbeat, PackageRef, Refusal, Removal, Run, external_group};
 use allotment_machinery::sync::IgnorePoison;
+use allotment_macros::async_impl;
 use async_trait::async_trait;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
@@ -78,7 +79,7 @@ pub trait Runner: Debug + Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoopRunner;
 
-#[async_trait]
+#[async_impl]
 impl Runner for NoopRunner {
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal> {
         Err(match package {

@@ -7,7 +7,7 @@ use allotment_api::gardener::{GardenerConfig, GardenerConfigSpec, PACKAGE};
 use allotment_api::requests::SupportedVersion;
 use allotment_core::providers::gardener::{CloudProfileSource, offered_versions};
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::Gardener;
 use super::garden::{Address, Garden};
@@ -28,7 +28,7 @@ pub(super) struct Offer {
 
 pub(super) struct GardenerConfigController(pub(super) Arc<Gardener>);
 
-#[async_trait]
+#[async_impl]
 impl Reconcile for GardenerConfigController {
     fn name(&self) -> &'static str {
         "gardener-configs"

@@ -15,7 +15,7 @@ use allotment_api::requests::{Cluster, Profile};
 use allotment_core::providers::gardener::{profiles, shoot_health};
 use allotment_core::requests::is_provisioned;
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::DynamicObject;
 use kube::core::DeserializeGuard;
@@ -135,7 +135,7 @@ impl Gardener {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Provider for Gardener {
     fn package(&self) -> &'static str {
         PACKAGE

@@ -30,7 +30,7 @@ use allotment_core::providers::{
 };
 use allotment_core::requests::{SupportedVersions, Version};
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use tokio::sync::Semaphore;
@@ -289,7 +289,7 @@ fn workers(spec: &KindConfigSpec) -> i32 {
     spec.workers.unwrap_or(0)
 }
 
-#[async_trait]
+#[async_impl]
 impl Provider for Kind {
     fn package(&self) -> &'static str {
         KIND

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use allotment_macros::async_impl;
 use async_trait::async_trait;
 
 /// The output of a finished program.
@@ -71,7 +72,7 @@ pub trait Programs: Debug + Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoPrograms;
 
-#[async_trait]
+#[async_impl]
 impl Programs for NoPrograms {
     async fn run(&self, program: &str, _: &[String], _: &str, _: Duration) -> Result<ProgramOutput, ProgramError> {
         Err(ProgramError::NotFound { program: program.to_owned() })

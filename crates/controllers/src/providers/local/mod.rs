@@ -5,7 +5,7 @@ mod versions;
 use std::sync::Arc;
 
 use allotment_api::reasons::ClusterConditionReason;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 
 use super::{
     AdminAccess, ClusterContext, Config, Health, IsManaged, LOCAL, OfferedProfile, Offers, Provider, ProviderError,
@@ -30,7 +30,7 @@ impl Local {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Provider for Local {
     fn package(&self) -> &'static str {
         LOCAL

@@ -11,7 +11,7 @@ use allotment_api::requests::Profile;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::providers::nested::{Inventory, Plan, decide};
 use allotment_machinery::sync::IgnorePoison;
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 
@@ -94,7 +94,7 @@ impl Nested {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Provider for Nested {
     fn package(&self) -> &'static str {
         crate::requests::cache::NESTED

@@ -8,7 +8,7 @@ use allotment_core::controlplanes::kubernetes::{
     Exposure, MemberConfig, owned_metadata, render_disruption_budget, render_stateful_set,
 };
 use allotment_core::controlplanes::{ControlPlane, Network, WorkloadState};
-use async_trait::async_trait;
+use allotment_macros::async_impl;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -49,7 +49,7 @@ impl KubernetesRuntime {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Runtime for KubernetesRuntime {
     fn kind(&self) -> RuntimeKind {
         RuntimeKind::Kubernetes

@@ -15,8 +15,8 @@ use allotment_core::controlplanes::{
 };
 use allotment_core::quota::FULL_PERCENT;
 use allotment_machinery::sync::IgnorePoison;
+use allotment_macros::async_impl;
 use allotment_pki::{CaBundle, CertificatePair, PkiError, PrivateKey, PublicKey, ServiceAccountKeys};
-use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Service;
 
 use super::tenants::{NestedServer, NestedTenants};
@@ -141,7 +141,7 @@ impl NestedLogicalRuntime {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Runtime for NestedLogicalRuntime {
     fn kind(&self) -> RuntimeKind {
         RuntimeKind::Logical
