@@ -12,6 +12,7 @@ use clap::{CommandFactory, Parser};
 
 use crate::cli::{Cli, Command};
 
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -95,8 +96,8 @@ fn log_to_stderr(cli: &Cli) {
         | Command::Controllers(_)
         | Command::Apiserver(_)
         | Command::ControllerManager(_)
-        | Command::Release(cli::Release::Run(_)) => "warn,allot=info,kube_client::client=off,kube_runtime::watcher=off",
-        Command::Bootstrap(_) => "warn,kube_client::client=off,kube_runtime::watcher=off",
+        | Command::Release(cli::Release::Run(_)) => "warn,allot=info,kube_client::client=off",
+        Command::Bootstrap(_) => "warn,kube_client::client=off",
         Command::Demo(_) => "error",
         _ => "off",
     };
