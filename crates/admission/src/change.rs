@@ -22,6 +22,6 @@ impl<K> Change<K> {
 
 /// Decodes an object, and reports a failure as an invalid `spec`.
 pub(crate) fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, Denial> {
-    serde_json::from_slice(&object.to_vec())
+    serde_json::from_str(&object.to_string())
         .map_err(|error| Denial::Invalid(vec![FieldError::invalid_omitted(&Path::new("spec"), error.to_string())]))
 }

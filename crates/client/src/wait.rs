@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use allotment_controllers::framework::watch_events;
 use allotment_system::duration;
 use allotment_system::exit::Failure;
 use allotment_system::progress::Progress;
@@ -164,7 +165,7 @@ fn watch(
         None => Api::all_with(client, resource),
     };
     let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
-    let objects = watcher(api, config).default_backoff().applied_objects();
+    let objects = watch_events(api, config).default_backoff().applied_objects();
     objects.map(|object| serde_json::to_string(&object?).map_err(undecodable)).boxed()
 }
 

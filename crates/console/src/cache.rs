@@ -14,7 +14,6 @@ use allotment_machinery::sync::IgnorePoison as _;
 use kube::Resource;
 use kube::core::{ApiResource, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -80,7 +79,8 @@ pub(crate) struct Kind {
     pub(crate) resource: ApiResource,
     pub(crate) is_namespaced: bool,
     pub(crate) is_metadata_only: bool,
-    pub(crate) decode: fn(Value) -> Option<Erased>,
+    /// Decodes from `&str` like the controllers, so that both share one decoder for each kind.
+    pub(crate) decode: fn(&str) -> Option<Erased>,
 }
 
 impl Kind {
@@ -90,7 +90,7 @@ impl Kind {
             resource: ApiResource::erase::<T::Object>(&()),
             is_namespaced: TypeId::of::<<T::Object as Resource>::Scope>() == TypeId::of::<NamespaceResourceScope>(),
             is_metadata_only: T::Object::metadata_api(),
-            decode: |value| Some(Arc::new(T::from_object(serde_json::from_value(value).ok()?)) as Erased),
+            decode: |json| Some(Arc::new(T::from_object(serde_json::from_str(json).ok()?)) as Erased),
         }
     }
 }

@@ -9,8 +9,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use allotment_controllers::providers::kind::{MAX_OUTPUT_BYTES, ProgramError, ProgramOutput, Programs};
+use allotment_macros::async_impl;
 use allotment_system::files::private_temp_dir;
-use async_trait::async_trait;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RefusedPrograms;
 
-#[async_trait]
+#[async_impl]
 impl Programs for RefusedPrograms {
     async fn run(&self, program: &str, _: &[String], _: &str, _: Duration) -> Result<ProgramOutput, ProgramError> {
         let why = "it is disabled with --etcd-servers, because its clusters exist on only one machine".to_owned();
@@ -32,7 +32,7 @@ impl Programs for RefusedPrograms {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MachinePrograms;
 
-#[async_trait]
+#[async_impl]
 impl Programs for MachinePrograms {
     async fn run(
         &self,

@@ -206,7 +206,7 @@ impl Private {
         let metadata = metadata(request.write.object)?;
         let conditions = request.write.object.at(&["status", "conditions"]);
         let conditions: Option<Vec<Condition>> =
-            conditions.and_then(|conditions| serde_json::from_slice(&conditions.to_vec()).ok());
+            conditions.and_then(|conditions| serde_json::from_str(&conditions.to_string()).ok());
         let shoots: Vec<&CachedShoot> = results.users(request.name()).iter().map(|(_, shoot)| &**shoot).collect();
         Some(private_status(&PrivateView {
             metadata: &metadata,
@@ -245,7 +245,7 @@ impl Private {
 fn metadata(object: &Value) -> Option<ObjectMeta> {
     let fields = object.get("metadata")?.as_object()?.iter().filter(|(name, _)| *name != "managedFields");
     let kept: Map = fields.map(|(name, value)| (name.to_owned(), value.clone())).collect();
-    serde_json::from_slice(&Value::Object(kept).to_vec()).ok()
+    serde_json::from_str(&Value::Object(kept).to_string()).ok()
 }
 
 fn parent() -> Path {

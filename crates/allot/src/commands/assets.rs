@@ -5,13 +5,15 @@ use std::time::Duration;
 use allotment_api::controlplanes::ComponentKind;
 use allotment_api::requests::ClusterProvider;
 use allotment_client::connection::{self, Target};
+use allotment_controllers::framework::watch_object;
 use allotment_core::controlplanes::Channels;
 use allotment_machinery::version::{Version, VersionRequest};
 use allotment_processes::assets::{Assets, Installer, Project, Source, default_dir};
 use allotment_system::exit::Outcome;
 use anyhow::{Context, Result, bail};
+use futures::TryStreamExt;
+use futures::future::ready;
 use kube::Api;
-use kube::runtime::wait::await_condition;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -105,5 +107,5 @@ async fn wait_until_offered(target: &Target, version: &str) {
         affected.all(|profile| profile.supported_versions.iter().any(|offered| offered.version == version))
     };
     // The installation has succeeded even if the platform is stopped or denies access.
-    let _ = await_condition(Api::all(client), PROVIDER, is_settled).await;
+    let _ = watch_object(Api::all(client), PROVIDER).try_any(|provider| ready(is_settled(provider.as_ref()))).await;
 }

@@ -12,6 +12,7 @@ use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec}
 use allotment_client::wait::{self, WaitStatus};
 use allotment_client::{access, connection};
 use allotment_controllers::framework::FailureSignal;
+use allotment_controllers::framework::watch_object;
 use allotment_server::embedded::{Options, PlatformServer};
 use allotment_server::fatal::run_supervised;
 use allotment_system::duration;
@@ -19,6 +20,8 @@ use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::private_temp_dir;
 use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, anyhow};
+use futures::TryStreamExt;
+use futures::future::ready;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::api::{ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client};
@@ -201,7 +204,7 @@ async fn wait_for_deletion<K>(api: Api<K>, name: &str) -> Outcome
 where
     K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
 {
-    let deleted = kube::runtime::wait::await_condition(api, name, |object: Option<&K>| object.is_none());
+    let deleted = watch_object(api, name).try_any(|object| ready(object.is_none()));
     tokio::time::timeout(STEP_TIMEOUT, deleted)
         .await
         .map_err(|_| anyhow!("{} {name} still exists after {}", K::kind(&()), duration::human(STEP_TIMEOUT)))??;

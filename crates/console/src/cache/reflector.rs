@@ -1,10 +1,10 @@
 //! Keeps a [`Store`] equal to the objects that the caller may list.
 
 use std::fmt::Debug;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_controllers::framework::watch_events;
 use allotment_core::write::ObjectKey;
 use futures::TryStreamExt as _;
 use kube::api::{ApiResource, DynamicObject, ListParams};
@@ -88,7 +88,7 @@ where
     }
 
     async fn watch(&self) -> Result<(), watcher::Error> {
-        let mut events = pin!(watcher::watcher(self.api.clone(), watcher::Config::default().page_size(PAGE_SIZE)));
+        let mut events = watch_events(self.api.clone(), watcher::Config::default().page_size(PAGE_SIZE));
         let mut listed = Items::default();
         while let Some(event) = events.try_next().await? {
             match event {
@@ -121,7 +121,7 @@ where
         if let Some(annotations) = &mut metadata.annotations {
             annotations.remove(LAST_APPLIED);
         }
-        (self.kind.decode)(serde_json::to_value(object).ok()?)
+        (self.kind.decode)(&serde_json::to_string(&object).ok()?)
     }
 
     fn describe(&self, error: kube::Error) -> Problem {

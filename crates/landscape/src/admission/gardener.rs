@@ -101,7 +101,7 @@ impl InProcessAdmission for GardenerAdmission {
 
 /// Only warns about the template, because an external provider may read it differently.
 fn validate_config(request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-    let Ok(config) = serde_json::from_slice::<GardenerConfig>(&request.object.to_vec()) else {
+    let Ok(config) = serde_json::from_str::<GardenerConfig>(&request.object.to_string()) else {
         return Ok(Vec::new());
     };
     let errors = validate_release(config.spec.release.as_ref());

@@ -117,7 +117,7 @@ impl Manifest {
         let documents = yaml::parse_stream(text);
         let documents = documents.map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })?;
         let decode = |value: Value| {
-            let typed: K = serde_json::from_slice(&value.to_vec())?;
+            let typed: K = serde_json::from_str(&value.to_string())?;
             let object = serde_json::from_value(serde_json::to_value(typed)?)?;
             Ok(Manifest { resource: ApiResource::erase::<K>(&()), object })
         };

@@ -14,9 +14,9 @@ use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_core::controlplanes::update::has_untried_patches;
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, WorkloadState};
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
 use allotment_system::files::create_private_dir;
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
 use futures::future::{LocalBoxFuture, join_all};
 use k8s_openapi::api::core::v1::{Container, Service};
 use tokio::process::Command;
@@ -194,7 +194,7 @@ impl ProcessRuntime {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Runtime for ProcessRuntime {
     fn kind(&self) -> RuntimeKind {
         RuntimeKind::Process

@@ -19,8 +19,8 @@ use allotment_controllers::framework::Tasks;
 use allotment_controllers::providers::{Removal, RunSpec, Runner, RunnerError, StateCallback};
 use allotment_core::providers::{PackageRef, Refusal, Run};
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
 use allotment_system::exit::{Code, Failure};
-use async_trait::async_trait;
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
@@ -110,7 +110,7 @@ fn notify(on_change: &Mutex<Option<StateCallback>>, provider: &str) {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Runner for Children {
     fn admit(&self, package: PackageRef<'_>) -> Result<(), Refusal> {
         match (package, &self.config.provider_dir) {

@@ -12,6 +12,7 @@ use allotment_api::releases::{ClusterVersion, ClusterVersionStatus, UpdateState}
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{self, Limits, RequestHandler};
 use allotment_controllers::framework::Tasks;
+use allotment_controllers::framework::watch_events;
 use allotment_controllers::releases::Progress;
 use allotment_core::conditions;
 use allotment_machinery::sync::IgnorePoison as _;
@@ -80,8 +81,7 @@ impl Metrics {
 
     async fn watch(self, client: Client, kind: &'static str) {
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, "v1", kind));
-        let mut events =
-            watcher::watcher(Api::<DynamicObject>::all_with(client, &resource), Default::default()).boxed();
+        let mut events = watch_events(Api::<DynamicObject>::all_with(client, &resource), watcher::Config::default());
         while let Some(event) = events.next().await {
             match event {
                 Ok(event) => self.state().observe(kind, event),

@@ -124,11 +124,12 @@ pub(super) fn encode(object: &impl Serialize) -> Result<Value, String> {
 }
 
 pub(super) fn decode<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
-    let text = value.to_vec();
-    // The second attempt yields an error without a position, which would refer to text that the user never saw.
-    serde_json::from_slice(&text)
-        .or_else(|_| serde_json::from_slice(&text).and_then(serde_json::from_value))
-        .map_err(|error| error.to_string())
+    // Watches also decode from `&str`, so they share this code.
+    serde_json::from_str(&value.to_string()).map_err(|error| {
+        // The position refers to text that the user never saw.
+        let position = format!(" at line {} column {}", error.line(), error.column());
+        error.to_string().trim_end_matches(&position).to_owned()
+    })
 }
 
 /// Decodes `value`, and rejects fields that decoding would silently drop.
