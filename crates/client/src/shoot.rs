@@ -10,7 +10,6 @@ use allotment_core::catalog::{
 use allotment_system::env;
 use allotment_views::catalog::CatalogView;
 use allotment_views::shoot::ShootReport;
-use kube::ResourceExt;
 
 use crate::reader::Reader;
 use crate::{catalog, placement};

@@ -9,7 +9,7 @@ use allotment_core::conditions;
 use allotment_core::quota::UsageReport;
 use allotment_core::requests::{MAX_TENANT_RECORDS, counts_against};
 use k8s_openapi::jiff::Timestamp;
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
 
 /// Maximum number of prefixes to keep per Cluster.
 const MAX_PREFIXES: usize = 32;

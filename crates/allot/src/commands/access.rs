@@ -13,7 +13,7 @@ use allotment_client::errors;
 use allotment_system::exit::{Code, Failure, Outcome};
 use anyhow::anyhow;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt};
+use kube::Api;
 use zeroize::Zeroizing;
 
 use super::merge;

@@ -8,7 +8,6 @@ use allotment_client::listing::{self, ListError, ListScope};
 use allotment_system::exit::Outcome;
 use allotment_views::tree::{Builder, Clusters, Objects, key, render, resource_names};
 use anyhow::anyhow;
-use kube::ResourceExt;
 
 use crate::cli::{Format, Tree};
 use crate::output;

@@ -9,7 +9,6 @@ use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::comparison::Comparison;
 use anyhow::anyhow;
-use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::validate::{Operation, Validation};

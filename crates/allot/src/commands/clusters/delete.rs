@@ -5,7 +5,6 @@ use allotment_client::connection::{self, Target};
 use allotment_client::deletion::delete;
 use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
-use kube::ResourceExt;
 
 use super::kubeconfig_file;
 use crate::cli::DeleteCluster;

@@ -4,7 +4,6 @@ use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::{get_control_plane, read_components};
 use allotment_system::exit::Outcome;
 use allotment_views::control_plane::{as_text, as_value};
-use kube::ResourceExt;
 
 use crate::cli::{ExplainFormat, ExplainNcp};
 use crate::output;
