@@ -17,8 +17,6 @@ use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// The allocator that `allot` uses. It matters because decisions allocate many small strings.
-
 /// Number of shared Purposes that the Clusters are spread over.
 const PURPOSES: usize = 50;
 /// Number of decisions per scenario.

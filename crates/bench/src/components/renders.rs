@@ -12,8 +12,6 @@ use allotment_core::catalog::{Parent, PrivateWrite, Rendered, render, validate_p
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// Matches the allocator of the `allot` binary.
-
 /// Number of images in the parent. Each has `VERSIONS` versions.
 const IMAGES: usize = 10;
 /// Number of private profiles validated to measure the cost of admission.

@@ -153,10 +153,6 @@ async fn assert_serving(client: &Client, listen: SocketAddr, name: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs kube-apiserver"]
 async fn recovers_or_fails_over_after_controller_panic() {
-    if std::env::var_os("ALLOTMENT_BESIDE").is_some() {
-        let _ = writeln!(std::io::stderr(), "skipping the replica panic test: it is the same in both modes");
-        return;
-    }
     rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
     let programs = std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set");
     let temp = tempfile::tempdir().unwrap();

@@ -1,5 +1,7 @@
 //! Checks that the simulation finds every [`allotment_sim::Bug`].
 
+use std::io::Write as _;
+
 use allotment_sim::{Bug, simulate, simulate_catalog, simulate_placement};
 
 /// Seeds within which every bug has to be found.
@@ -43,10 +45,15 @@ fn every_bug_has_an_invariant() {
 
 #[test]
 fn finds_injected_bugs_near_recorded_seeds() {
-    let missed: Vec<_> = FOUND_AT
-        .iter()
-        .filter(|(bug, seed, invariant)| !(*seed..*seed + SEED_WINDOW).any(|seed| is_found(*bug, seed, invariant)))
-        .collect();
+    let is_missed = |(bug, recorded, invariant): &&(Bug, u64, &str)| {
+        let found = (*recorded..*recorded + SEED_WINDOW).find(|seed| is_found(*bug, *seed, invariant));
+        if let Some(seed) = found.filter(|seed| seed != recorded) {
+            // The harness hides `eprintln!` in a test that passes.
+            let _ = writeln!(std::io::stderr(), "record seed {seed} for {bug:?} to make this test faster");
+        }
+        found.is_none()
+    };
+    let missed: Vec<_> = FOUND_AT.iter().filter(is_missed).collect();
     assert!(
         missed.is_empty(),
         "not found any more: {missed:?}; look for new seeds: cargo test -p allotment-sim looks_for -- --ignored --nocapture"
