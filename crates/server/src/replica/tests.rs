@@ -2,7 +2,6 @@
 //!
 //! The end-to-end suite covers the other replica behavior, and `landscape` tests leadership terms.
 
-use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
