@@ -11,12 +11,12 @@ const SEED_WINDOW: u64 = 100;
 
 /// For each bug, a seed that finds it and part of the expected violation.
 const FOUND_AT: [(Bug, u64, &str); 14] = [
-    (Bug::LostUpdate, 1, "lost the record of"),
+    (Bug::LostUpdate, 8, "lost the record of"),
     (Bug::DoubleGrant, 1, "was replaced by another"),
     (Bug::RevokeForgotten, 3, "bindings.rbac.authorization.k8s.io"),
     (Bug::StaleRead, 3, "released live ClusterRequest"),
-    (Bug::EventDropped, 6, "is stuck terminating"),
-    (Bug::WriteForgotten, 2, "was never a tenant of its Grant's Cluster"),
+    (Bug::EventDropped, 9, "is stuck terminating"),
+    (Bug::WriteForgotten, 7, "was never a tenant of its Grant's Cluster"),
     (Bug::StatusBeforeGrant, 1, "reports Granted but has no Grant"),
     (Bug::FinalizerDropped, 3, "but its ServiceAccount remains"),
     (Bug::PrefixShared, 1, "has overlapping prefixes"),
@@ -24,7 +24,7 @@ const FOUND_AT: [(Bug, u64, &str); 14] = [
     (Bug::TokenKept, 2, "outlived its AccessRequest"),
     (Bug::QuarantineForgotten, 1, "lost the record of"),
     (Bug::ProfileFinalizerDropped, 1, "was deleted while Shoots use it"),
-    (Bug::RenderingForgotten, 7, "remains although it is unused"),
+    (Bug::RenderingForgotten, 9, "remains although it is unused"),
 ];
 
 /// Returns whether the first violation is the expected one and the seed passes without the bug.
