@@ -349,12 +349,14 @@ async fn serve_resource(
     let accept = Accept { pretty: accept.pretty || query.flag("pretty"), ..accept };
     let timeout =
         parts.extensions.get::<Arc<ConnectionState>>().map_or(BODY_TIMEOUT, |connection| connection.body_timeout());
+    let authorized = Instant::now();
     let body = read_body(body, timeout).await?;
     let content_type = text(&parts.headers, &header::CONTENT_TYPE);
     let call = Call { cx, parts, resource: &resource, query, accept, content_type, body };
     endpoints::wait_for_default_account(cx, &resource).await?;
     cx.slot.hold(acquire_seat(cx).await?);
     audit.received_body(&call);
+    auth::reauthorize_write(cx, parts, &resource, authorized).await?;
     let Rendered { code, content_type, body } = endpoints::handle(&call).await?;
     Ok(response(code, content_type, body))
 }

@@ -6,14 +6,15 @@ use std::sync::{Arc, Mutex};
 use allotment_machinery::gotext::{go_quote, go_quote_list};
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::sync::IgnorePoison;
-use allotment_pki::{Certificate, Claims, SECRET_TOKEN_ISSUER, TokenError, token_digest};
+use allotment_pki::{BoundObject, Certificate, Claims, SECRET_TOKEN_ISSUER, TokenError, token_digest};
 use allotment_store::{Key, Resource};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::request::Parts;
 use jiff::Timestamp;
 
-use super::user::GROUP_AUTHENTICATED;
+use super::origin::{self, ORIGIN};
+use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED};
 use super::{PeerCertificates, ServiceAccountIssuer, UserInfo, oidc};
 use crate::server::{ApiServer, TenantState};
 use crate::status::ApiError;
@@ -68,8 +69,11 @@ pub(super) struct AuthenticatedToken {
 #[derive(Debug, Default)]
 pub(super) struct CredentialCache {
     certificates: Mutex<BTreeMap<[u8; 32], CachedCertificate>>,
-    tokens: Mutex<BTreeMap<[u8; 32], Claims>>,
+    tokens: Mutex<BTreeMap<[u8; 32], VerifiedClaims>>,
 }
+
+/// The claims of a token, and the origin that it names.
+type VerifiedClaims = (Claims, Option<BoundObject>);
 
 #[derive(Clone, Debug)]
 struct CachedCertificate {
@@ -131,7 +135,7 @@ pub(crate) async fn authenticate(
 /// Returns the claims of the request's service account token, if its signature is valid.
 pub(super) fn token_claims(tenant: &TenantState, parts: &Parts) -> Option<Claims> {
     let issuer = tenant.access.service_account_issuer()?;
-    verified_claims(tenant, &issuer, bearer_token(parts)?).ok()
+    verified_claims(tenant, &issuer, bearer_token(parts)?).ok().map(|(claims, _)| claims)
 }
 
 /// Returns the resource, namespace and name of each object that a token refers to.
@@ -247,7 +251,7 @@ async fn authenticate_service_account(
     audiences: &[String],
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
-    let claims = verified_claims(tenant, &issuer, token)?;
+    let (claims, origin) = verified_claims(tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.
     let token_audiences = if claims.aud.is_empty() { issuer.api_audiences() } else { claims.aud.clone() };
     let matching: Vec<String> =
@@ -261,12 +265,19 @@ async fn authenticate_service_account(
     }
     let now = server.clock().now().as_second();
     claims.check_time(now).map_err(|error| TokenRejection::Invalid(error.to_string()))?;
-    check_bindings(server, tenant, &claims, token, now).await?;
-    Ok(AuthenticatedToken { user: user_from_claims(&claims), audiences: matching })
+    let (account, secret) = check_bindings(server, tenant, &claims, token, now).await?;
+    let origin = origin::of_token(server, tenant, (&claims, origin), &account, secret.as_ref()).await?;
+    let mut user = user_from_claims(&claims);
+    user.extra.extend(origin.map(|origin| (EXTRA_ORIGIN.to_owned(), vec![origin.name, origin.uid])));
+    Ok(AuthenticatedToken { user, audiences: matching })
 }
 
 /// Verifies a token's signature and issuer, and returns its claims.
-fn verified_claims(tenant: &TenantState, issuer: &ServiceAccountIssuer, token: &str) -> Result<Claims, TokenRejection> {
+fn verified_claims(
+    tenant: &TenantState,
+    issuer: &ServiceAccountIssuer,
+    token: &str,
+) -> Result<VerifiedClaims, TokenRejection> {
     let verified = &tenant.access.verified.tokens;
     let key = token_digest(token.as_bytes());
     if let Some(claims) = cache_get(verified, &key) {
@@ -288,25 +299,34 @@ fn verified_claims(tenant: &TenantState, issuer: &ServiceAccountIssuer, token: &
     if claims.sub != super::user::service_account_user(&account.namespace, &account.serviceaccount.name) {
         return Err(TokenRejection::Invalid("the subject of the token is not its service account".to_owned()));
     }
+    let origin = payload(token).and_then(|payload| {
+        let text = |field: &str| payload.at(&[ORIGIN, field])?.as_str().map(str::to_owned);
+        Some(BoundObject { name: text("name")?, uid: text("uid")? })
+    });
+    let claims = (claims, origin);
     cache_insert(verified, key, claims.clone());
     Ok(claims)
 }
 
 /// Returns a token's `iss` claim without verifying the signature.
 fn unverified_issuer(token: &str) -> Option<String> {
-    let payload = token.split('.').nth(1).filter(|payload| payload.len() <= MAX_PAYLOAD)?;
-    let claims = json::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
-    claims.get("iss").and_then(Value::as_str).map(str::to_owned)
+    payload(token)?.get("iss").and_then(Value::as_str).map(str::to_owned)
 }
 
-/// Checks that the token's ServiceAccount and bound object still exist and have not been recreated.
+fn payload(token: &str) -> Option<Value> {
+    let payload = token.split('.').nth(1).filter(|payload| payload.len() <= MAX_PAYLOAD)?;
+    json::parse(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
+}
+
+/// Checks that the token's ServiceAccount and bound object still exist and have not been recreated. Returns the
+/// ServiceAccount and the bound Secret.
 async fn check_bindings(
     server: &ApiServer,
     tenant: &TenantState,
     claims: &Claims,
     token: &str,
     now: i64,
-) -> Result<(), TokenRejection> {
+) -> Result<(StoredObject, Option<StoredObject>), TokenRejection> {
     let bound = &claims.kubernetes;
     let namespace = bound.namespace.as_str();
     let invalidated = || TokenRejection::Invalid("service account token has been invalidated".to_owned());
@@ -324,6 +344,7 @@ async fn check_bindings(
     let node = bound.node.as_ref().filter(|_| bound.pod.is_none());
     let objects =
         [("secrets", namespace, bound.secret.as_ref()), ("pods", namespace, bound.pod.as_ref()), ("nodes", "", node)];
+    let mut secret = None;
     for (resource, namespace, object) in objects {
         let Some(object) = object else { continue };
         let found = get_object(server, tenant, resource, namespace, &object.name).await?.ok_or_else(invalidated)?;
@@ -331,8 +352,11 @@ async fn check_bindings(
         if !same || found.is_deleted_at(now) {
             return Err(invalidated());
         }
+        if resource == "secrets" {
+            secret = Some(found);
+        }
     }
-    Ok(())
+    Ok((found, secret))
 }
 
 fn user_from_claims(claims: &Claims) -> UserInfo {

@@ -11,12 +11,14 @@ mod forbidden;
 mod impersonate;
 mod oidc;
 mod openid;
+pub(crate) mod origin;
 mod rbac;
 mod reviews;
 mod token;
 mod user;
 mod watch_guard;
 mod watchers;
+mod write_guard;
 
 pub use access::{Access, AccessConfig, PeerCertificates, ServiceAccountIssuer};
 pub(crate) use access::{authorize, decide};
@@ -38,6 +40,7 @@ pub use user::{
 };
 pub(crate) use watch_guard::WatchGuard;
 pub(crate) use watchers::Dependency;
+pub(crate) use write_guard::reauthorize_write;
 
 use crate::request::RequestInfo;
 

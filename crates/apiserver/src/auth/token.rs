@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::ServiceAccountIssuer;
 use super::authenticate::{StoredObject, TokenRejection, get_object};
+use super::origin::{self, MAX_MANAGED_LIFETIME_SECS, ORIGIN};
 use super::user::service_account_user;
 use crate::registry::Connect;
 use crate::server::{ApiServer, Context, TenantState};
@@ -28,6 +29,7 @@ impl Connect for TokenRequest {
         let (namespace, name) = (cx.info.namespace.as_str(), cx.info.name.as_str());
         check_metadata(&object, namespace, name)?;
         let account = service_account(&cx.server, &cx.tenant, namespace, name).await?;
+        let is_managed = origin::check_token_request(cx, &account)?;
         check_uid(&object, name, &account)?;
         let issuer = issuer(&cx.tenant)?;
         let spec = object.get("spec");
@@ -40,6 +42,7 @@ impl Connect for TokenRequest {
         let lifetime = spec.and_then(|spec| spec.get("expirationSeconds")).and_then(Value::as_i64);
         let lifetime = lifetime.unwrap_or(DEFAULT_LIFETIME_SECS);
         check_lifetime(lifetime, if cx.user.is_in_process() { 1 } else { MIN_LIFETIME_SECS })?;
+        let lifetime = if is_managed { lifetime.min(MAX_MANAGED_LIFETIME_SECS) } else { lifetime };
         let reference = spec.and_then(|spec| spec.get("boundObjectRef")).filter(|reference| !reference.is_null());
         let mut bound = KubernetesClaims {
             namespace: namespace.to_owned(),
@@ -51,7 +54,7 @@ impl Connect for TokenRequest {
         if let Some(reference) = reference {
             bind(cx, reference, &mut bound).await?;
         }
-        let minted = mint(&cx.server, &issuer, bound, audiences.clone(), lifetime)?;
+        let minted = mint(&cx.server, &issuer, bound, audiences.clone(), lifetime, origin::of_user(&cx.user))?;
         let audiences: Vec<Value> = audiences.into_iter().map(Value::from).collect();
         let expires = format_time(minted.expires);
         Ok(json!({
@@ -120,7 +123,7 @@ pub async fn mint_service_account_token(
         secret: None,
         serviceaccount: BoundObject { name: spec.name.to_owned(), uid: account.uid },
     };
-    mint(server, &issuer, bound, audiences, spec.lifetime_secs)
+    mint(server, &issuer, bound, audiences, spec.lifetime_secs, None)
 }
 
 /// Mints a legacy token for a service account token Secret. Returns `None` if the tenant issues no tokens.
@@ -148,6 +151,7 @@ fn mint(
     bound: KubernetesClaims,
     audiences: Vec<String>,
     lifetime_secs: i64,
+    origin: Option<BoundObject>,
 ) -> Result<MintedToken, ApiError> {
     let now = server.clock().now();
     let out_of_range = |_| ApiError::internal("the token lifetime is out of range");
@@ -163,6 +167,10 @@ fn mint(
         sub: service_account_user(&bound.namespace, &bound.serviceaccount.name),
         kubernetes: bound,
     };
+    let mut claims = serde_json::json!(claims);
+    if let Some(origin) = origin {
+        claims[ORIGIN] = serde_json::json!(origin);
+    }
     let token = issuer.keys.sign(&claims).map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(MintedToken { token, issued, expires })
 }

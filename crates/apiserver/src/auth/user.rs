@@ -17,6 +17,8 @@ pub const USER_ANONYMOUS: &str = "system:anonymous";
 
 /// The extra key that marks in-process users. Network clients cannot obtain it.
 pub(crate) const EXTRA_IN_PROCESS: &str = "allotment.dev/in-process";
+/// The extra key with the name and UID of the credential's origin. Clients can neither see nor set it.
+pub(super) const EXTRA_ORIGIN: &str = "allotment.dev/origin";
 const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
 /// An authenticated identity.
@@ -84,12 +86,16 @@ impl UserInfo {
         if !self.groups.is_empty() {
             out.insert("groups", list(&self.groups));
         }
-        let visible = self.extra.iter().filter(|(key, _)| *key != EXTRA_IN_PROCESS);
-        let extra: Map = visible.map(|(key, values)| (key.clone(), list(values))).collect();
+        let extra: Map = self.visible_extra().map(|(key, values)| (key.clone(), list(values))).collect();
         if !extra.is_empty() {
             out.insert("extra", extra);
         }
         out
+    }
+
+    /// Returns the extra attributes, without those that only this server uses.
+    pub(crate) fn visible_extra(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
+        self.extra.iter().filter(|(key, _)| ![EXTRA_IN_PROCESS, EXTRA_ORIGIN].contains(&key.as_str()))
     }
 
     pub(crate) fn add_group(&mut self, group: &str) {

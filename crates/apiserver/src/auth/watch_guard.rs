@@ -15,7 +15,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::authenticate::{bound_objects, next_expiry, token_claims};
 use super::watchers::{Dependency, Subscription};
-use super::{PeerCertificates, UserInfo};
+use super::{PeerCertificates, UserInfo, origin};
 use crate::audit::Audit;
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, TenantState};
@@ -44,10 +44,12 @@ impl WatchGuard {
             return None;
         }
         let claims = token_claims(&cx.tenant, parts);
-        let objects = claims.iter().flat_map(bound_objects).map(|(resource, namespace, name)| Dependency::Object {
-            resource,
-            namespace: namespace.into(),
-            name: name.into(),
+        let (managed, origin) = (cx.server.managed_accounts(&cx.tenant), origin::of_user(&cx.user));
+        let origin = managed
+            .zip(origin.as_ref())
+            .map(|(managed, origin)| ("serviceaccounts", managed.namespace, origin.name.as_str()));
+        let objects = claims.iter().flat_map(bound_objects).chain(origin).map(|(resource, namespace, name)| {
+            Dependency::Object { resource, namespace: namespace.into(), name: name.into() }
         });
         Some(WatchGuard {
             server: cx.server.clone(),

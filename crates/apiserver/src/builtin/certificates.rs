@@ -121,7 +121,7 @@ pub(crate) fn changes_status(old: &Map, new: &Map) -> bool {
 fn set_requester(request: &mut Map, user: &UserInfo) {
     let Some(spec) = request.object_mut("spec") else { return };
     let to_list = |values: &[String]| Value::Array(values.iter().map(|value| Value::from(value.as_str())).collect());
-    let extra: Map = user.extra.iter().map(|(key, values)| (key.clone(), to_list(values))).collect();
+    let extra: Map = user.visible_extra().map(|(key, values)| (key.clone(), to_list(values))).collect();
     let fields = [
         ("username", user.name.is_empty(), Value::from(user.name.as_str())),
         ("uid", user.uid.is_empty(), Value::from(user.uid.as_str())),

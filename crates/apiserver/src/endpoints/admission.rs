@@ -56,7 +56,8 @@ impl Admission<'_> {
 
     /// Runs the validating policies and webhooks, then the plugins' `validate` hooks, then their `complete` hooks.
     pub(super) async fn validate(&self, object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
-        let object = dynamic_admission::validate(self, object, old).await?;
+        let mut object = dynamic_admission::validate(self, object, old).await?;
+        auth::origin::admit(self.cx, (&self.resource.kind.group, &self.resource.kind.plural), &mut object, old).await?;
         let (object, _) = self.run(object, old, Phase::Validate).await?;
         Ok(self.run(object, old, Phase::Complete).await?.0)
     }

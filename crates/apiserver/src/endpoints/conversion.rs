@@ -14,6 +14,7 @@ use allotment_store::{Entry, Event};
 use bytes::Bytes;
 
 use super::{Output, store};
+use crate::auth::origin;
 use crate::builtin::accessors::string;
 use crate::registry::RegisteredResource;
 use crate::server::Context;
@@ -223,6 +224,9 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
         let from = string(&objects[0], "apiVersion");
         ApiError::new(500, "", format!("conversion webhook for {from}, Kind={} {problem}", kind.kind))
     };
+    if let Some(cause) = origin::check_conversion_webhook(cx, &format!("{}.{}", kind.plural, kind.group)).await? {
+        return Err(failed(format!("was not called: {cause}")));
+    }
     let uid = cx.server.entropy().uid();
     let review = || webhook.review(&uid, objects, to);
     let review = webhook::call(cx, &webhook.target, review, CALL_TIMEOUT).await;

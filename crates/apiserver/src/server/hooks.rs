@@ -4,15 +4,17 @@ use std::sync::{Arc, OnceLock};
 
 use allotment_store::Tenant;
 
-use super::ApiServer;
+use super::{ApiServer, TenantState};
 use crate::audit::AuditLog;
 use crate::auth::OidcAuthenticator;
+use crate::auth::origin::ManagedAccounts;
 
 type TenantNames = Box<dyn Fn(&Tenant) -> Option<String> + Send + Sync>;
 
 #[derive(Default)]
 pub(super) struct Hooks {
     oidc: OnceLock<Arc<OidcAuthenticator>>,
+    managed_accounts: OnceLock<ManagedAccounts>,
     audit_log: OnceLock<Option<AuditLog>>,
     tenant_names: OnceLock<TenantNames>,
 }
@@ -25,6 +27,17 @@ impl ApiServer {
         {
             self.spawn_critical("the OIDC key refresh", authenticator.run(self.clone()));
         }
+    }
+
+    /// Reserves the ServiceAccounts of logical clusters that are in `namespace` and start with `prefix`. Tokens and
+    /// webhooks end with the account through which they were created. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_managed_accounts(&self, namespace: &'static str, prefix: &'static str) {
+        self.shared.hooks.managed_accounts.get_or_init(|| ManagedAccounts { namespace, prefix });
+    }
+
+    pub(crate) fn managed_accounts(&self, tenant: &TenantState) -> Option<&ManagedAccounts> {
+        self.shared.hooks.managed_accounts.get().filter(|_| !tenant.tenant.is_platform())
     }
 
     /// Sets the audit log of all tenants, if there is one. Only the first call has an effect.

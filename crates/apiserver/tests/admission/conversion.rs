@@ -11,7 +11,7 @@ const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const V1: &str = "/apis/example.com/v1/widgets";
 const V2: &str = "/apis/example.com/v2/widgets";
 
-fn convert(path: &str, request: &Value) -> Value {
+pub(super) fn convert(path: &str, request: &Value) -> Value {
     if path == "/broken" {
         return json!({"result": {"status": "Failure", "message": "out of order"}});
     }
@@ -24,7 +24,7 @@ fn convert(path: &str, request: &Value) -> Value {
     json!({"result": {"status": "Success"}, "convertedObjects": (objects.collect::<Vec<_>>())})
 }
 
-fn version(name: &str, field: &str, storage: bool) -> Value {
+pub(super) fn version(name: &str, field: &str, storage: bool) -> Value {
     let spec = json!({"type": "object", "properties": {field: {"type": "integer"}, "color": {"type": "string"}}});
     json!({
         "name": name, "served": true, "storage": storage, "selectableFields": [{"jsonPath": (format!(".spec.{field}"))}],

@@ -1,6 +1,7 @@
 //! Admission webhooks, conversion webhooks and admission policies. The golden recordings cover validating policies.
 
 mod conversion;
+mod origins;
 mod policies;
 mod server;
 mod webhooks;

@@ -16,7 +16,7 @@ use super::user::{
     EXTRA_IN_PROCESS, GROUP_AUTHENTICATED, GROUP_MASTERS, GROUP_UNAUTHENTICATED, USER_ANONYMOUS,
     service_account_groups, split_service_account,
 };
-use super::{Attributes, Decision, UserInfo, authorize, forbidden};
+use super::{Attributes, Decision, UserInfo, authorize, forbidden, origin};
 use crate::audit::Audit;
 use crate::builtin::{Errors, validate_domain_prefixed_path};
 use crate::request::RequestInfo;
@@ -52,7 +52,8 @@ pub(crate) async fn impersonate(
             }
             Ok(()) => {
                 cache.set(&user.name, mode);
-                let impersonated = with_implied_groups(requested, mode);
+                let mut impersonated = with_implied_groups(requested, mode);
+                Box::pin(origin::inherit(server, tenant, &user, &mut impersonated)).await?;
                 audit.impersonated(&impersonated, mode.is_constrained().then(|| mode.verb()));
                 return Ok(Arc::new(impersonated));
             }

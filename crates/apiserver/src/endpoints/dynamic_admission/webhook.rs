@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json::{Map, Value};
+use allotment_machinery::object::metadata_str;
 use allotment_machinery::patch::json::JsonPatch;
 use futures::future::join_all;
 
@@ -13,6 +14,7 @@ use super::evaluation::{compile_conditions, evaluate};
 use super::matching::Matcher;
 use super::request::{Request, View};
 use super::review::{self, Response};
+use crate::auth::origin;
 use crate::builtin::accessors::{int, items, object, string, strings};
 use crate::builtin::admissionregistration::client_config::REVIEW_VERSIONS;
 use crate::builtin::admissionregistration::expressions::{Compiler, Expression};
@@ -27,6 +29,9 @@ const MAX_CONCURRENCY: usize = 16;
 #[derive(Debug)]
 pub(super) struct Webhook {
     name: String,
+    /// The name and the origin of its configuration.
+    configuration: String,
+    origin: Option<String>,
     target: Target,
     matcher: Matcher,
     conditions: Vec<Expression>,
@@ -86,13 +91,17 @@ impl Webhook {
     /// Reads the webhooks of a validated configuration.
     pub(super) fn all_of(configuration: &Map) -> Vec<Self> {
         let mut compiler = Compiler::new(false);
-        items(configuration, "webhooks").map(|(_, webhook)| Webhook::new(webhook, &mut compiler)).collect()
+        items(configuration, "webhooks")
+            .map(|(_, webhook)| Webhook::new(configuration, webhook, &mut compiler))
+            .collect()
     }
 
-    fn new(webhook: &Map, compiler: &mut Compiler<'_>) -> Self {
+    fn new(configuration: &Map, webhook: &Map, compiler: &mut Compiler<'_>) -> Self {
         let version = strings(webhook, "admissionReviewVersions").find(|version| REVIEW_VERSIONS.contains(version));
         Webhook {
             name: string(webhook, "name").to_owned(),
+            configuration: metadata_str(configuration, "name").unwrap_or_default().to_owned(),
+            origin: origin::of_object(configuration).map(str::to_owned),
             target: Target::new(object(webhook, "clientConfig").unwrap_or(&Map::new())),
             matcher: Matcher::of_webhook(webhook),
             conditions: compile_conditions(webhook, compiler),
@@ -119,6 +128,12 @@ impl Webhook {
 
     /// Calls the webhook and applies its failure policy. Returns the patch of a mutating webhook.
     async fn call(&self, cx: &Context, view: &View<'_>, is_mutating: bool) -> Result<Option<JsonPatch>, ApiError> {
+        let kind = if is_mutating { "MutatingWebhookConfiguration" } else { "ValidatingWebhookConfiguration" };
+        // The failure policy does not apply, so that a revoked user cannot keep blocking writes.
+        if let Some(cause) = origin::check_webhook(cx, (kind, &self.configuration), self.origin.as_deref()).await? {
+            cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
+            return Ok(None);
+        }
         let uid = cx.server.entropy().uid();
         let review = || review::request(&self.review_version, &uid, view);
         let review = match webhook::call(cx, &self.target, review, self.timeout).await {

@@ -1,0 +1,298 @@
+//! Ends the credentials and webhooks of a logical cluster together with the account that obtained them (ADR 56).
+//!
+//! The server's owner grants access through *managed* ServiceAccounts, and revokes it by deleting them. The *origin* of
+//! a request is the managed account from which its credential descends. A token names its origin in a claim, and a
+//! stored object in the annotation [`ORIGIN`]. Impersonation keeps the origin.
+//!
+//! # Guarantees
+//! - Only the owner can create or change a managed account, impersonate it or get a token for it.
+//! - A token, token Secret or webhook has no effect while its origin does not exist.
+
+use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::object::{metadata_mut, metadata_str, stored_metadata};
+use allotment_pki::{BoundObject, Claims};
+use allotment_store::{Key, ListQuery, Resource, Scope};
+
+use super::authenticate::{StoredObject, TokenRejection, get_object};
+use super::rbac::RBAC_GROUP;
+use super::user::{EXTRA_ORIGIN, split_service_account};
+use super::{GROUP_MASTERS, UserInfo};
+use crate::server::{ApiServer, Context, TenantState};
+use crate::status::{ApiError, ErrorSubject};
+
+/// The annotation and the token claim that name an origin.
+pub(crate) const ORIGIN: &str = "allotment.dev/access";
+/// Maximum lifetime of a managed account's token. The platform has never asked for more, so it did not obtain a token
+/// that lasts longer.
+pub(super) const MAX_MANAGED_LIFETIME_SECS: i64 = 24 * 3600;
+
+const TOKEN_SECRET_TYPE: &str = "kubernetes.io/service-account-token";
+const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
+const ACCOUNTS: (&str, &str) = ("", "serviceaccounts");
+const CRD_GROUP: &str = "apiextensions.k8s.io";
+const CRDS: &str = "customresourcedefinitions";
+
+/// The names of the managed accounts in every logical cluster.
+///
+/// An account with such a name is not managed if it has [`ORIGIN`]. A user created it, for example another platform.
+#[derive(Debug)]
+pub(crate) struct ManagedAccounts {
+    pub(crate) namespace: &'static str,
+    pub(crate) prefix: &'static str,
+}
+
+impl ManagedAccounts {
+    fn matches(&self, namespace: &str, name: &str) -> bool {
+        namespace == self.namespace && name.starts_with(self.prefix)
+    }
+
+    /// Returns the UID of a managed account, unless it is missing or terminating.
+    async fn live_uid(
+        &self,
+        server: &ApiServer,
+        tenant: &TenantState,
+        name: &str,
+    ) -> Result<Option<String>, TokenRejection> {
+        let account = get_object(server, tenant, "serviceaccounts", self.namespace, name).await?;
+        Ok(account.filter(is_live).map(|account| account.uid))
+    }
+}
+
+/// Returns the origin of a user's credential.
+pub(super) fn of_user(user: &UserInfo) -> Option<BoundObject> {
+    match user.extra.get(EXTRA_ORIGIN)?.as_slice() {
+        [name, uid] => Some(BoundObject { name: name.clone(), uid: uid.clone() }),
+        _ => None,
+    }
+}
+
+/// Returns the name of an object's origin.
+pub(crate) fn of_object(object: &Map) -> Option<&str> {
+    annotation(object, ORIGIN)
+}
+
+/// Returns the origin of a token whose bound objects are valid, or rejects the token.
+pub(super) async fn of_token(
+    server: &ApiServer,
+    tenant: &TenantState,
+    (claims, claimed): (&Claims, Option<BoundObject>),
+    account: &StoredObject,
+    secret: Option<&StoredObject>,
+) -> Result<Option<BoundObject>, TokenRejection> {
+    let Some(managed) = server.managed_accounts(tenant) else { return Ok(None) };
+    let invalid = |cause: &str| Err(TokenRejection::Invalid(format!("service account token {cause}")));
+    let bound = &claims.kubernetes;
+    if claimed.is_none() && managed.matches(&bound.namespace, &bound.serviceaccount.name) {
+        if claims.exp.saturating_sub(claims.iat) > MAX_MANAGED_LIFETIME_SECS {
+            return invalid("was not obtained by the platform");
+        }
+        return if is_live(account) { Ok(Some(bound.serviceaccount.clone())) } else { invalid("has been revoked") };
+    }
+    let secret = secret.filter(|_| claims.is_legacy()).and_then(|secret| secret.object.as_object());
+    // Only a token Secret records its origin, so a copy of the token in another Secret must not count.
+    if secret.is_some_and(|secret| !is_token_secret(secret)) {
+        return invalid("has been invalidated");
+    }
+    let name = claimed.as_ref().map(|claimed| claimed.name.as_str()).or_else(|| of_object(secret?));
+    let Some(name) = name else { return Ok(None) };
+    match managed.live_uid(server, tenant, name).await? {
+        Some(uid) if claimed.as_ref().is_none_or(|claimed| claimed.uid == uid) => {
+            Ok(Some(BoundObject { name: name.to_owned(), uid }))
+        }
+        _ => invalid("was obtained with access that has ended"),
+    }
+}
+
+/// Passes the requestor's origin to the user that it impersonates. Rejects the impersonation of a managed account.
+pub(super) async fn inherit(
+    server: &ApiServer,
+    tenant: &TenantState,
+    requestor: &UserInfo,
+    impersonated: &mut UserInfo,
+) -> Result<(), ApiError> {
+    impersonated.extra.remove(EXTRA_ORIGIN);
+    let Some(managed) = server.managed_accounts(tenant).filter(|_| !is_owner(requestor)) else { return Ok(()) };
+    if let Some((namespace, name)) = split_service_account(&impersonated.name)
+        && managed.matches(namespace, name)
+    {
+        // The bindings of a deleted account still apply to its name.
+        let account = get_object(server, tenant, "serviceaccounts", namespace, name).await.map_err(lookup_failed)?;
+        if account.is_none_or(|account| !has_origin(&account.object)) {
+            return Err(reserved(name, "impersonate it"));
+        }
+    }
+    // Even an empty value distinguishes an impersonated `system:masters` from the owner.
+    impersonated.extra.insert(EXTRA_ORIGIN.to_owned(), requestor.extra.get(EXTRA_ORIGIN).cloned().unwrap_or_default());
+    Ok(())
+}
+
+/// Authorizes a TokenRequest. Returns whether the account is managed.
+pub(super) fn check_token_request(cx: &Context, account: &StoredObject) -> Result<bool, ApiError> {
+    let managed = cx.server.managed_accounts(&cx.tenant).filter(|_| !has_origin(&account.object));
+    let is_managed = managed.is_some_and(|managed| managed.matches(&cx.info.namespace, &cx.info.name));
+    if is_managed && !is_owner(&cx.user) {
+        return Err(reserved(&cx.info.name, "get its tokens"));
+    }
+    Ok(is_managed)
+}
+
+/// Admits an object that is about to be stored, and records its origin.
+pub(crate) async fn admit(
+    cx: &Context,
+    kind: (&str, &str),
+    object: &mut Map,
+    old: Option<&Value>,
+) -> Result<(), ApiError> {
+    let Some(managed) = cx.server.managed_accounts(&cx.tenant) else { return Ok(()) };
+    let text = |field: &str| metadata_str(object, field).unwrap_or_default();
+    let name = text("name");
+    if kind == ACCOUNTS && managed.matches(text("namespace"), name) && !is_owner(&cx.user) {
+        match old {
+            // A finalizer or a missing label would block the revocation.
+            Some(old) if !has_origin(old) => return Err(reserved(name, "change it")),
+            None if Box::pin(has_managed_binding(cx, name)).await? => return Err(reserved(name, "create it")),
+            _ => {}
+        }
+    }
+    record(cx, managed, kind, object, old.and_then(Value::as_object))
+}
+
+/// Returns whether the owner has bound a role to the account `name`. Such a binding has the account's name.
+async fn has_managed_binding(cx: &Context, name: &str) -> Result<bool, ApiError> {
+    for plural in ["clusterrolebindings", "rolebindings"] {
+        let scope =
+            Scope { tenant: cx.tenant.tenant.clone(), resource: Resource::new(plural, RBAC_GROUP), namespace: None };
+        let page = cx.server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await;
+        let page = page.map_err(|error| ApiError::internal(error.to_string()))?;
+        let mut named = page.entries.iter().filter(|entry| *entry.name == *name);
+        if named.any(|entry| !has_origin(&json::parse(&entry.body()).unwrap_or_default())) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Records the origin in an object that has a managed name, issues a token or receives other objects.
+///
+/// The origin is that of the last write that changed the relevant fields, or the annotation itself.
+fn record(
+    cx: &Context,
+    managed: &ManagedAccounts,
+    kind: (&str, &str),
+    object: &mut Map,
+    old: Option<&Map>,
+) -> Result<(), ApiError> {
+    let has_changed = |path: &[&str]| old.is_none_or(|old| field(old, path) != field(object, path));
+    let [namespace, name] = ["namespace", "name"].map(|field| metadata_str(object, field).unwrap_or_default());
+    let has_managed_name = match kind {
+        ACCOUNTS => managed.matches(namespace, name),
+        (RBAC_GROUP, "clusterrolebindings" | "rolebindings") => name.starts_with(managed.prefix),
+        _ => false,
+    };
+    let is_changed = match kind {
+        _ if has_managed_name => old.is_none(),
+        // The token controller fills a Secret on behalf of the user who wrote it.
+        ("", "secrets") if is_token_secret(object) && !cx.user.is_in_process() => {
+            let account = annotation(object, ACCOUNT_ANNOTATION).unwrap_or_default();
+            let has_new_account = has_changed(&["metadata", "annotations", ACCOUNT_ANNOTATION]);
+            if has_new_account && managed.matches(namespace, account) {
+                return Err(reserved(account, "get its tokens"));
+            }
+            has_new_account || has_changed(&["data", "token"])
+        }
+        ("admissionregistration.k8s.io", "mutatingwebhookconfigurations" | "validatingwebhookconfigurations") => {
+            has_changed(&["webhooks"])
+        }
+        (CRD_GROUP, CRDS) if field(object, &["spec", "conversion", "webhook"]).is_some() => {
+            has_changed(&["spec", "conversion"])
+        }
+        _ => return Ok(()),
+    };
+    if is_changed || has_changed(&["metadata", "annotations", ORIGIN]) {
+        // A token from an earlier release has no origin, but its objects must not pass for the owner's.
+        let unknown = || (has_managed_name && !is_owner(&cx.user)).then(|| "unknown".to_owned());
+        set_origin(object, of_user(&cx.user).map(|origin| origin.name).or_else(unknown));
+    }
+    Ok(())
+}
+
+/// Returns why the webhooks in the object `kind`/`name` must not be called, if the access of its origin has ended.
+pub(crate) async fn check_webhook(
+    cx: &Context,
+    (kind, name): (&str, &str),
+    origin: Option<&str>,
+) -> Result<Option<String>, ApiError> {
+    let (Some(managed), Some(origin)) = (cx.server.managed_accounts(&cx.tenant), origin) else { return Ok(None) };
+    let uid = managed.live_uid(&cx.server, &cx.tenant, origin).await.map_err(lookup_failed)?;
+    Ok(uid.is_none().then(|| {
+        format!(
+            "the access with which it was configured has ended; review {kind} {name}, then remove the webhook, or \
+             keep it by removing the annotation {ORIGIN}"
+        )
+    }))
+}
+
+/// Like [`check_webhook`], for the conversion webhook of the CRD `name`.
+pub(crate) async fn check_conversion_webhook(cx: &Context, name: &str) -> Result<Option<String>, ApiError> {
+    if cx.server.managed_accounts(&cx.tenant).is_none() {
+        return Ok(None);
+    }
+    let (tenant, resource) = (cx.tenant.tenant.clone(), Resource::new(CRDS, CRD_GROUP));
+    let entry = cx.server.store().get(&Key { tenant, resource, namespace: "".into(), name: name.into() }).await;
+    let Some(entry) = entry.map_err(|error| ApiError::internal(error.to_string()))? else { return Ok(None) };
+    let metadata = json::parse(stored_metadata(&entry.body()).unwrap_or_default());
+    let metadata = metadata.map_err(|_| ApiError::internal("failed to decode a stored object"))?;
+    let origin = metadata.at(&["annotations", ORIGIN]).and_then(Value::as_str);
+    check_webhook(cx, ("CustomResourceDefinition", name), origin).await
+}
+
+/// Returns whether the user is in this process, or has an administrator's client certificate.
+fn is_owner(user: &UserInfo) -> bool {
+    user.is_in_process() || user.is_in(GROUP_MASTERS) && !user.extra.contains_key(EXTRA_ORIGIN)
+}
+
+fn is_live(account: &StoredObject) -> bool {
+    account.deleted_at.is_none() && !has_origin(&account.object)
+}
+
+fn has_origin(object: &Value) -> bool {
+    object.as_object().and_then(of_object).is_some()
+}
+
+fn is_token_secret(secret: &Map) -> bool {
+    secret.get("type").and_then(Value::as_str) == Some(TOKEN_SECRET_TYPE)
+}
+
+fn field<'a>(object: &'a Map, path: &[&str]) -> Option<&'a Value> {
+    let (first, rest) = path.split_first()?;
+    object.get(first)?.at(rest)
+}
+
+fn annotation<'a>(object: &'a Map, name: &str) -> Option<&'a str> {
+    field(object, &["metadata", "annotations", name])?.as_str()
+}
+
+fn set_origin(object: &mut Map, origin: Option<String>) {
+    if origin.is_none() && of_object(object).is_none() {
+        return;
+    }
+    let Some(annotations) = metadata_mut(object).and_then(|metadata| metadata.object_mut("annotations")) else {
+        return;
+    };
+    match origin {
+        Some(origin) => annotations.insert(ORIGIN, origin),
+        None => annotations.remove(ORIGIN),
+    };
+}
+
+fn reserved(name: &str, action: &str) -> ApiError {
+    let reason = format!(
+        "this ServiceAccount is the identity of an AccessRequest, so only the platform can {action}; use another \
+         ServiceAccount, or change the AccessRequest"
+    );
+    ApiError::forbidden(ErrorSubject { group: "", resource: "serviceaccounts", name }, &reason)
+}
+
+fn lookup_failed(rejection: TokenRejection) -> ApiError {
+    ApiError::internal(rejection.to_review_error())
+}
