@@ -2,28 +2,32 @@
 
 use std::time::Duration;
 
-use allotment_api::names::access_secret;
+use allotment_api::names::{GRANTED_AT, LIVE_IN, access_secret};
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{
     AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
 };
-use allotment_controllers::framework::is_conflict;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::daemon::Daemon;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure};
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use futures::future::LocalBoxFuture;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::dry_run::DryRun;
 use crate::roles::{self, Role};
-use crate::scope::{Scope, post_params};
+use crate::scope::Scope;
 use crate::{access, request_status};
 
+/// AccessRequest annotation: the value of `--ttl`, a slash, and the `spec.ttl` that implements it.
+const REQUESTED_TTL: &str = "allotment.dev/requested-ttl";
 /// The time that a restarted platform has to write its new address to a Secret.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(10);
 const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -57,7 +61,10 @@ impl RoleAccess<'_> {
     /// Submits the AccessRequest, and waits for its credentials.
     pub fn ensure<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Granted, Failure>> {
         Box::pin(async move {
-            let grant = self.submit(scope).await?;
+            let grant = self.submit(scope).await.map_err(|error| match error.is::<DeniedChange>() {
+                true => Failure::new(Code::Denied, error.to_string()),
+                false => error.into(),
+            })?;
             let access =
                 access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
             if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
@@ -120,36 +127,64 @@ impl RoleAccess<'_> {
             if self.role.is_none() {
                 spec.permissions.clone_from(&existing.spec.permissions);
             }
-            spec.ttl = spec.ttl.take().or_else(|| existing.spec.ttl.clone());
+            spec.ttl = spec.ttl.take().or_else(|| requested_ttl(&existing).map(str::to_owned));
         }
         let is_expired = existing.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str());
-        // A TTL counts from the first grant, so a new TTL needs a new AccessRequest.
-        if is_obsolete || is_expired || spec.ttl != existing.spec.ttl {
-            // The caller becomes the requester, and may have a higher ceiling than the author of these permissions.
-            let is_denied =
-                !is_expired && existing.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
-            let is_inherited = !is_obsolete && self.role.is_none();
-            if is_inherited && (is_denied || roles::name_of(&spec.permissions, prefix) == "custom") {
-                bail!(
-                    "AccessRequest {}/{} has custom or denied permissions; pass --role to replace them",
-                    scope.namespace,
-                    self.name
-                );
-            }
-            if is_obsolete || is_expired {
-                scope.delete(&existing).await?;
-                scope.ensure(&desired).await?;
-            } else {
-                replace(scope, &existing, &desired).await?;
-            }
-        } else if spec.permissions != existing.spec.permissions {
-            let patch = Patch::Merge(json!({"spec": {"permissions": spec.permissions}}));
-            let patched = scope.api::<AccessRequest>().patch(self.name, &PatchParams::default(), &patch).await;
-            patched.map_err(|error| scope.error::<AccessRequest>(self.name, &error))?;
+        if !is_obsolete && !is_expired {
+            return self.update(scope, &existing, spec).await;
         }
-        Ok(())
+        // The caller becomes the requester, and may have a higher ceiling than the author of these permissions.
+        if !is_obsolete && self.role.is_none() && roles::name_of(&spec.permissions, prefix) == "custom" {
+            bail!(
+                "AccessRequest {}/{} has custom permissions; pass --role to replace them",
+                scope.namespace,
+                self.name
+            );
+        }
+        scope.delete(&existing).await?;
+        scope.ensure(&desired).await.map(drop)
+    }
+
+    /// Changes access that may be in use. It keeps its identity, and so its tokens.
+    async fn update(&self, scope: &Scope, existing: &AccessRequest, desired: &AccessRequestSpec) -> anyhow::Result<()> {
+        let mut patch = json!({});
+        if desired.permissions != existing.spec.permissions {
+            patch["spec"]["permissions"] = json!(desired.permissions);
+        }
+        if let Some(ttl) = self.ttl.filter(|_| desired.ttl.as_deref() != requested_ttl(existing)) {
+            let total = go_duration(ttl + elapsed(existing, Timestamp::now()));
+            patch["metadata"]["annotations"][REQUESTED_TTL] = json!(format!("{}/{total}", go_duration(ttl)));
+            patch["spec"]["ttl"] = json!(total);
+        }
+        if patch["spec"].is_null() {
+            return Ok(());
+        }
+        patch["metadata"]["uid"] = json!(existing.uid());
+        let patch = Patch::Merge(patch);
+        let unchanged = |error| scope.error::<AccessRequest>(self.name, &error).context("the access was not changed");
+        if existing.annotations().contains_key(LIVE_IN) {
+            let preview = DryRun::new(&scope.platform)?;
+            let api = Api::<AccessRequest>::namespaced(preview.platform.client.clone(), &scope.namespace);
+            api.patch(self.name, &PatchParams::default().dry_run(), &patch).await.map_err(unchanged)?;
+            let warnings = preview.received.lock().ignore_poison();
+            if let Some(denial) = warnings.iter().find(|warning| warning.starts_with("would be denied: ")) {
+                let message = format!("the access was not changed, because the change {denial}");
+                return Err(DeniedChange(message).into());
+            }
+        }
+        scope
+            .api::<AccessRequest>()
+            .patch(self.name, &PatchParams::default(), &patch)
+            .await
+            .map(drop)
+            .map_err(unchanged)
     }
 }
+
+/// A change that was not submitted, because the platform would deny it and end the access.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct DeniedChange(String);
 
 impl Granted {
     pub fn role(&self) -> &'static str {
@@ -159,7 +194,7 @@ impl Granted {
     /// Describes the access, such as `role edit in namespace shop-default, TTL 8h`.
     pub fn describe(&self) -> String {
         let namespace = self.namespace().map(|name| format!(" in namespace {name}")).unwrap_or_default();
-        let ttl = self.access.spec.ttl.as_ref().map(|ttl| format!(", TTL {ttl}")).unwrap_or_default();
+        let ttl = requested_ttl(&self.access).map(|ttl| format!(", TTL {ttl}")).unwrap_or_default();
         format!("role {}{namespace}{ttl}", self.role())
     }
 
@@ -174,17 +209,18 @@ impl Granted {
     }
 }
 
-/// Replaces access that may be in use, but only if the API server would accept the replacement.
-async fn replace(scope: &Scope, existing: &AccessRequest, desired: &AccessRequest) -> anyhow::Result<()> {
-    let dry_run = PostParams { dry_run: true, ..post_params() };
-    // The server reports that the name is taken only after authorization and admission.
-    if let Err(error) = scope.api::<AccessRequest>().create(&dry_run, desired).await
-        && !is_conflict(&error)
-    {
-        return Err(scope.error::<AccessRequest>(&desired.name_any(), &error).context("the access was not changed"));
-    }
-    scope.delete(existing).await?;
-    scope.ensure(desired).await.map(drop).context("the earlier access has ended; request it again with a role")
+/// Returns the TTL that the user asked for. After a change, `spec.ttl` also includes the time before the change.
+fn requested_ttl(access: &AccessRequest) -> Option<&str> {
+    let total = access.spec.ttl.as_deref()?;
+    let recorded = access.annotations().get(REQUESTED_TTL).and_then(|text| text.split_once('/'));
+    Some(recorded.filter(|(_, recorded)| *recorded == total).map_or(total, |(requested, _)| requested))
+}
+
+/// Returns the whole seconds since the access was granted, which is when `spec.ttl` started.
+fn elapsed(access: &AccessRequest, now: Timestamp) -> Duration {
+    let granted = access.annotations().get(GRANTED_AT).and_then(|text| text.parse::<Timestamp>().ok());
+    let seconds = granted.map_or(0, |granted| now.as_second() - granted.as_second());
+    Duration::from_secs(seconds.try_into().unwrap_or(0))
 }
 
 pub(crate) fn is_owned_by(access: &AccessRequest, request: &ClusterRequest) -> bool {
@@ -217,4 +253,20 @@ pub fn parse_ttl(text: &str) -> Result<Duration, String> {
     let ttl = duration::parse(text)?;
     let allowed = Duration::from_secs(1)..=Duration::from_secs(3650 * 24 * 3600);
     allowed.contains(&ttl).then_some(ttl).ok_or_else(|| "must be between 1s and 3650d".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_ttl_counts_from_the_change() {
+        let access = |ttl: &str| -> AccessRequest {
+            let annotations = json!({GRANTED_AT: "2027-01-01T00:00:00Z", REQUESTED_TTL: "1h/4h"});
+            serde_json::from_value(json!({"metadata": {"annotations": annotations}, "spec": {"ttl": ttl}})).unwrap()
+        };
+        assert_eq!((requested_ttl(&access("4h")), requested_ttl(&access("5h"))), (Some("1h"), Some("5h")));
+        let elapsed_at = |time: &str| elapsed(&access("4h"), time.parse().unwrap()).as_secs();
+        assert_eq!((elapsed_at("2027-01-01T03:00:00Z"), elapsed_at("2026-12-31T23:59:00Z")), (3 * 3600, 0));
+    }
 }

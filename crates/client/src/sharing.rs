@@ -1,7 +1,7 @@
 //! Manages the ServiceAccount through which a shared kubeconfig renews its token.
 
 use allotment_api::names::GROUP;
-use allotment_api::requests::AccessRequest;
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_machinery::yaml;
 use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Failure;
@@ -14,11 +14,11 @@ use kube::{Resource, ResourceExt};
 use serde_json::{Value, from_value, json};
 use zeroize::Zeroizing;
 
-use crate::access;
 use crate::connection::INLINE_KUBECONFIG;
 use crate::role_access::Granted;
 use crate::scope::Scope;
 use crate::wait::{self, WaitStatus};
+use crate::{access, request_status, roles};
 
 /// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
 pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
@@ -26,6 +26,46 @@ pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture
         scope.delete(access).await?;
         delete_account(scope, access).await
     })
+}
+
+/// Describes what the holder of revoked access can still use, and how to end it.
+pub fn remaining_access<'a>(
+    scope: &'a Scope,
+    request: &'a ClusterRequest,
+    access: &'a AccessRequest,
+) -> LocalBoxFuture<'a, Vec<&'static str>> {
+    Box::pin(async move {
+        let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
+        // Changed access may have had a higher role before.
+        let was_viewer =
+            roles::name_of(&access.spec.permissions, &prefix) == "view" && access.metadata.generation == Some(1);
+        let is_logical =
+            request_status::cluster(&scope.platform, request).await.as_ref().map(request_status::is_logical);
+        describe_remaining(is_logical == Some(true), !was_viewer, prefix.is_empty())
+    })
+}
+
+fn describe_remaining(is_logical: bool, could_write: bool, is_dedicated: bool) -> Vec<&'static str> {
+    let lines = [
+        (could_write, "Credentials from Secrets that they could read. Replace those credentials."),
+        (!is_logical, "Open watches and exec sessions. Kubernetes ends them only when they disconnect or it restarts."),
+        (
+            !is_logical && could_write,
+            "Tokens of the ServiceAccounts that they could use. Delete and recreate those ServiceAccounts, and review \
+             the role bindings and workloads.",
+        ),
+        (
+            !is_logical && could_write && is_dedicated,
+            "Tokens of the other identities in allot-access, including yours. Delete every AccessRequest for this \
+             cluster, then request and share access again.",
+        ),
+        (
+            !is_logical && could_write && is_dedicated,
+            "Webhooks and client certificates that they added. Delete the webhooks and rotate the cluster's CA, or \
+             replace the cluster.",
+        ),
+    ];
+    lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
 }
 
 fn account_name(access: &AccessRequest) -> String {

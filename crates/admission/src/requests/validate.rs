@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use allotment_api::requests::{
-    AccessPolicySpec, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
+    AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
     ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
+use allotment_core::access::exceeded_ceiling;
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::{Forecast, Snapshot, Version, forecast, is_well_formed};
 use allotment_machinery::duration::Duration;
@@ -49,7 +50,10 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
         "ClusterRequestGrant" if request.operation == Operation::Update => {
             report.errors.push(FieldError::forbidden(&Path::new("spec"), "field is immutable"));
         }
-        "AccessRequest" => with_spec(object, report, access_request),
+        "AccessRequest" => {
+            with_spec(object, report, access_request);
+            report.warnings.extend(snapshot.and_then(|snapshot| preview_access(request, object, snapshot)));
+        }
         "AccessPolicy" => with_spec(object, report, access_policy),
         "TraitEquivalence" => with_spec(object, report, equivalence),
         "ProviderConfig" => configs::check(request, object, report),
@@ -343,6 +347,15 @@ fn ceiling(list: &[CeilingRule], report: &mut Report) {
         };
         shape.check(&spec().child("permissionCeiling").index(index), report);
     }
+}
+
+/// Predicts that an update would end the access by exceeding a ceiling. The CLI parses the warning's prefix.
+fn preview_access(request: &Request<'_>, object: &Value, snapshot: &Snapshot) -> Option<String> {
+    if !request.dry_run || request.operation != Operation::Update {
+        return None;
+    }
+    let cause = exceeded_ceiling(snapshot, &AccessRequest::deserialize(object).ok()?, request.now)?;
+    Some(format!("would be denied: ExceedsCeiling: {cause}"))
 }
 
 fn access_request(access: &AccessRequestSpec, report: &mut Report) {

@@ -72,11 +72,12 @@ async fn administrator_creates_changes_and_deletes_clusters() {
     wait_for(&access, "dev", |access| access.status.as_ref().is_some_and(|status| status.reason == "Expired")).await;
     let dev = connect("dev --ttl 1d", "role view, TTL 24h").await;
     assert_eq!(can_list(&dev).await, [200, 403, 403]);
-    // A new TTL recreates the AccessRequest as the caller, who must not adopt rules that another user wrote.
+    // Renewing expired access recreates it as the caller, who must not adopt rules that another user wrote.
     let access = Api::<AccessRequest>::namespaced(client(&env.kubeconfig()).await, "default");
     let rules = json!([{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]);
-    let patch = kube::api::Patch::Merge(json!({"spec": {"permissions": [{"rules": rules}]}}));
+    let patch = kube::api::Patch::Merge(json!({"spec": {"permissions": [{"rules": rules}], "ttl": "1s"}}));
     access.patch("dev", &Default::default(), &patch).await.expect("the patch succeeds");
+    wait_for(&access, "dev", |access| access.status.as_ref().is_some_and(|status| status.reason == "Expired")).await;
     check("create cluster dev --ttl 7h", 1, "pass --role");
 
     check_as(&env, &env.path().join("mistyped"), "delete cluster dev", 1, "unset it to use the local platform");
@@ -192,9 +193,7 @@ async fn rejected_ttl_keeps_the_access() {
     let api = Api::<AccessRequest>::default_namespaced(admin.clone());
     let before = api.get("dev").await.expect("the access exists");
 
-    // Only the inherited role violates this policy, so the command must check the complete replacement.
-    let rule =
-        json!({"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["accessrequests"], "operations": ["CREATE"]});
+    let rule = json!({"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["accessrequests"], "operations": ["CREATE", "UPDATE"]});
     let validation =
         json!({"expression": "object.spec.permissions[0].rules[0].verbs == ['*']", "message": "no viewers"});
     let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]});
@@ -212,6 +211,29 @@ async fn rejected_ttl_keeps_the_access() {
     assert_eq!(api.get("dev").await.expect("the access remains").metadata.uid, before.metadata.uid);
     assert_eq!(can_list(&dev).await, [200, 403, 403]);
     check("create cluster dev --ttl 2h --role cluster-admin", 0, "role cluster-admin, TTL 2h");
+}
+
+#[tokio::test]
+async fn changing_the_ttl_keeps_issued_tokens() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let check = |line: &str, code, expect: &str| check_as(&env, &env.kubeconfig(), line, code, expect);
+    let rule = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "watch"]});
+    let spec = json!({"dedicated": true, "permissionCeiling": [rule]});
+    create(&Api::<Purpose>::all(admin.clone()), json!({"metadata": {"name": "read"}, "spec": spec})).await;
+    let dev = client_from(&check("create cluster dev -p read --role view --static --write-kubeconfig -", 0, "")).await;
+    let api = Api::<AccessRequest>::default_namespaced(admin);
+    for (flags, code, expect, generation) in [
+        ("--ttl 2h", 0, "role view, TTL 2h", 2),
+        ("--ttl 2h", 0, "role view, TTL 2h", 2),
+        ("--ttl 1h", 0, "role view, TTL 1h", 3),
+        ("--ttl 3h --role edit", 2, "the access was not changed, because the change would be denied", 3),
+    ] {
+        check(&format!("create cluster dev {flags}"), code, expect);
+        assert_eq!(api.get("dev").await.expect("the access exists").metadata.generation, Some(generation), "{flags}");
+        assert_eq!(can_list(&dev).await, [200, 403, 403], "{flags}");
+    }
 }
 
 #[tokio::test]

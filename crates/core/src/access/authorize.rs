@@ -95,6 +95,13 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     Ok(Allowed { target: TargetCluster { key, uid }, dedicated, prefix, method, unverified })
 }
 
+/// Returns why a permission ceiling would deny the AccessRequest, if it would.
+#[doc(hidden)]
+pub fn exceeded_ceiling(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Option<String> {
+    let refused = authorize(snapshot, request, now).err()?;
+    (refused.reason == AccessReason::ExceedsCeiling).then_some(refused.message)
+}
+
 pub(crate) fn annotation<'a>(request: &'a AccessRequest, key: &str) -> Option<&'a str> {
     request.metadata.annotations.as_ref()?.get(key).map(String::as_str)
 }

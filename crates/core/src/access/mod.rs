@@ -26,6 +26,7 @@ mod remote_objects;
 pub mod reserved_rules;
 mod status;
 
+pub use authorize::exceeded_ceiling;
 pub use decide::{decide_access, fallback_secret_name};
 pub(crate) use default_ceiling::default_ceiling;
 pub use delegated::secret_rbac;
@@ -40,6 +41,7 @@ pub use plan::{
     RemoteObservation, RemoteState, TargetCluster,
 };
 pub use rbac_isolation::ClusterScopedWrite;
+pub use remote_objects::OBJECT_PREFIX;
 
 #[doc(hidden)]
 pub use {prefix_policy as guard, redact as why};

@@ -20,9 +20,13 @@ use crate::write::ObjectKey;
 
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
+/// The start of the names of AccessRequests' objects in a target cluster.
+#[doc(hidden)]
+pub const OBJECT_PREFIX: &str = "access-";
+
 /// Returns the name shared by all of an AccessRequest's objects in the target cluster.
 pub(crate) fn object_name(uid: &str) -> String {
-    format!("access-{uid}")
+    format!("{OBJECT_PREFIX}{uid}")
 }
 
 /// Returns the key of an AccessRequest's ServiceAccount.

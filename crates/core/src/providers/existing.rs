@@ -190,7 +190,7 @@ pub fn decide_existing(observed: &ExistingObserved<'_>) -> ExistingPlan {
         (_, Claim::Others { whose }) => {
             let message = format!(
                 "the cluster already has an ownership claim: {whose}; if that Cluster no longer exists, delete \
-                 ConfigMap allot-access/allot-cluster in the target cluster"
+                 ConfigMap allot-access/allot-cluster and ClusterRole allot-cluster in the target cluster"
             );
             unhealthy(ClusterConditionReason::Taken, message)
         }

@@ -10,7 +10,7 @@ use allotment_client::connection::{self, Target};
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::sharing::{delete_account, ensure_account, kubeconfig, revoke};
+use allotment_client::sharing::{delete_account, ensure_account, kubeconfig, remaining_access, revoke};
 use allotment_system::exit::Outcome;
 use allotment_system::net;
 use allotment_system::shell::quote_path;
@@ -42,6 +42,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         })?;
         revoke(&scope, &access).await?;
         note(&format!("Revoked {person}'s access to cluster {cluster}."));
+        let remaining = remaining_access(&scope, &request, &access).await;
+        if !remaining.is_empty() {
+            note(&format!("warning: {person} may still have:"));
+            remaining.iter().for_each(|line| note(&format!("  - {line}")));
+        }
         return Ok(());
     }
 
