@@ -17,6 +17,8 @@ struct Maps {
     /// Pairs of key and ID. A key has several IDs if its Cluster was recreated.
     by_key: BTreeSet<(ObjectKey, String)>,
     nested: BTreeMap<String, NestedOwner>,
+    /// The ID of the API server that stores the NestedControlPlane.
+    hosts: BTreeMap<String, String>,
 }
 
 /// The NestedControlPlane that owns a logical cluster, and its byte limit.
@@ -39,9 +41,21 @@ impl ClusterIndex {
         self.0.write().ignore_poison().nested.insert(id.to_owned(), owner);
     }
 
+    pub(crate) fn set_host(&self, id: &str, host: &str) {
+        self.0.write().ignore_poison().hosts.insert(id.to_owned(), host.to_owned());
+    }
+
+    /// Returns the ID and the key of each control plane that `host` stores.
+    pub(crate) fn hosted_by(&self, host: &str) -> Vec<(String, ObjectKey)> {
+        let maps = self.read();
+        let hosted = maps.hosts.iter().filter(|(_, found)| *found == host);
+        hosted.filter_map(|(id, _)| Some((id.clone(), maps.nested.get(id)?.key.clone()))).collect()
+    }
+
     pub(crate) fn remove(&self, id: &str) {
         let mut maps = self.0.write().ignore_poison();
         maps.nested.remove(id);
+        maps.hosts.remove(id);
         if let Some((cluster, _)) = maps.by_id.remove(id) {
             maps.by_key.remove(&(cluster, id.to_owned()));
         }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
@@ -18,6 +19,7 @@ use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime, NestedTenants};
 use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Settings};
+use allotment_core::access::OBJECT_PREFIX;
 use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
 use allotment_pki::KeySource;
@@ -125,6 +127,7 @@ impl LogicalClusters {
             readiness,
         };
         let server = ApiServer::start_with(config, options);
+        server.set_managed_accounts(ACCESS_NAMESPACE, OBJECT_PREFIX);
         let template = Arc::new(bootstrap_template(created));
         let quotas = Arc::new(Quotas::new(index.clone(), &template));
         server.set_quota_policy(quotas.clone());

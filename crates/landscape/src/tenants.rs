@@ -183,6 +183,14 @@ impl NestedTenants for LogicalTenants {
         self.index.set_nested(id, NestedOwner { key: owner, cluster, max_bytes });
     }
 
+    fn set_host(&self, id: &str, host: &str) {
+        self.index.set_host(id, host);
+    }
+
+    fn served_for(&self, host: &str) -> Vec<(String, ObjectKey)> {
+        self.index.hosted_by(host).into_iter().filter(|(id, _)| self.is_served(id)).collect()
+    }
+
     async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError> {
         if source == target || self.is_served(source) || self.is_served(target) {
             return Err(failed("an API server is still running, so the data cannot be copied yet"));

@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 
+use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_testkit::ports;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -15,8 +16,8 @@ use crate::access::setup_access;
 use crate::controlplanes::logical::Plane;
 use crate::etcd::EtcdCluster;
 use crate::harness::{
-    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TestEnv, allot, client, client_from, code, create, embedded_only,
-    eventually, external_only, is_external, wait_for_deletion,
+    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TestEnv, allot, client, code, create, embedded_only, eventually,
+    external_only, is_external, wait_for_deletion,
 };
 
 /// The host of the public URL, which no replica listens on.
@@ -62,11 +63,17 @@ impl Installation {
 impl Replica {
     /// Connects with an issued kubeconfig. The serving certificate must cover the public URL.
     async fn connect(&self, kubeconfig: &str) -> Client {
+        self.connect_with(kubeconfig, true).await
+    }
+
+    async fn connect_with(&self, kubeconfig: &str, default_retry: bool) -> Client {
         assert!(kubeconfig.contains(&self.public_url), "the kubeconfig does not name {}", self.public_url);
         let mut config = Kubeconfig::from_yaml(&kubeconfig.replace(&self.public_url, &self.own_url)).expect("YAML");
         let cluster = config.clusters[0].cluster.as_mut().expect("a cluster");
         cluster.tls_server_name.get_or_insert_with(|| PUBLIC_HOST.to_owned());
-        client_from(&serde_json::to_string(&config).expect("JSON")).await
+        let mut config = kube::Config::from_custom_kubeconfig(config, &Default::default()).await.expect("a config");
+        config.default_retry = default_retry;
+        Client::try_from(config).expect("a client")
     }
 }
 
@@ -142,6 +149,28 @@ async fn replicas_of_allot_up_share_clusters_and_fail_over() {
     let output = command.output().expect("allot runs");
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(11) && text.contains("pass --etcd-servers"), "{text}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn control_plane_deleted_without_a_leader_stops_serving() {
+    embedded_only!("tests `allot up`");
+    let installation = Installation::new().await;
+    let (env, [leader, standby]) = (&installation.env, installation.start(&["up"]).await);
+    let admin = client(&env.path().join("second/kubeconfig")).await;
+    let (kept, lost) = (Plane::create(&admin, "kept").await, Plane::create(&admin, "lost").await);
+    let kept = standby.connect(&kept.secret("kubeconfig", "value").await).await;
+    let lost = standby.connect_with(&lost.secret("kubeconfig", "value").await, false).await;
+    leader.server.kill();
+    let planes = Api::<NestedControlPlane>::namespaced(admin.clone(), "default");
+    let strip = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+    planes.patch("lost", &PatchParams::default(), &strip).await.expect("patch succeeds");
+    planes.delete("lost", &DeleteParams::default()).await.expect("delete succeeds");
+    assert_eq!(list(&lost).await, 200);
+    shorten_lease(&admin).await;
+    standby.server.wait_for_log("a control plane was deleted without its finalizer").await;
+    wait_for_code(&lost, 503).await;
+    assert_eq!(list(&kept).await, 200);
 }
 
 #[tokio::test]

@@ -171,6 +171,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let validating = validating
         .flatten()
+        .filter(|hook| hook.name != "roles.cluster.openmcp.cloud")
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let all: Vec<_> = mutating.chain(validating).collect();
     assert_eq!(all.len(), 3);

@@ -142,7 +142,7 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_keeps_its_data() {
 }
 
 /// Releases one of two tenants. Checks that only its ServiceAccounts stop working, and that its data stays.
-async fn check_release(admin: &Client, purpose: &str) {
+async fn check_release(admin: &Client, purpose: &str, held_code: u16) {
     let mut apis = Vec::new();
     for name in ["old", "new"] {
         let namespace = format!("{name}-app");
@@ -158,7 +158,7 @@ async fn check_release(admin: &Client, purpose: &str) {
             [name, "new"].map(|name| json!({"kind": "Group", "name": format!("system:serviceaccounts:{name}-app")}));
         bind(&tenant, &namespace, json!(subjects)).await;
         create(&Api::<ConfigMap>::namespaced(tenant, &namespace), json!({"metadata": {"name": "data"}})).await;
-        for (account, rejection) in [("ci", 401), ("default", 401), ("held", 403)] {
+        for (account, rejection) in [("ci", 401), ("default", 401), ("held", held_code)] {
             let issued = accounts.create_token_request(account, &PostParams::default(), &TokenRequest::default()).await;
             let token = issued.expect("a token").status.and_then(|status| status.token).expect("a token");
             let maps = Api::<ConfigMap>::namespaced(client_with_token(&kubeconfig, &token).await, "old-app");
@@ -227,7 +227,7 @@ async fn check_release_of_dedicated_cluster(admin: &Client) {
 async fn service_accounts_of_a_released_tenant_stop_working() {
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
-    check_release(&admin, "workload").await;
+    check_release(&admin, "workload", 401).await;
     check_release_of_default_account(&admin, "workload").await;
     check_release_of_dedicated_cluster(&admin).await;
 }
@@ -240,7 +240,7 @@ async fn released_prefix_is_revoked_on_an_imported_cluster() {
     let (_server, admin) = start(&env).await;
     let target = kubernetes(&env).await;
     apply_example(&admin, &std::fs::read_to_string(target.kubeconfig()).expect("a kubeconfig")).await;
-    check_release(&admin, SHARED).await;
+    check_release(&admin, SHARED, 403).await;
 }
 
 #[tokio::test]

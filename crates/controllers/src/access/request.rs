@@ -25,6 +25,7 @@ use crate::framework::{
     ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
     redacted_error,
 };
+use crate::moved::cluster_id;
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
 use crate::remote::rbac::{self, MANAGER};
@@ -43,6 +44,9 @@ const OBSTACLE_TTL: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Requeue delay just after the controller has started, when logical clusters are about to be served.
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(25);
+
+/// The digest of an endpoint that rejects the Secret's token. It matches no Secret, so the token is replaced.
+const REJECTING_ENDPOINT: &str = "rejecting";
 
 pub(crate) struct AccessController {
     client: Client,
@@ -183,12 +187,13 @@ impl AccessController {
         }
     }
 
+    fn cluster(&self, target: &TargetCluster) -> Option<Arc<Cluster>> {
+        self.cache.read().clusters.get(&target.key).cloned().filter(|found| found.uid().as_deref() == Some(&target.uid))
+    }
+
     /// Returns admin access to the Cluster, or `None` if it no longer exists.
     async fn admin(&self, target: &TargetCluster) -> Result<Option<AdminAccess>, ReconcileError> {
-        let cluster = self.cache.read().clusters.get(&target.key).cloned();
-        let Some(cluster) = cluster.filter(|found| found.uid().as_deref() == Some(&target.uid)) else {
-            return Ok(None);
-        };
+        let Some(cluster) = self.cluster(target) else { return Ok(None) };
         Ok(Some(self.providers.admin_access(&self.cache, &cluster).await?))
     }
 
@@ -222,11 +227,8 @@ impl AccessController {
         admin: &AdminAccess,
         access_uid: &str,
     ) -> Result<(), Observation> {
-        let cluster = self.cache.read().clusters.get(&target.key).cloned();
         // A recreated Cluster with the same name could have a provider that enforces prefixes itself.
-        let Some(cluster) = cluster.filter(|found| found.uid().as_deref() == Some(&target.uid)) else {
-            return Err(Observation::Gone);
-        };
+        let Some(cluster) = self.cluster(target) else { return Err(Observation::Gone) };
         if self.providers.keeps_prefixes(&self.cache, &cluster) {
             return Ok(());
         }
@@ -342,10 +344,7 @@ impl AccessController {
     /// Reports objects that could not be removed, in an Event and in the Cluster's status.
     async fn report_leftovers(&self, request: &AccessRequest, left: &LeftBehind) -> Result<(), ReconcileError> {
         emit_warning(&self.client, &self.env, request, EventReason::LeftBehind, &left.to_string()).await?;
-        let before = self.cache.read().clusters.get(&left.cluster.key).cloned();
-        let Some(before) = before.filter(|found| found.uid().as_deref() == Some(&left.cluster.uid)) else {
-            return Ok(());
-        };
+        let Some(before) = self.cluster(&left.cluster) else { return Ok(()) };
         let mut after = Cluster::clone(&before);
         let status = after.status.get_or_insert_default();
         let uid = request.uid().unwrap_or_default();
@@ -410,12 +409,17 @@ impl AccessController {
                 }
                 AccessPlan::Observe { cluster, namespaces } => {
                     observation = self.observe(&request, &cluster, &namespaces).await;
+                    if matches!(observation, Observation::Read(_)) && self.has_invalid_token(&request, &cluster).await {
+                        observation.set_endpoint(Some(REJECTING_ENDPOINT.to_owned()));
+                    }
                 }
                 AccessPlan::LookForNames { cluster, prefix, tenant } => {
                     observation = self.check_prefix(observation, &cluster, &prefix, &tenant).await?;
                 }
-                AccessPlan::Change { cluster, takes, gives } => {
+                AccessPlan::Change { cluster, mut takes, mut gives } => {
                     let Some(admin) = self.admin(&cluster).await? else { continue };
+                    let Some(id) = self.cluster(&cluster).as_deref().map(cluster_id) else { continue };
+                    rbac::set_cluster_id(takes.iter_mut().chain(&mut gives), &id);
                     let access_uid = request.uid().unwrap_or_default();
                     changed.insert(cluster.uid.clone(), (access_uid.clone(), cluster.key.clone()));
                     observation = self.change(&cluster, &admin, &access_uid, (&takes, &gives)).await?;

@@ -176,7 +176,7 @@ impl Host {
         let mut runtimes = Vec::new();
         if !runs_controllers {
             let local = options.runtimes.iter().filter(|runtime| enabled.contains(&runtime.kind()));
-            runtimes.extend(local.filter_map(|runtime| runtime.fork()));
+            runtimes.extend(local.filter_map(|runtime| runtime.fork_for(&self.identity)));
             let options =
                 ControlPlaneOptions { runtimes: runtimes.clone(), disabled: BTreeSet::new(), ..options.clone() };
             ControllersBuilder::new(&tasks, &self.client, env).control_planes(&options, keys.clone()).start();

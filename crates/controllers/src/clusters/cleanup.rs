@@ -20,7 +20,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use tracing::{debug, info};
 
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
-use crate::moved::awaiting_reissue;
+use crate::moved::{awaiting_reissue, cluster_id};
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
@@ -34,6 +34,9 @@ const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between scans for quarantined prefixes. No watch covers them, and a scan lists all cluster-scoped objects.
 const PREFIX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
+/// Time for which a revoked identity can still write. kube-apiserver caches an authentication for 10 seconds, and ends a
+/// request after 60.
+const DELAYED_WRITE_TIMEOUT: Duration = Duration::from_secs(75);
 /// Maximum revocation passes per reconcile. The second is normally the last.
 const MAX_REVOCATION_PASSES: usize = 4;
 
@@ -53,9 +56,9 @@ pub(crate) struct CleanupController {
 #[derive(Default)]
 struct History {
     swept: BTreeSet<String>,
-    /// The request UIDs of the former tenants whose revocation has completed. A restart repeats it, because a tenant
-    /// could forge a record in its own namespace.
-    revoked: BTreeMap<String, BTreeSet<String>>,
+    /// The time at which each former tenant's revocation completed, by request UID. A restart repeats it, because a
+    /// tenant could forge a record in its own namespace.
+    revoked: BTreeMap<String, BTreeMap<String, Timestamp>>,
     /// The prefixes that the last scan found in use, and its time.
     scans: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
 }
@@ -124,9 +127,9 @@ impl CleanupController {
     /// Deletes the objects of AccessRequests that are no longer active in the cluster. Returns whether a listed
     /// leftover belongs to one that still is.
     async fn sweep(&self, cluster: &Cluster, uid: &str, admin: &AdminAccess) -> Result<bool, ReconcileError> {
-        let objects = rbac::read_all(&admin.client).await?;
-        let mut owners = owner_uids(&objects);
-        owners.extend(cluster.status.iter().flat_map(|status| &status.leftovers).map(|leftover| leftover.uid.clone()));
+        let leftovers = rbac::leftovers(cluster);
+        let (objects, _) = rbac::read_all(&admin.client, &cluster_id(cluster), &leftovers).await?;
+        let owners = &owner_uids(&objects) | &leftovers;
         let in_use = |requests: Vec<&AccessRequest>| {
             let moved = &awaiting_reissue(uid, &requests) & &owners;
             &active_uids(&owners, uid, requests.into_iter()) | &moved
@@ -144,7 +147,7 @@ impl CleanupController {
             self.executor.apply(&write).await?;
         }
         self.history().swept.insert(uid.to_owned());
-        Ok(cluster.status.iter().flat_map(|status| &status.leftovers).any(|leftover| active.contains(&leftover.uid)))
+        Ok(!leftovers.is_disjoint(&active))
     }
 
     /// Revokes the ServiceAccounts of former tenants, which can create more meanwhile. Returns whether none is left.
@@ -163,12 +166,13 @@ impl CleanupController {
         let revoked = self.history().revoked.get(&uid).cloned().unwrap_or_default();
         let pending: BTreeSet<String> = former
             .iter()
-            .filter(|tenant| !revoked.contains(&tenant.request_uid))
+            .filter(|tenant| !revoked.contains_key(&tenant.request_uid))
             .map(|tenant| tenant.prefix.clone())
             .collect();
         let is_complete = self.revoke_accounts(key, cluster, admin, &prefixes, &pending).await?;
         if is_complete {
-            self.history().revoked.insert(uid, former.iter().map(|tenant| tenant.request_uid.clone()).collect());
+            let with_time = |uid: &String| (uid.clone(), revoked.get(uid).copied().unwrap_or_else(|| self.env.now()));
+            self.history().revoked.insert(uid, former.iter().map(|tenant| with_time(&tenant.request_uid)).collect());
         }
         Ok(is_complete)
     }
@@ -230,11 +234,16 @@ impl CleanupController {
     async fn scan_prefixes(
         &self,
         key: &ObjectKey,
-        uid: &str,
+        cluster: &Cluster,
         admin: &AdminAccess,
         prefixes: BTreeSet<String>,
     ) -> Result<(), ReconcileError> {
-        let free = prefix_scan::unused_prefixes(&admin.client, prefixes.clone()).await?;
+        let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
+        // A logical cluster checks a write's credentials again after it has received the body.
+        let is_local = self.providers.keeps_prefixes(&self.cache, cluster);
+        let revoked = self.history().revoked.get(uid).filter(|_| !is_local).cloned().unwrap_or_default();
+        let writable = writable_prefixes(cluster, &revoked, self.env.now());
+        let free = &prefix_scan::unused_prefixes(&admin.client, prefixes.clone()).await? - &writable;
         let current = self.cache.read().clusters.get(key).cloned();
         let current = current.filter(|current| current.uid().as_deref() == Some(uid));
         if let Some(write) = current.and_then(|current| end_quarantine(&current, &free)) {
@@ -285,6 +294,13 @@ impl Reconcile for CleanupController {
     }
 }
 
+/// Returns the prefixes of the former tenants whose delayed writes can still arrive.
+fn writable_prefixes(cluster: &Cluster, revoked: &BTreeMap<String, Timestamp>, now: Timestamp) -> BTreeSet<String> {
+    let is_recent = |at: &Timestamp| at.saturating_add(DELAYED_WRITE_TIMEOUT).is_ok_and(|end| now < end);
+    let recent = cluster.spec.tenants.iter().filter(|tenant| revoked.get(&tenant.request_uid).is_some_and(is_recent));
+    recent.map(|tenant| tenant.prefix.clone()).collect()
+}
+
 fn earliest(first: Next, second: Next) -> Next {
     match (first, second) {
         (Next::After(first), Next::After(second)) => Next::After(first.min(second)),
@@ -328,7 +344,7 @@ impl CleanupController {
                 if !self.revoke_released(key, cluster, &admin).await? {
                     return Ok(true);
                 }
-                self.scan_prefixes(key, uid, &admin, work.prefixes.clone()).await?;
+                self.scan_prefixes(key, cluster, &admin, work.prefixes.clone()).await?;
             }
             Ok::<_, ReconcileError>(still_active)
         };
@@ -345,6 +361,26 @@ impl CleanupController {
                 }
                 Ok(Next::After(RETRY_INTERVAL))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_api::requests::Tenant;
+
+    use super::*;
+
+    #[test]
+    fn quarantine_outlasts_delayed_writes() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let tenant =
+            |name: &str| Tenant { request_uid: name.to_owned(), prefix: format!("{name}-"), ..Tenant::default() };
+        let mut cluster = Cluster::new("c", Default::default());
+        cluster.spec.tenants = ["early", "late", "unverified"].map(tenant).to_vec();
+        let revoked = BTreeMap::from([("early".to_owned(), at(0)), ("late".to_owned(), at(60))]);
+        for (now, expected) in [(70, &["early-", "late-"][..]), (120, &["late-"]), (180, &[])] {
+            assert_eq!(Vec::from_iter(writable_prefixes(&cluster, &revoked, at(now))), expected);
         }
     }
 }

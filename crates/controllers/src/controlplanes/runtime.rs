@@ -36,6 +36,12 @@ pub trait Runtime: Debug + Send + Sync + 'static {
         None
     }
 
+    /// Like [`Runtime::fork`], for the API server with the permanent ID `host`. The runtime can then find the control
+    /// planes that an earlier process ran for it.
+    fn fork_for(&self, _host: &str) -> Option<Arc<dyn Runtime>> {
+        self.fork()
+    }
+
     /// Replaces the data of `target` with that of `source`. Both sleep, and belong to this runtime or its forks.
     async fn copy_data(&self, _source: &ControlPlane, _target: &ControlPlane) -> Result<(), RuntimeError> {
         Err(RuntimeError::other(format!("the {} runtime cannot copy data directly", self.kind())))

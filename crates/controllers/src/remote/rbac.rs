@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::names::ACCESS_REQUEST;
+use allotment_api::names::{ACCESS_REQUEST, CLUSTER_UID};
+use allotment_api::requests::Cluster;
 use allotment_core::access::{Change, RemoteState};
 use allotment_core::write::ObjectKey;
 use futures::future::try_join_all;
@@ -39,9 +40,35 @@ pub(crate) async fn read(
     Ok(RemoteState { objects, namespaces: found.into_iter().flatten().collect(), endpoint, ..RemoteState::default() })
 }
 
-/// Reads the objects of all AccessRequests.
-pub(crate) async fn read_all(cluster: &Client) -> Result<Vec<Value>, kube::Error> {
-    objects(cluster, ACCESS_REQUEST).await
+/// Reads the objects of all AccessRequests. Returns those of this platform, and then those of others.
+///
+/// An object belongs to this platform if it is labelled with `cluster_id`, or if its AccessRequest is in `leftovers`.
+/// Earlier releases did not set that label.
+pub(crate) async fn read_all(
+    cluster: &Client,
+    cluster_id: &str,
+    leftovers: &BTreeSet<String>,
+) -> Result<(Vec<Value>, Vec<Value>), kube::Error> {
+    Ok(objects(cluster, ACCESS_REQUEST).await?.into_iter().partition(|object| {
+        let labels = &object["metadata"]["labels"];
+        labels[CLUSTER_UID] == cluster_id || labels[ACCESS_REQUEST].as_str().is_some_and(|uid| leftovers.contains(uid))
+    }))
+}
+
+/// Returns the UIDs of the AccessRequests in a Cluster's `status.leftovers`.
+pub(crate) fn leftovers(cluster: &Cluster) -> BTreeSet<String> {
+    cluster.status.iter().flat_map(|status| &status.leftovers).map(|leftover| leftover.uid.clone()).collect()
+}
+
+/// Labels the identities and permissions that the changes write with the ID of their Cluster.
+pub(crate) fn set_cluster_id<'a>(changes: impl Iterator<Item = &'a mut Change>, cluster_id: &str) {
+    for change in changes {
+        if let Change::Create(object) | Change::Apply(object) = change
+            && object["kind"] != "Namespace"
+        {
+            object["metadata"]["labels"][CLUSTER_UID] = cluster_id.into();
+        }
+    }
 }
 
 /// Lists the ServiceAccounts, roles and bindings that match a label selector.

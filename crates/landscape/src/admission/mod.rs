@@ -3,6 +3,7 @@
 //! Each area has one plugin, which performs the lookups and takes the locks that its rules require. The embedded API
 //! server and the webhooks run the same [`Chain`] of plugins.
 
+mod bundled_roles;
 pub(crate) mod catalog;
 mod chain;
 mod context;
@@ -17,6 +18,7 @@ pub(crate) mod releases;
 pub(crate) mod requests;
 pub(crate) mod tenancy;
 
+pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};
 pub(crate) use chain::Chain;
 pub(crate) use context::Context;
 pub(crate) use freeze::Freeze;

@@ -18,8 +18,9 @@ pub(crate) mod tenancy;
 use std::sync::Arc;
 
 use allotment_controllers::Settings;
+use k8s_openapi::api::rbac::v1::ClusterRole;
 
-use crate::admission::{Chain, Context};
+use crate::admission::{BundledRoles, Chain, Context};
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 
@@ -38,4 +39,10 @@ pub(crate) fn enabled(settings: &Settings) -> Vec<Area> {
 /// Builds the admission chain of `areas`.
 pub(crate) fn admission_chain(areas: &[Area], context: &Arc<Context>) -> Chain {
     Chain::new(areas.iter().map(|area| (area.admission)(context.clone())).collect())
+        .with_first(BundledRoles::new(context.clone(), cluster_roles(areas)))
+}
+
+/// Returns the ClusterRoles that `areas` install.
+pub(crate) fn cluster_roles(areas: &[Area]) -> Vec<ClusterRole> {
+    areas.iter().flat_map(|area| (area.roles)().cluster_roles).collect()
 }

@@ -12,13 +12,12 @@ use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 
+pub(super) use crate::admission::INSTALLED_BY;
 use crate::areas::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::definitions::Definitions;
 use crate::install::{purposes, roles};
 
-/// Annotation with the version of the platform that installed a CRD.
-pub(super) const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Timeout for an applied CRD to become established.

@@ -8,11 +8,13 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::admission::BundledRoles;
 use crate::areas::Roles;
 use crate::error::{LandscapeError, call_failed};
 
 /// Applies the roles, then the bindings that refer to them.
-pub(crate) async fn apply(client: &Client, manager: &str, roles: Roles) -> Result<(), LandscapeError> {
+pub(crate) async fn apply(client: &Client, manager: &str, mut roles: Roles) -> Result<(), LandscapeError> {
+    roles.cluster_roles.iter_mut().for_each(BundledRoles::mark);
     let params = PatchParams::apply(manager).force();
     try_join_all(roles.cluster_roles.iter().map(|role| apply_object(client, &params, role))).await?;
     try_join_all(roles.bindings.iter().map(|binding| apply_object(client, &params, binding))).await.map(drop)

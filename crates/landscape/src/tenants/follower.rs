@@ -121,6 +121,9 @@ impl Follower {
                 local.register(id, parse(key)?, cluster.as_deref().map(parse).transpose()?, *max_bytes);
             }
         }
+        if let Some(host) = &record.host {
+            local.set_host(id, host);
+        }
         if let Some((chain, key)) = &record.certificate {
             local.set_certificate(id, &CertificatePair::from_pem(chain, key).map_err(failed)?)?;
         }

@@ -25,6 +25,8 @@ pub(super) const TOMBSTONES: &str = "tombstones";
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Record {
     pub(super) owner: Owner,
+    /// The ID of the API server that stores the owning control plane.
+    pub(super) host: Option<String>,
     pub(super) api: Api,
     /// The serving certificate and its key, as PEM.
     pub(super) certificate: Option<(String, String)>,
@@ -74,6 +76,7 @@ pub(super) struct Server {
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Patch {
     pub(super) owner: Option<Owner>,
+    pub(super) host: Option<String>,
     pub(super) api: Option<Api>,
     pub(super) certificate: Option<(String, String)>,
     pub(super) controllers_paused: Option<bool>,
@@ -102,6 +105,7 @@ impl Record {
         let (record, patch) = (self.clone(), patch.clone());
         Record {
             owner: patch.owner.unwrap_or(record.owner),
+            host: patch.host.or(record.host),
             api: patch.api.unwrap_or(record.api),
             certificate: patch.certificate.or(record.certificate),
             controllers_paused: patch.controllers_paused.unwrap_or(record.controllers_paused),

@@ -271,6 +271,14 @@ impl NestedTenants for SharedTenants {
         self.stage(id, |patch| patch.owner = Some(Owner::ControlPlane { key, cluster, max_bytes }));
     }
 
+    fn set_host(&self, id: &str, host: &str) {
+        self.stage(id, |patch| patch.host = Some(host.to_owned()));
+    }
+
+    fn served_for(&self, host: &str) -> Vec<(String, ObjectKey)> {
+        self.local.served_for(host)
+    }
+
     async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError> {
         // The copy starts only if neither is served here, which then holds for all replicas.
         self.follower.sync(source).await?;

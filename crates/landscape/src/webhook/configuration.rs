@@ -21,7 +21,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tracing::warn;
 
-use crate::areas::Area;
+use crate::admission::BundledRoles;
+use crate::areas::{Area, cluster_roles};
 use crate::error::{LandscapeError, call_failed};
 
 /// URL path of the mutating webhook.
@@ -144,7 +145,7 @@ impl Configurations<'_> {
         let (mut mutating, mut validating) = (self.mutating(rules.clone()), self.validating(rules));
         let conditions = || Some(vec![self.unless_platform("false")]);
         mutating.webhooks.iter_mut().flatten().for_each(|webhook| webhook.match_conditions = conditions());
-        // The extra webhooks follow the main one, and match only providers.
+        // The extra webhooks follow the main one, and do not reject the platform's writes.
         validating.webhooks.iter_mut().flatten().take(1).for_each(|webhook| webhook.match_conditions = conditions());
         self.ensure(&mutating).await?;
         self.ensure(&validating).await
@@ -219,6 +220,7 @@ impl Configurations<'_> {
         };
         let mut webhooks = vec![webhook.clone()];
         webhooks.extend(self.areas.iter().flat_map(|area| (area.extra_webhooks)(&webhook)));
+        webhooks.push(BundledRoles::webhook(&webhook, &cluster_roles(self.areas)));
         webhooks.extend((!self.disabled.is_empty()).then(|| self.rejecting(webhook)));
         ValidatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(webhooks) }
     }

@@ -1,14 +1,16 @@
 //! Writes and deletes the Secret that delivers an AccessRequest's credentials.
 
-use allotment_api::names::ACCESS_BY;
+use allotment_api::names::{ACCESS_BY, access_secret};
 use allotment_api::requests::{AccessRequest, OidcIssuer};
 use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
+use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, ResourceExt};
 
 use super::{AccessController, CLUSTER_TIMEOUT};
 use crate::access::secret::{self, Credential};
+use crate::contract::records;
 use crate::framework::{ObjectKey, ReconcileError, Writer, is_conflict, is_not_found};
 use crate::providers::external::objects;
 use crate::remote::rbac::{self, MANAGER};
@@ -40,6 +42,27 @@ impl AccessController {
         let credential = Credential::Token(&token.token, token.expires);
         self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
         Ok(Ok(Some(secret::digest(&admin.endpoint))))
+    }
+
+    /// Returns whether the cluster no longer accepts the delivered token, as after a second rotation of its signing key.
+    /// A failed check counts as accepted, because it must not delay a revocation.
+    pub(super) async fn has_invalid_token(&self, request: &AccessRequest, target: &TargetCluster) -> bool {
+        let review = async {
+            let access = request.status.as_ref()?.access.as_ref()?;
+            // The signing key of a `local` cluster never changes.
+            let is_local = self.providers.keeps_prefixes(&self.cache, self.cluster(target)?.as_ref());
+            if is_local || request.metadata.deletion_timestamp.is_some() || access.cluster_uid != target.uid {
+                return None;
+            }
+            let secrets = Api::<Secret>::namespaced(self.client.clone(), &request.namespace()?);
+            let secret = secrets.get(&access.secret_ref.name).await.ok()?;
+            let token = records::entry(&secret, access_secret::TOKEN)?.to_owned();
+            let spec = TokenReviewSpec { token, ..TokenReviewSpec::default() };
+            let reviews = Api::<TokenReview>::all(self.admin(target).await.ok()??.client);
+            reviews.create(&PostParams::default(), &TokenReview { spec, ..TokenReview::default() }).await.ok()?.status
+        };
+        let status = tokio::time::timeout(CLUSTER_TIMEOUT, review).await.ok().flatten();
+        status.is_some_and(|status| status.authenticated != Some(true))
     }
 
     /// Writes the OIDC issuer to the Secret. Returns the digest of the endpoint in the Secret.

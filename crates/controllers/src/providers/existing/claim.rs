@@ -1,41 +1,83 @@
 //! Claims an existing cluster for one Cluster, and removes the platform's objects when it is released.
 //!
 //! # Guarantees
-//! Release deletes only objects with the platform's labels, and ClusterRoleBindings with a tenant's prefix. Those
+//! The claim is stored in a ConfigMap and in a ClusterRole without rules, and either one keeps other Clusters out. The
+//! ClusterRole survives the deletion of the namespace, and the role `edit` cannot delete it.
+//!
+//! Release deletes only objects with this Cluster's label, and ClusterRoleBindings with a tenant's prefix. Those
 //! bindings would be unrestricted without the name prefix policy. Namespaces created for AccessRequests are kept,
 //! because they hold the tenants' data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::names::{ACCESS_NAMESPACE, CLUSTER_UID};
-use allotment_core::access::removal_of_leftovers;
-use allotment_core::providers::Claim;
+use allotment_api::names::{ACCESS_NAMESPACE, ACCESS_REQUEST, CLUSTER_UID};
+use allotment_api::requests::Cluster;
+use allotment_core::access::prefix_policy::POLICY_NAME;
+use allotment_core::access::{enforced_prefixes, removal_of_leftovers};
+use allotment_core::providers::{Claim, one_line};
 use allotment_core::requests::owns;
+use k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicy;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
-use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Client, Resource, ResourceExt};
 
+use crate::contract::records;
 use crate::framework::{is_conflict, is_not_found};
 use crate::providers::ClusterContext;
 use crate::remote;
 use crate::remote::rbac;
 
 const MANAGER: &str = "allot-existing";
-/// The ConfigMap in `allot-access` that names the owning Cluster.
+/// The ConfigMap in `allot-access`, and the ClusterRole, that name the owning Cluster.
 const CLAIM: &str = "allot-cluster";
 const UID: &str = "clusterUID";
 const CLUSTER: &str = "cluster";
+/// Maximum length of a name from the cluster in a message.
+const MAX_NAME_BYTES: usize = 100;
 
-/// Reads the cluster's claim.
-pub(super) async fn read_claim(cluster: &Client, context: &ClusterContext) -> Result<Claim, kube::Error> {
+/// Reads the cluster's claim. It is this Cluster's if at least `min_copies` of the two objects exist.
+pub(super) async fn read_claim(
+    cluster: &Client,
+    context: &ClusterContext,
+    min_copies: usize,
+) -> Result<Claim, kube::Error> {
     let maps = Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE);
-    let Some(map) = maps.get_opt(CLAIM).await? else { return Ok(Claim::Free) };
-    let value = |key: &str| map.data.as_ref().and_then(|data| data.get(key)).cloned().unwrap_or_default();
-    if value(UID) == context.uid {
-        return Ok(Claim::Ours);
+    let roles = Api::<ClusterRole>::all(cluster.clone());
+    let (map, role) = futures::future::try_join(maps.get_opt(CLAIM), roles.get_opt(CLAIM)).await?;
+    let value = |fields: &BTreeMap<String, String>, key: &str| fields.get(key).cloned().unwrap_or_default();
+    let in_map = map.map(|map| map.data.unwrap_or_default()).map(|data| (value(&data, CLUSTER), value(&data, UID)));
+    let in_role = role.map(|role| (value(role.annotations(), records::CLUSTER), value(role.labels(), CLUSTER_UID)));
+    let owners: Vec<_> = in_role.into_iter().chain(in_map).collect();
+    Ok(match owners.iter().find(|(_, uid)| *uid != context.uid) {
+        Some((name, uid)) => Claim::Others { whose: format!("Cluster {name} (UID {uid})") },
+        None if owners.len() >= min_copies => Claim::Ours,
+        None => Claim::Free,
+    })
+}
+
+/// Returns why the cluster cannot be imported, if it is shared and another platform grants access to it. The name
+/// prefix policy of either platform would lock out the other's identities.
+pub(super) async fn check_identities(
+    cluster: &Client,
+    context: &ClusterContext,
+    object: Option<&Cluster>,
+) -> Result<Option<String>, kube::Error> {
+    let policies = Api::<ValidatingAdmissionPolicy>::all(cluster.clone());
+    if !is_shared(object) && policies.get_metadata_opt(POLICY_NAME).await?.is_none() {
+        return Ok(None);
     }
-    Ok(Claim::Others { whose: format!("Cluster {} (UID {})", value(CLUSTER), value(UID)) })
+    let (_, foreign) = rbac::read_all(cluster, &context.uid, &BTreeSet::new()).await?;
+    Ok(foreign.first().map(|object| {
+        let text = |value: &serde_json::Value| one_line(value.as_str().unwrap_or_default(), MAX_NAME_BYTES);
+        format!(
+            "another platform grants access to this cluster, for example through {} {}, and a shared cluster can have \
+             only one; import another cluster or, if that platform no longer exists, delete the ServiceAccounts, roles \
+             and bindings with the label {ACCESS_REQUEST}",
+            text(&object["kind"]),
+            text(&object["metadata"]["name"]),
+        )
+    }))
 }
 
 /// Claims the cluster, unless it already has a claim.
@@ -51,13 +93,18 @@ pub(super) async fn write_claim(cluster: &Client, context: &ClusterContext) -> R
         ..Namespace::default()
     };
     ignore_conflict(Api::<Namespace>::all(cluster.clone()).create(&params, &namespace).await)?;
-    let data = [(UID, context.uid.clone()), (CLUSTER, format!("{}/{}", context.namespace, context.name))];
-    let map = ConfigMap {
-        metadata: ObjectMeta { name: Some(CLAIM.to_owned()), labels, ..ObjectMeta::default() },
-        data: Some(data.map(|(key, text)| (key.to_owned(), text)).into()),
-        ..ConfigMap::default()
-    };
-    ignore_conflict(Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE).create(&params, &map).await)
+    let owner = format!("{}/{}", context.namespace, context.name);
+    let metadata = ObjectMeta { name: Some(CLAIM.to_owned()), labels, ..ObjectMeta::default() };
+    let data = [(UID.to_owned(), context.uid.clone()), (CLUSTER.to_owned(), owner.clone())];
+    let map = ConfigMap { metadata: metadata.clone(), data: Some(data.into()), ..ConfigMap::default() };
+    ignore_conflict(Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE).create(&params, &map).await)?;
+    // The ConfigMap decides a race, because earlier releases know only that object.
+    if read_claim(cluster, context, 1).await? != Claim::Ours {
+        return Ok(());
+    }
+    let metadata = ObjectMeta { annotations: Some([(records::CLUSTER.to_owned(), owner)].into()), ..metadata };
+    let role = ClusterRole { metadata, ..ClusterRole::default() };
+    ignore_conflict(Api::<ClusterRole>::all(cluster.clone()).create(&params, &role).await)
 }
 
 /// The tenant objects found when a cluster is released.
@@ -69,41 +116,52 @@ pub(super) struct TenantObjects {
     pub(super) namespaces: BTreeSet<String>,
 }
 
-/// Removes the platform's objects, unless another Cluster has claimed the cluster. `prefixes` are the tenants'
-/// prefixes.
+/// Removes the platform's objects, unless another Cluster has claimed the cluster. Removes this Cluster's claim last.
 pub(super) async fn release(
     cluster: &Client,
     context: &ClusterContext,
-    prefixes: &BTreeSet<String>,
+    object: Option<&Cluster>,
 ) -> Result<TenantObjects, kube::Error> {
-    match read_claim(cluster, context).await? {
-        Claim::Others { .. } => Ok(TenantObjects::default()),
-        Claim::NotRead | Claim::Free | Claim::Ours => remove_platform_objects(cluster, context, prefixes).await,
-    }
+    let removed = match read_claim(cluster, context, 1).await? {
+        Claim::Others { .. } => TenantObjects::default(),
+        Claim::NotRead | Claim::Free | Claim::Ours => remove_platform_objects(cluster, context, object).await?,
+    };
+    delete_own(Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE), CLAIM, context).await?;
+    delete_own(Api::<ClusterRole>::all(cluster.clone()), CLAIM, context).await?;
+    Ok(removed)
 }
 
-/// Removes identities, permissions and the prefix policy, and finally the claim and its namespace.
+/// Removes identities, permissions, the prefix policy and the namespace of the identities.
 async fn remove_platform_objects(
     cluster: &Client,
     context: &ClusterContext,
-    prefixes: &BTreeSet<String>,
+    object: Option<&Cluster>,
 ) -> Result<TenantObjects, kube::Error> {
-    let objects = rbac::read_all(cluster).await?;
-    rbac::change(cluster, &removal_of_leftovers(objects, &BTreeSet::new())).await?;
+    let prefixes = &object.map(enforced_prefixes).unwrap_or_default();
+    let (own, foreign) =
+        rbac::read_all(cluster, &context.uid, &object.map(rbac::leftovers).unwrap_or_default()).await?;
+    rbac::change(cluster, &removal_of_leftovers(own, &BTreeSet::new())).await?;
     // Unbind while the policy is still enforced. A tenant that recreates bindings then loses the permission to do so.
     let bindings = unbind(cluster, prefixes).await?;
     let namespaces = names_with_prefix::<Namespace>(cluster, prefixes).await?;
-    remote::remove_prefix_policy(cluster).await?;
-    let maps = Api::<ConfigMap>::namespaced(cluster.clone(), ACCESS_NAMESPACE);
-    let ours = |labels: &BTreeMap<String, String>| labels.get(CLUSTER_UID) == Some(&context.uid);
-    if let Some(map) = maps.get_opt(CLAIM).await?.filter(|map| ours(map.labels())) {
-        ignore_not_found(maps.delete(CLAIM, &with_uid(map.uid())).await)?;
+    if is_shared(object) || foreign.is_empty() {
+        remote::remove_prefix_policy(cluster).await?;
     }
-    let all = Api::<Namespace>::all(cluster.clone());
-    if let Some(namespace) = all.get_opt(ACCESS_NAMESPACE).await?.filter(|found| ours(found.labels())) {
-        ignore_not_found(all.delete(ACCESS_NAMESPACE, &with_uid(namespace.uid())).await)?;
+    if foreign.iter().all(|object| object["metadata"]["namespace"] != ACCESS_NAMESPACE) {
+        delete_own(Api::<Namespace>::all(cluster.clone()), ACCESS_NAMESPACE, context).await?;
     }
     Ok(TenantObjects { bindings, namespaces })
+}
+
+/// Deletes an object if it has this Cluster's label.
+async fn delete_own<K>(api: Api<K>, name: &str, context: &ClusterContext) -> Result<(), kube::Error>
+where
+    K: Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
+{
+    match api.get_opt(name).await?.filter(|found| found.labels().get(CLUSTER_UID) == Some(&context.uid)) {
+        Some(found) => ignore_not_found(api.delete(name, &with_uid(found.uid())).await),
+        None => Ok(()),
+    }
 }
 
 /// Deletes all ClusterRoleBindings with these prefixes. Without the policy, tenants may keep only namespaced
@@ -137,6 +195,10 @@ where
     let all = Api::<K>::all(cluster.clone()).list_metadata(&ListParams::default()).await?;
     let names = all.into_iter().map(|object| object.name_any());
     Ok(names.filter(|name| prefixes.iter().any(|prefix| owns(prefix, name))).collect())
+}
+
+fn is_shared(object: Option<&Cluster>) -> bool {
+    object.is_some_and(|object| object.spec.dedicated == Some(false))
 }
 
 fn with_uid(uid: Option<String>) -> DeleteParams {

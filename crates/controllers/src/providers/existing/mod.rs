@@ -24,7 +24,6 @@ use std::time::Duration;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::{ClusterConditionReason, EventReason};
 use allotment_api::requests::Cluster;
-use allotment_core::access::enforced_prefixes;
 use allotment_core::providers::{
     Claim, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult, decide_existing,
     decide_existing_removal,
@@ -163,8 +162,8 @@ impl Existing {
     async fn report_leftovers(&self, context: &ClusterContext, cause: &str) -> Result<(), ProviderError> {
         if let Some(cluster) = self.cluster(context).await? {
             let message = format!(
-                "deleted by force: the platform's objects (namespace allot-access, objects labelled \
-                 cluster.openmcp.cloud/access-request) remain in the cluster: {cause}"
+                "deleted by force: the platform's objects (namespace allot-access, ClusterRole allot-cluster, objects \
+                 labelled cluster.openmcp.cloud/access-request) remain in the cluster: {cause}"
             );
             emit_warning(&self.platform, &self.env, &cluster, EventReason::LeftBehind, &message).await?;
         }
@@ -269,11 +268,19 @@ impl Provider for Existing {
                     }
                     return Ok(health);
                 }
-                ExistingPlan::ReadClaim => match claim::read_claim(client, context).await {
+                // An incomplete claim counts as free, so that it is written again.
+                ExistingPlan::ReadClaim => match claim::read_claim(client, context, 2).await {
                     Ok(read) => claim = read,
                     Err(error) => return Ok(unreachable(&error)),
                 },
                 ExistingPlan::Take { identity } => {
+                    match claim::check_identities(client, context, self.cluster(context).await?.as_ref()).await {
+                        Ok(None) => {}
+                        Ok(Some(message)) => {
+                            return Ok(Health::Unhealthy { reason: ClusterConditionReason::Taken, message });
+                        }
+                        Err(error) => return Ok(unreachable(&error)),
+                    }
                     let adopted = Record { identity, secret_ref: secret_ref.clone() };
                     self.records.write(context, &adopted).await?;
                     // A stale cache can show a deleted Cluster. Check after writing the record, because any later
@@ -300,7 +307,7 @@ impl Provider for Existing {
         let (probe, client) = connection.view();
         let taken = record.as_ref().map(|record| record.identity.as_str());
         let claim = match (&probe, client) {
-            (ProbeResult::Seen(_), Some((client, _))) => match claim::read_claim(&client, context).await {
+            (ProbeResult::Seen(_), Some((client, _))) => match claim::read_claim(&client, context, 1).await {
                 Ok(claim) => claim,
                 Err(error) => return Ok(unreachable(&error)),
             },
@@ -332,8 +339,8 @@ impl Provider for Existing {
                 ExistingRemoval::Wait => return Ok(Removal::Going),
                 ExistingRemoval::TakeOut => {
                     let Some((client, _)) = &client else { return Ok(Removal::Going) };
-                    let prefixes = self.cluster(context).await?.as_ref().map(enforced_prefixes).unwrap_or_default();
-                    match timeout(REMOVAL_TIMEOUT, claim::release(client, context, &prefixes)).await {
+                    let object = self.cluster(context).await?;
+                    match timeout(REMOVAL_TIMEOUT, claim::release(client, context, object.as_ref())).await {
                         Ok(Ok(tenant_objects)) => {
                             self.report_tenant_objects(context, &tenant_objects).await?;
                             self.records.delete(context).await?;

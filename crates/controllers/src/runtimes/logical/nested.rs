@@ -28,6 +28,9 @@ use crate::providers::kubeconfig::UntrustedKubeconfig;
 /// How often the runtime checks the store's health and the usage of each control plane.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The host of the control planes that the platform API stores.
+const PLATFORM_HOST: &str = "platform";
+
 /// The Secrets that a logical API server loads.
 const SERVER_SECRETS: [SecretKind; 4] =
     [SecretKind::Ca, SecretKind::ServiceAccount, SecretKind::ApiServer, SecretKind::Kubeconfig];
@@ -36,6 +39,8 @@ const SERVER_SECRETS: [SecretKind; 4] =
 /// controllers interrupts no control plane.
 pub struct NestedLogicalRuntime {
     tenants: Arc<dyn NestedTenants>,
+    /// The ID of the API server that stores the control planes, if it is known.
+    host: Option<String>,
     /// The control planes by UID.
     planes: Mutex<BTreeMap<String, Applied>>,
 }
@@ -70,6 +75,12 @@ struct Probe {
     is_full: bool,
 }
 
+impl Applied {
+    fn new(key: ObjectKey) -> Self {
+        Applied { key, running: BTreeMap::new(), server: None, reported: Probe::default() }
+    }
+}
+
 impl fmt::Debug for NestedLogicalRuntime {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("NestedLogicalRuntime").finish_non_exhaustive()
@@ -79,7 +90,24 @@ impl fmt::Debug for NestedLogicalRuntime {
 impl NestedLogicalRuntime {
     /// Creates a runtime that hosts its control planes in `tenants`.
     pub fn new(tenants: Arc<dyn NestedTenants>) -> Self {
-        NestedLogicalRuntime { tenants, planes: Mutex::default() }
+        NestedLogicalRuntime { tenants, host: Some(PLATFORM_HOST.to_owned()), planes: Mutex::default() }
+    }
+
+    fn with_host(&self, host: Option<&str>) -> Arc<dyn Runtime> {
+        Arc::new(NestedLogicalRuntime {
+            host: host.map(str::to_owned),
+            ..NestedLogicalRuntime::new(self.tenants.clone())
+        })
+    }
+
+    /// Takes over the control planes that an earlier leader left served. Their reconcile stops those that were deleted.
+    fn adopt_served(&self, notifier: &Notifier) {
+        for (uid, key) in self.host.iter().flat_map(|host| self.tenants.served_for(host)) {
+            self.lock().entry(uid).or_insert_with(|| {
+                notifier.notify(&key);
+                Applied::new(key)
+            });
+        }
     }
 
     /// Creates the key space if the control plane is new. Returns whether it exists.
@@ -132,8 +160,7 @@ impl NestedLogicalRuntime {
     }
 
     fn with_plane<T>(&self, plane: &ControlPlane, access: impl FnOnce(&mut Applied) -> T) -> T {
-        let new = || Applied { key: plane.key(), running: BTreeMap::new(), server: None, reported: Probe::default() };
-        access(self.lock().entry(plane.uid.clone()).or_insert_with(new))
+        access(self.lock().entry(plane.uid.clone()).or_insert_with(|| Applied::new(plane.key())))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Applied>> {
@@ -148,7 +175,11 @@ impl Runtime for NestedLogicalRuntime {
     }
 
     fn fork(&self) -> Option<Arc<dyn Runtime>> {
-        Some(Arc::new(NestedLogicalRuntime::new(self.tenants.clone())))
+        Some(self.with_host(None))
+    }
+
+    fn fork_for(&self, host: &str) -> Option<Arc<dyn Runtime>> {
+        Some(self.with_host(Some(host)))
     }
 
     async fn copy_data(&self, source: &ControlPlane, target: &ControlPlane) -> Result<(), RuntimeError> {
@@ -160,6 +191,8 @@ impl Runtime for NestedLogicalRuntime {
         self.lock().values().for_each(|applied| notifier.notify(&applied.key));
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
+            // A replica can become the leader before it has loaded all tenants, so one check is not enough.
+            self.adopt_served(&notifier);
             if self.lock().is_empty() {
                 continue;
             }
@@ -192,6 +225,9 @@ impl Runtime for NestedLogicalRuntime {
         match kind {
             ComponentKind::Etcd if self.ensure_storage(plane).await? => {
                 self.tenants.register(&plane.uid, plane.key(), requested_cluster(desired), settings.max_bytes);
+                if let Some(host) = &self.host {
+                    self.tenants.set_host(&plane.uid, host);
+                }
             }
             ComponentKind::Etcd => return Ok(data_loss()),
             ComponentKind::ApiServer => self.ensure_server(desired, settings.seats).await?,

@@ -101,6 +101,14 @@ pub trait NestedTenants: Tenants {
     /// Records the tenant's NestedControlPlane, the Cluster whose Purposes limit it, and its own byte limit.
     fn register(&self, id: &str, owner: ObjectKey, cluster: Option<ObjectKey>, max_bytes: Option<u64>);
 
+    /// Records the ID of the API server that stores the tenant's NestedControlPlane.
+    fn set_host(&self, _id: &str, _host: &str) {}
+
+    /// Returns the ID and the NestedControlPlane of each served tenant with this host.
+    fn served_for(&self, _host: &str) -> Vec<(String, ObjectKey)> {
+        Vec::new()
+    }
+
     /// Replaces the key space of `target` with a copy of `source`. Fails if either is served, or the source is empty.
     async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError>;
 
