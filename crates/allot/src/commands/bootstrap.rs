@@ -11,6 +11,7 @@
 //! - Copies are created and deleted only while the command holds the Lease, so their finalizers never run.
 
 mod copies;
+mod credentials;
 mod destination;
 mod faults;
 mod manifests;
@@ -23,11 +24,12 @@ mod transfer;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allotment_api::reasons::Verdict;
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::request_status;
 use allotment_controllers::framework::FailureSignal;
+use allotment_core::conditions;
 use allotment_processes::control_planes::handover;
 use allotment_server::bootstrap::{Record, State};
 use allotment_server::control_planes::ControlPlaneSettings;
@@ -45,6 +47,7 @@ use kube::{Api, Client, ResourceExt};
 use tokio::time::{Instant, sleep};
 
 use self::copies::{Uids, compare};
+pub(super) use self::credentials::renew_controllers_token;
 use self::destination::{Destination, Holder};
 use self::faults::Faults;
 use self::manifests::{Landscape, is_applied_first};
@@ -180,7 +183,13 @@ impl Steps<'_> {
     async fn wait_for_cluster(&self, admin: &connection::PlatformClient) -> Result<Cluster, Failure> {
         let (Key { namespace, name, .. }, started) = (&self.landscape.request, Instant::now());
         loop {
-            let request = request_status::wait(admin, namespace, name, self.arguments.timeout, |_| false).await?;
+            let request = tokio::select! {
+                biased;
+                request = request_status::wait(admin, namespace, name, self.arguments.timeout, |_| false) => request?,
+                refusal = wait_for_refusal(admin, namespace, name) => {
+                    return Err(Failure::new(Code::Denied, format!("{refusal}\n{}", self.hint())));
+                }
+            };
             match request_status::check_not_denied(&request) {
                 Ok(()) => {
                     let cluster = request_status::cluster(admin, &request).await;
@@ -285,6 +294,7 @@ impl Steps<'_> {
         dir.set_moved(&record.destination())?;
         let transfer = Transfer::read(&self.source).await?;
         let destination = Destination::open(dir, &self.faults).await?;
+        destination.renew_admin(dir).await?;
         let has_admission = destination.installer().has_admission().await?;
         self.hand_over_control_planes(&destination, &transfer).await?;
         if destination.holder().await? == Holder::Bootstrap {
@@ -351,6 +361,23 @@ impl Steps<'_> {
     /// Returns the data directory for controllers outside the cluster.
     fn controllers_dir(&self) -> PathBuf {
         self.server.dir().root().join("controllers")
+    }
+}
+
+/// Waits until the request's Cluster reports that its cluster belongs to another one. Returns the message.
+async fn wait_for_refusal(admin: &connection::PlatformClient, namespace: &str, name: &str) -> String {
+    let requests = Api::<ClusterRequest>::namespaced(admin.client.clone(), namespace);
+    let refusal = async || {
+        let cluster = request_status::cluster(admin, &requests.get(name).await.ok()?).await?;
+        let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
+        let is_taken = health.reason == ClusterConditionReason::Taken.as_str();
+        is_taken.then(|| format!("cannot use Cluster {}: {}: {}", cluster.name_any(), health.reason, health.message))
+    };
+    loop {
+        sleep(10 * POLL_INTERVAL).await;
+        if let Some(refusal) = refusal().await {
+            return refusal;
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use anyhow::{Context as _, anyhow};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
+use super::bootstrap::renew_controllers_token;
 use super::up::{check_lease_duration, check_lifetimes, remove_own_pid_file};
 use crate::cli::Controllers;
 use crate::output::note;
@@ -28,6 +29,7 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     let audit_log = arguments.server.audit.open(Some(&arguments.data_dir))?;
     let recorder = rejections.clone();
     let client = connection::connect_external(target, Box::new(move |status| recorder.record(status))).await?;
+    let mut renewal = Box::pin(renew_controllers_token(client.clone(), target.kubeconfig.as_deref()));
     let options = options(client, rejections, keyring, audit_log, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
@@ -53,6 +55,7 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
         tokio::select! {
             biased;
             result = &mut running => result,
+            never = &mut renewal => match never {},
             () = &mut stopped => {
                 note("stopping");
                 stop.cancel();

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::harness::{
-    LEADER_MESSAGE, Server, TestEnv, allot, client, client_from, code, create, embedded_only, external_only,
-    retry_forbidden, wait_for, wait_for_deletion,
+    LEADER_MESSAGE, Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually,
+    external_only, retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -71,8 +71,16 @@ impl Fixture {
         let command: Vec<String> = serde_json::from_value(report["controllers"]["command"].clone()).expect("a command");
         assert_eq!(command[..3], ["allot", "controllers", "--kubeconfig"]);
         std::fs::copy(&command[3], self.platform.controller_kubeconfig()).expect("a kubeconfig");
+        // The controllers renew the token that is next to their kubeconfig.
+        let token = self.platform.controller_kubeconfig().with_file_name("controllers.token");
+        let issued = std::fs::read(Path::new(&command[3]).with_file_name("controllers.token")).expect("a token");
+        std::fs::write(&token, &issued).expect("a file");
         let server = Server::replica(&self.platform, "log", &[]).await;
         server.wait_for_log(LEADER_MESSAGE).await;
+        let is_renewed = || std::fs::read(&token).is_ok_and(|current| current != issued);
+        eventually(async || is_renewed().then_some(()).ok_or("the token was not renewed")).await;
+        let is_lasting = |secret: &Secret| secret.type_.as_deref() == Some("kubernetes.io/service-account-token");
+        assert!(!list::<Secret>(&self.admin).await.iter().any(is_lasting));
         server
     }
 
@@ -212,7 +220,10 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
     let purpose = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose",
         "metadata": {"name": "added"}, "spec": {"dedicated": true}});
     fixture.write_file(&[purpose]);
+    let admin_kubeconfig = || std::fs::read(fixture.source.data().join("platform.kubeconfig")).expect("a kubeconfig");
+    let earlier = admin_kubeconfig();
     let report = fixture.complete(&["--image", "registry.example/allot:2"]);
+    assert!(admin_kubeconfig() != earlier, "the admin token was not renewed");
     assert_eq!(report["controllers"], json!({"deployment": "allot-system/allot-controllers"}));
     assert_eq!((code(purposes.get("added").await), code(purposes.get("mcp").await)), (200, 404));
     let containers =

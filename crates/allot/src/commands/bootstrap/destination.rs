@@ -9,33 +9,28 @@ use allotment_controllers::client::{ClientConfig, Kubeconfig as LoadedKubeconfig
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, Term};
 use allotment_controllers::providers::{AdminAccess, Endpoint};
 use allotment_landscape::{DestinationInstaller, LEASE, LandscapeError};
-use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_server::bootstrap::{Record, State};
 use allotment_server::env::system_env;
-use allotment_system::daemon::CLUSTER_NAME;
 use allotment_system::data_dir::DataDir;
-use allotment_system::files::write_private;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Secret};
-use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use super::credentials::{self, CONTROLLERS_ACCOUNT, OWN_ACCOUNT};
 use super::faults::Faults;
 use super::plan::{Hosting, Placement, decide_placement};
 use super::{manifests, retry};
+use crate::output::note;
 
 /// The name of the controllers' Deployment and ClusterRole in deploy/controllers.
 pub(super) const CONTROLLERS: &str = "allot-controllers";
 /// The name of the container in that Deployment.
 const CONTAINER: &str = "allot";
-/// The ServiceAccounts of this command, and of controllers outside the cluster. Both are in `allot-planes`, because
-/// their tokens are admin credentials.
-const OWN_ACCOUNT: &str = "allot-bootstrap";
-const CONTROLLERS_ACCOUNT: &str = "allot-external-controllers";
 /// The Lease must outlast a crash of this command, because controllers must never see a part of the copies.
 const LEASE_DURATION: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 
@@ -58,7 +53,7 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    /// Stores a lasting admin credential in the data directory, because the provider is not available once the
+    /// Stores an admin credential in the data directory, because the provider is not available once the
     /// bootstrap server is frozen.
     pub(super) async fn create(admin: &AdminAccess, dir: &DataDir, faults: &Faults) -> Result<Self> {
         let provided = Destination { client: faults.layer(admin.client.clone()), identity: identity(dir)? };
@@ -69,7 +64,8 @@ impl Destination {
             }
             other => other.into(),
         })?;
-        provided.write_kubeconfig(OWN_ACCOUNT, "cluster-admin", &admin.endpoint, &dir.moved_kubeconfig()).await?;
+        credentials::ensure_account(&provided.client, OWN_ACCOUNT, "cluster-admin").await?;
+        credentials::write_admin(&provided.client, &admin.endpoint, &dir.moved_kubeconfig()).await?;
         let destination = Destination::open(dir, faults).await?;
         // The new binding takes a moment to reach the authorizer.
         retry(async || destination.holder().await).await?;
@@ -78,8 +74,11 @@ impl Destination {
 
     /// Connects with the stored credential.
     pub(super) async fn open(dir: &DataDir, faults: &Faults) -> Result<Self> {
-        let client =
-            connection::connect_cluster(&Target { kubeconfig: Some(dir.moved_kubeconfig()), context: None }).await;
+        let path = dir.moved_kubeconfig();
+        let client = connection::connect_cluster(&Target { kubeconfig: Some(path.clone()), context: None }).await;
+        let client = client.map_err(|error| {
+            anyhow!("{error:#}\nhint: if its token has expired, replace {} with an admin kubeconfig", path.display())
+        });
         Ok(Destination { client: faults.layer(client?), identity: identity(dir)? })
     }
 
@@ -167,7 +166,8 @@ impl Destination {
             }
             Placement::Process { .. } => {
                 let endpoint = endpoint_of(&dir.moved_kubeconfig())?;
-                self.write_kubeconfig(CONTROLLERS_ACCOUNT, CONTROLLERS, &endpoint, kubeconfig).await?;
+                credentials::ensure_account(&self.client, CONTROLLERS_ACCOUNT, CONTROLLERS).await?;
+                credentials::write_controllers(&self.client, &endpoint, kubeconfig).await?;
             }
         }
         Ok(placement)
@@ -215,35 +215,14 @@ impl Destination {
         Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)
     }
 
-    /// Binds a ServiceAccount to a ClusterRole, and writes a kubeconfig whose token is valid until its Secret is deleted.
-    async fn write_kubeconfig(&self, account: &str, role: &str, endpoint: &Endpoint, path: &Path) -> Result<()> {
-        let rbac = "rbac.authorization.k8s.io";
-        let objects: Vec<DynamicObject> = serde_json::from_value(json!([
-            {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": account, "namespace": PLANES_NAMESPACE}},
-            {"apiVersion": format!("{rbac}/v1"), "kind": "ClusterRoleBinding", "metadata": {"name": account},
-                "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": role},
-                "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": PLANES_NAMESPACE}]},
-            {"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token", "metadata": {
-                "name": account, "namespace": PLANES_NAMESPACE,
-                "annotations": {"kubernetes.io/service-account.name": account}}},
-        ]))?;
-        manifests::apply(&self.client, &objects).await?;
-        let secrets = Api::<Secret>::namespaced(self.client.clone(), PLANES_NAMESPACE);
-        let token = retry(async || {
-            let token = secrets.get(account).await?.data.and_then(|mut data| data.remove("token"));
-            Ok(String::from_utf8(token.context("it has none; check that kube-controller-manager runs")?.0)?)
-        });
-        let token =
-            token.await.with_context(|| format!("cannot read the token in Secret {PLANES_NAMESPACE}/{account}"));
-        let kubeconfig = Kubeconfig {
-            name: CLUSTER_NAME.to_owned(),
-            server: endpoint.server.clone(),
-            ca_pem: Some(endpoint.certificate_authority.clone()).filter(|pem| !pem.is_empty()),
-            tls_server_name: endpoint.tls_server_name.clone(),
-            namespace: None,
-            user: KubeconfigUser::Token(token?.into()),
-        };
-        write_private(path, kubeconfig.to_yaml().as_bytes()).with_context(|| format!("cannot write {}", path.display()))
+    /// Replaces the token in the admin kubeconfig, unless an operator has put another credential there.
+    pub(super) async fn renew_admin(&self, dir: &DataDir) -> Result<()> {
+        if credentials::is_account(&self.client, OWN_ACCOUNT).await? {
+            let path = dir.moved_kubeconfig();
+            let expires = credentials::write_admin(&self.client, &endpoint_of(&path)?, &path).await?;
+            note(&format!("Moved: the admin kubeconfig expires at {expires}; run this command again to renew it"));
+        }
+        credentials::warn_about_lasting_tokens(&self.client).await
     }
 }
 
