@@ -6,7 +6,7 @@ use std::fmt;
 use std::io::Write;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use allotment_store::Entry;
 use bytes::Bytes;
@@ -15,13 +15,34 @@ use flate2::write::GzEncoder;
 use futures::{Stream, StreamExt as _};
 use http_body::{Body, Frame, SizeHint};
 
+use crate::status::ApiError;
+
 /// Target chunk size in bytes. A list of small objects needs few writes, and a large list is never copied at once.
 pub(crate) const CHUNK_SIZE: usize = 64 * 1024;
 
 type FrameStream = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
+type ChunkStream = Pin<Box<dyn Stream<Item = Result<Bytes, ApiError>> + Send>>;
 
 /// The body of a response.
-pub struct ResponseBody(Inner);
+pub struct ResponseBody {
+    inner: Inner,
+    /// Kept until the body and all of its frames have been dropped.
+    guard: Option<Arc<dyn Send + Sync>>,
+}
+
+/// Returns `bytes` that keep `guard` until the connection has sent them.
+pub(crate) fn with_guard(bytes: Bytes, guard: impl Send + 'static) -> Bytes {
+    struct Guarded<G> {
+        bytes: Bytes,
+        _guard: G,
+    }
+    impl<G> AsRef<[u8]> for Guarded<G> {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    Bytes::from_owner(Guarded { bytes, _guard: guard })
+}
 
 /// A part of a body.
 #[derive(Clone)]
@@ -68,6 +89,16 @@ enum Inner {
     /// Segments that are compressed as they are sent.
     Gzip(VecDeque<Segment>, Option<GzEncoder<Vec<u8>>>),
     Stream(FrameStream),
+    /// The chunks of one document, and their encoder if they are compressed.
+    Chunks(ChunkStream, Option<GzEncoder<Vec<u8>>>),
+    /// A document that ended early.
+    Failed,
+}
+
+impl From<Inner> for ResponseBody {
+    fn from(inner: Inner) -> Self {
+        ResponseBody { inner, guard: None }
+    }
 }
 
 impl ResponseBody {
@@ -86,25 +117,45 @@ impl ResponseBody {
         let segments: VecDeque<Segment> =
             segments.into_iter().map(Into::into).filter(|segment| segment.len() > 0).collect();
         let remaining = segments.iter().map(Segment::len).sum();
-        ResponseBody(Inner::Segments(segments, remaining))
+        Inner::Segments(segments, remaining).into()
     }
 
     /// Returns a body that sends each frame as it arrives.
     pub(crate) fn stream(frames: impl Stream<Item = Bytes> + Send + 'static) -> Self {
-        ResponseBody(Inner::Stream(Box::pin(frames)))
+        Inner::Stream(Box::pin(frames)).into()
+    }
+
+    /// Returns a body that sends one large document. After an error, the listener aborts the response.
+    pub(crate) fn chunks(chunks: impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static) -> Self {
+        Inner::Chunks(Box::pin(chunks), None).into()
+    }
+
+    /// Keeps `guard` until the body has been sent or dropped.
+    pub(crate) fn set_guard(&mut self, guard: Arc<dyn Send + Sync>) {
+        self.guard = Some(guard);
+    }
+
+    /// Returns whether the body has ended before its document was complete.
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.inner, Inner::Failed)
+    }
+
+    /// Returns whether the body is a document of more than `bytes` bytes, or of unknown size.
+    pub(crate) fn is_document_over(&self, bytes: usize) -> bool {
+        matches!(self.inner, Inner::Chunks(..)) || self.len().is_some_and(|len| len > bytes)
     }
 
     /// Returns the remaining length in bytes, if known.
     pub(crate) fn len(&self) -> Option<usize> {
-        match &self.0 {
+        match &self.inner {
             Inner::Segments(_, remaining) => Some(*remaining),
-            Inner::Gzip(..) | Inner::Stream(_) => None,
+            Inner::Gzip(..) | Inner::Stream(_) | Inner::Chunks(..) | Inner::Failed => None,
         }
     }
 
     /// Returns a copy of the content, unless it is a stream or longer than `max_bytes`.
     pub(crate) fn copy(&self, max_bytes: usize) -> Option<Vec<u8>> {
-        let Inner::Segments(segments, remaining) = &self.0 else { return None };
+        let Inner::Segments(segments, remaining) = &self.inner else { return None };
         (*remaining <= max_bytes)
             .then(|| segments.iter().map(|segment| segment.clone().into_bytes()).collect::<Vec<_>>().concat())
     }
@@ -112,22 +163,32 @@ impl ResponseBody {
     /// Keeps `guard` until a stream is dropped. Any other body drops it at once.
     #[must_use]
     pub(crate) fn holding(self, guard: impl Send + 'static) -> Self {
-        let Inner::Stream(frames) = self.0 else { return self };
-        ResponseBody::stream(frames.inspect(move |_| {
-            let _held = &guard;
-        }))
+        let inner = match self.inner {
+            Inner::Stream(frames) => Inner::Stream(Box::pin(frames.inspect(move |_| {
+                let _held = &guard;
+            }))),
+            Inner::Chunks(chunks, encoder) => {
+                let chunks = chunks.inspect(move |_| {
+                    let _held = &guard;
+                });
+                Inner::Chunks(Box::pin(chunks), encoder)
+            }
+            other => other,
+        };
+        ResponseBody { inner, guard: self.guard }
     }
 
-    /// Compresses the body with gzip (RFC 1952) as it is sent. Streams are not compressed.
+    /// Compresses a document with gzip (RFC 1952) as it is sent. Streams of frames are not compressed.
     #[must_use]
     pub(crate) fn gzip(self) -> Self {
-        match self.0 {
-            // kube-apiserver also uses the fastest level for lists.
-            Inner::Segments(segments, _) => {
-                ResponseBody(Inner::Gzip(segments, Some(GzEncoder::new(Vec::new(), Compression::fast()))))
-            }
-            other => ResponseBody(other),
-        }
+        // kube-apiserver also uses the fastest level for lists.
+        let encoder = || Some(GzEncoder::new(Vec::new(), Compression::fast()));
+        let inner = match self.inner {
+            Inner::Segments(segments, _) => Inner::Gzip(segments, encoder()),
+            Inner::Chunks(chunks, _) => Inner::Chunks(chunks, encoder()),
+            other => other,
+        };
+        ResponseBody { inner, guard: self.guard }
     }
 }
 
@@ -184,31 +245,63 @@ fn take_compressed(segments: &mut VecDeque<Segment>, encoder: &mut Option<GzEnco
     }
 }
 
+/// Returns the next chunk, compressed if there is an encoder. The result keeps the chunk's guard.
+fn poll_chunk(
+    chunks: &mut ChunkStream,
+    encoder: &mut Option<GzEncoder<Vec<u8>>>,
+    cx: &mut Context<'_>,
+) -> Poll<Result<Option<Bytes>, ApiError>> {
+    loop {
+        let Some(chunk) = ready!(chunks.as_mut().poll_next(cx)?) else { return Poll::Ready(Ok(None)) };
+        let Some(encoder) = encoder else { return Poll::Ready(Ok(Some(chunk))) };
+        encoder.write_all(&chunk).map_err(|error| ApiError::internal(error.to_string()))?;
+        if !encoder.get_ref().is_empty() {
+            return Poll::Ready(Ok(Some(with_guard(Bytes::from(std::mem::take(encoder.get_mut())), chunk))));
+        }
+    }
+}
+
 impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let frame = match &mut self.get_mut().0 {
+        let ResponseBody { inner, guard } = self.get_mut();
+        let frame = match inner {
             Inner::Segments(segments, remaining) => {
                 let chunk = take_chunk(segments);
                 *remaining -= chunk.as_ref().map_or(0, Bytes::len);
                 chunk
             }
             Inner::Gzip(segments, encoder) => take_compressed(segments, encoder),
-            Inner::Stream(frames) => match frames.as_mut().poll_next(cx) {
-                Poll::Ready(frame) => frame,
-                Poll::Pending => return Poll::Pending,
+            Inner::Stream(frames) => return frames.as_mut().poll_next(cx).map(|it| it.map(|it| Ok(Frame::data(it)))),
+            Inner::Chunks(chunks, encoder) => match ready!(poll_chunk(chunks, encoder, cx)) {
+                Ok(Some(chunk)) => Some(chunk),
+                Ok(None) => {
+                    let end = encoder.take().and_then(|encoder| encoder.finish().ok()).map(Bytes::from);
+                    *inner = Inner::Segments(VecDeque::new(), 0);
+                    end
+                }
+                Err(error) => {
+                    tracing::debug!(error = error.message, "aborting a list");
+                    *inner = Inner::Failed;
+                    None
+                }
             },
+            Inner::Failed => None,
+        };
+        let frame = match guard {
+            Some(guard) => frame.map(|frame| with_guard(frame, Arc::clone(guard))),
+            None => frame,
         };
         Poll::Ready(frame.map(|bytes| Ok(Frame::data(bytes))))
     }
 
     fn is_end_stream(&self) -> bool {
-        match &self.0 {
+        match &self.inner {
             Inner::Segments(segments, _) => segments.is_empty(),
             Inner::Gzip(_, encoder) => encoder.is_none(),
-            Inner::Stream(_) => false,
+            Inner::Stream(_) | Inner::Chunks(..) | Inner::Failed => false,
         }
     }
 

@@ -27,6 +27,7 @@ mod resource_quota;
 mod round_robin;
 pub mod server;
 pub mod service;
+pub mod shares;
 pub mod status;
 pub mod tls;
 mod webhook;

@@ -1,4 +1,4 @@
-//! Server metrics in the Prometheus text format. Every label has a fixed set of values, so clients cannot increase
+//! Server metrics in the Prometheus text format. The number of series is bounded, so clients cannot increase
 //! cardinality.
 
 use std::sync::Mutex;
@@ -106,6 +106,7 @@ impl ApiServer {
     pub async fn render_metrics(&self) -> String {
         let mut current = Registry::with_prefix("apiserver");
         self.observe_store(&mut current).await;
+        self.observe_shares(&mut current);
         if let Some(log) = self.audit_log() {
             current.register("audit_event", "Audit events generated", ConstCounter::new(log.generated()));
             current.register("audit_error", "Audit events that were not written", ConstCounter::new(log.lost()));

@@ -6,7 +6,9 @@
 //! - A panic fails its request with 500 and does not stop the server.
 
 mod replicas;
+mod request_body;
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -40,12 +42,12 @@ use crate::query::Query;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, Seat, TenantState};
+use crate::shares::RequestShare;
 use crate::status::ApiError;
 
-/// Maximum size of a request body, as in Kubernetes.
-const MAX_BODY_BYTES: usize = 3 * 1024 * 1024;
-/// Maximum bytes read and discarded from an oversized body before giving up on the connection.
-const MAX_DRAIN_BYTES: usize = 128 * 1024 * 1024;
+pub(crate) use request_body::MAX_BODY_BYTES;
+use request_body::read_body;
+
 /// The timeout for reading the body of an in-process request.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Responses larger than this are compressed if the client accepts gzip, as in Kubernetes.
@@ -259,11 +261,15 @@ async fn serve_tenant(
     body: RequestBody,
     audit: &mut Audit,
 ) -> Response<ResponseBody> {
-    let user = match authenticate_and_authorize(server, &tenant, parts, &info, audit).await {
-        Ok(user) => user,
+    let (authenticated, user) = match authenticate_and_authorize(server, &tenant, parts, &info, audit).await {
+        Ok(users) => users,
         Err(error) => return status_response(&error, errors_accept(parts)),
     };
     let mut cx = Context::new(server.clone(), tenant, user, info);
+    match admit(&cx, &authenticated, parts).await {
+        Ok(share) => cx.share = share,
+        Err(error) => return status_response(&error, errors_accept(parts)),
+    }
     let user_agent = text(&parts.headers, &header::USER_AGENT).unwrap_or_default();
     cx.manager = endpoints::manager_name(query.text("fieldManager"), user_agent);
     let mut response = if cx.info.is_resource {
@@ -275,18 +281,38 @@ async fn serve_tenant(
     } else {
         Box::pin(serve_non_resource(&cx, parts, query)).await
     };
+    if parts.method == Method::GET
+        && let Err(error) = cx.share.check_response(response.body())
+    {
+        response = status_response(&error, errors_accept(parts));
+    }
     add_warnings(response.headers_mut(), cx.take_warnings());
+    let is_compressed = should_compress(parts, response.body());
+    cx.share.respond(response.body_mut(), is_compressed);
     response
 }
 
-/// Authenticates, impersonates and authorizes a request. Returns the effective user.
+/// Charges a request to the shares of the `authenticated` user. Health checks and metrics need none.
+async fn admit(cx: &Context, authenticated: &UserInfo, parts: &Parts) -> Result<RequestShare, ApiError> {
+    let connection = parts.extensions.get::<Arc<ConnectionState>>();
+    let Some(holder) = cx.server.holder(&cx.tenant, authenticated, connection.map(|it| &it.holder)).await else {
+        connection.inspect(|connection| connection.mark_authenticated());
+        return Ok(RequestShare::default());
+    };
+    match !cx.info.is_resource && nonresource::bypasses_flow_control(&cx.info.path) {
+        true => Ok(RequestShare::default()),
+        false => RequestShare::admit(holder, parts, &cx.info),
+    }
+}
+
+/// Authenticates, impersonates and authorizes a request. Returns the authenticated and the effective user.
 pub(crate) async fn authenticate_and_authorize(
     server: &ApiServer,
     tenant: &TenantState,
     parts: &Parts,
     info: &RequestInfo,
     audit: &mut Audit,
-) -> Result<Arc<UserInfo>, ApiError> {
+) -> Result<(Arc<UserInfo>, Arc<UserInfo>), ApiError> {
     let authenticated = match parts.extensions.get::<UserInfo>() {
         Some(user) => Ok(Arc::new(user.clone())),
         None => {
@@ -299,14 +325,14 @@ pub(crate) async fn authenticate_and_authorize(
     if authenticated.name != auth::USER_ANONYMOUS
         && let Some(connection) = parts.extensions.get::<Arc<ConnectionState>>()
     {
-        connection.mark_authenticated();
+        connection.mark_user();
     }
-    let user = auth::impersonate(server, tenant, authenticated, parts, info, audit).await?;
+    let user = auth::impersonate(server, tenant, Arc::clone(&authenticated), parts, info, audit).await?;
     let attributes = Attributes { user: &user, request: info, verb: info.verb };
     let decision = auth::authorize(server, tenant, &attributes).await;
     audit.authorized(&decision);
     match decision {
-        Decision::Allow { .. } => Ok(user),
+        Decision::Allow { .. } => Ok((authenticated, user)),
         Decision::NoOpinion { reason } => Err(auth::forbidden(&attributes, &reason)),
     }
 }
@@ -350,10 +376,11 @@ async fn serve_resource(
     let timeout =
         parts.extensions.get::<Arc<ConnectionState>>().map_or(BODY_TIMEOUT, |connection| connection.body_timeout());
     let authorized = Instant::now();
-    let body = read_body(body, timeout).await?;
+    let body = read_body(body, timeout, &cx.share).await?;
     let content_type = text(&parts.headers, &header::CONTENT_TYPE);
     let call = Call { cx, parts, resource: &resource, query, accept, content_type, body };
     endpoints::wait_for_default_account(cx, &resource).await?;
+    let _memory = endpoints::reserve_memory(&call).await?;
     cx.slot.hold(acquire_seat(cx).await?);
     audit.received_body(&call);
     auth::reauthorize_write(cx, parts, &resource, authorized).await?;
@@ -363,58 +390,25 @@ async fn serve_resource(
 
 /// Handles a non-resource request. All but health and metrics requests go through flow control.
 async fn serve_non_resource(cx: &Context, parts: &Parts, query: &Query) -> Response<ResponseBody> {
-    let seat = if nonresource::bypasses_flow_control(&cx.info.path) { Ok(None) } else { acquire_seat(cx).await };
-    match seat {
+    let seat = async {
+        cx.share.reserve_parsing(0).await?;
+        acquire_seat(cx).await
+    };
+    match seat.await {
         Ok(_seat) => nonresource::handle(cx, parts, query).await,
         Err(error) => status_response(&error, errors_accept(parts)),
     }
 }
 
-/// Waits for a flow control seat. In-process users are exempt.
+/// Waits for a flow control seat. Requests without a holder are exempt.
 async fn acquire_seat(cx: &Context) -> Result<Option<Seat>, ApiError> {
-    if cx.user.is_in_process() {
-        return Ok(None);
-    }
-    cx.server.flow_control().acquire(&cx.tenant.tenant, &cx.user.name).await.map(Some)
-}
-
-/// Reads a request body, with a size limit and a timeout.
-async fn read_body(body: RequestBody, timeout: Duration) -> Result<Bytes, ApiError> {
-    if body.is_end_stream() {
-        return Ok(Bytes::new());
-    }
-    match tokio::time::timeout(timeout, collect(body)).await {
-        Ok(result) => result,
-        Err(_) => Err(ApiError::new(408, "Timeout", "timed out reading the request body")),
-    }
-}
-
-/// Collects a body up to the size limit. Discards the excess, so a client that writes everything before reading still
-/// receives the error.
-async fn collect(mut body: RequestBody) -> Result<Bytes, ApiError> {
-    // Most bodies arrive in one frame, which needs no copy.
-    let mut first = Bytes::new();
-    let mut buffer = Vec::new();
-    let mut length = 0;
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|()| ApiError::bad_request("the request body ended unexpectedly"))?;
-        let Ok(data) = frame.into_data() else { continue };
-        length += data.len();
-        if length == data.len() {
-            first = data;
-        } else if length <= MAX_BODY_BYTES {
-            if buffer.is_empty() {
-                buffer.extend_from_slice(&first);
-            }
-            buffer.extend_from_slice(&data);
-        } else if length > MAX_DRAIN_BYTES {
-            break;
-        }
-    }
-    if length > MAX_BODY_BYTES {
-        return Err(ApiError::too_large(format_args!("limit is {MAX_BODY_BYTES}")));
-    }
-    Ok(if buffer.is_empty() { first } else { Bytes::from(buffer) })
+    let Some(holder) = cx.share.holder() else { return Ok(None) };
+    // Deletions have a queue of their own, so they do not wait behind their holder's backlog.
+    let queue = match cx.share.is_deletion() {
+        true => Cow::Owned(format!("{}\ndeletions", holder.queue_name())),
+        false => Cow::Borrowed(holder.queue_name()),
+    };
+    cx.server.flow_control().acquire(&cx.tenant.tenant, &queue).await.map(Some)
 }
 
 pub(crate) fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
@@ -483,6 +477,10 @@ pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
     })
 }
 
+fn should_compress(parts: &Parts, body: &ResponseBody) -> bool {
+    body.is_document_over(GZIP_THRESHOLD) && accepts_gzip(&parts.headers)
+}
+
 /// Adds the common response headers and compresses large bodies.
 fn finish(server: &ApiServer, parts: &Parts, response: Response<ResponseBody>) -> Response<ResponseBody> {
     let (mut head, mut body) = response.into_parts();
@@ -497,7 +495,7 @@ fn finish(server: &ApiServer, parts: &Parts, response: Response<ResponseBody>) -
     }
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     let compressed = headers.contains_key(header::CONTENT_ENCODING);
-    if !compressed && accepts_gzip(&parts.headers) && body.len().is_some_and(|len| len > GZIP_THRESHOLD) {
+    if !compressed && should_compress(parts, &body) {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         headers.append(header::VARY, HeaderValue::from_static("Accept-Encoding"));
         body = body.gzip();

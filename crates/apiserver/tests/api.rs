@@ -20,6 +20,7 @@ mod openapi;
 mod quota;
 mod resource_quota;
 mod rules;
+mod shares;
 mod tenants;
 mod tokens;
 

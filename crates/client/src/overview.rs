@@ -20,14 +20,28 @@ use crate::listing::{self, ListError, ListItem, ListScope};
 
 /// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
 pub fn read_storage(client: &Client) -> LocalBoxFuture<'_, anyhow::Result<Option<UsageReport>>> {
-    Box::pin(async move {
-        let mut text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
-        if text.is_none() {
-            let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
-            text = optional(config_maps.get(USAGE_CONFIG_MAP).await)?.and_then(|map| map.data?.remove(USAGE_KEY));
-        }
-        text.map(|text| serde_json::from_str(&text)).transpose().context("cannot decode the storage usage")
-    })
+    Box::pin(async move { read_usage(client).await?.as_deref().map(decode_storage).transpose() })
+}
+
+async fn read_usage(client: &Client) -> anyhow::Result<Option<String>> {
+    let text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
+    if text.is_some() {
+        return Ok(text);
+    }
+    let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
+    Ok(optional(config_maps.get(USAGE_CONFIG_MAP).await)?.and_then(|map| map.data?.remove(USAGE_KEY)))
+}
+
+fn decode_storage(report: &str) -> anyhow::Result<UsageReport> {
+    serde_json::from_str(report).context("cannot decode the storage usage")
+}
+
+/// Decodes the shares in a report. An older server reports none.
+fn decode_shares(report: &str) -> anyhow::Result<Vec<allotment_views::overview::ShareUsage>> {
+    let shares = serde_json::from_str(report).and_then(|mut report: serde_json::Map<_, _>| {
+        report.remove("shares").map_or_else(|| Ok(Vec::new()), serde_json::from_value)
+    });
+    shares.context("cannot decode the usage of shares")
 }
 
 fn optional<T>(response: kube::Result<T>) -> anyhow::Result<Option<T>> {
@@ -150,6 +164,7 @@ pub fn read_overview<'a>(
         let partial = [&clusters.as_ref().map(|listed| listed.1), &requests.as_ref().map(|listed| listed.1)]
             .into_iter()
             .any(|coverage| *coverage == Some(Coverage::Fallback));
+        let usage = read_usage(&platform.client).await?;
         Ok(Overview {
             partial: partial || namespace.is_some(),
             clusters: clusters.map(|(rows, _)| {
@@ -161,7 +176,8 @@ pub fn read_overview<'a>(
                 not_granted: rows.into_iter().flatten().collect(),
             }),
             providers: providers.map(|(rows, _)| rows),
-            storage: read_storage(&platform.client).await?,
+            storage: usage.as_deref().map(decode_storage).transpose()?,
+            shares: usage.as_deref().map(decode_shares).transpose()?,
             access,
             clusters_by_provider: counted.map(|counted| counted.clusters_by_provider),
             omissions: lister.omissions,

@@ -21,6 +21,9 @@ use crate::errors;
 
 /// The interval between status updates. A shorter wait prints nothing.
 const STATUS_INTERVAL: Duration = Duration::from_millis(300);
+/// The interval at which the object is also read. The server may be rejecting the watch with 429, which the client retries
+/// silently.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The time that a step has after `--timeout` to report what it was waiting for.
 const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 /// The time that a command has to connect and make its first requests, however short `--timeout` is.
@@ -91,6 +94,8 @@ where
                     }
                 },
                 Ok(Some(Err(error))) if is_permanent(&error) => return Err(user_error(error)),
+                // Polling continues.
+                Ok(Some(Err(error))) if status_code(&error) == Some(429) => {}
                 // The server may be restarting. The watcher retries with backoff.
                 Ok(Some(Err(_))) => match &mut pending {
                     Some((_, text)) => UNREACHABLE.clone_into(text),
@@ -123,15 +128,19 @@ where
 
 /// Returns whether the server rejected the watch, so that retrying cannot help.
 fn is_permanent(error: &watcher::Error) -> bool {
+    matches!(status_code(error), Some(401 | 403 | 404))
+}
+
+fn status_code(error: &watcher::Error) -> Option<u16> {
     match error {
         watcher::Error::InitialListFailed(kube::Error::Api(status))
         | watcher::Error::WatchStartFailed(kube::Error::Api(status))
         | watcher::Error::WatchError(status)
-        | watcher::Error::WatchFailed(kube::Error::Api(status)) => matches!(status.code, 401 | 403 | 404),
+        | watcher::Error::WatchFailed(kube::Error::Api(status)) => Some(status.code),
         watcher::Error::InitialListFailed(_)
         | watcher::Error::WatchStartFailed(_)
         | watcher::Error::WatchFailed(_)
-        | watcher::Error::NoResourceVersion => false,
+        | watcher::Error::NoResourceVersion => None,
     }
 }
 
@@ -153,7 +162,7 @@ fn user_error(error: watcher::Error) -> anyhow::Error {
     }
 }
 
-/// Watches one object and yields its versions as JSON, so that the watcher is compiled once for all kinds.
+/// Watches and polls one object, and yields its versions as JSON, so that the watcher is compiled once for all kinds.
 fn watch(
     client: kube::Client,
     resource: &ApiResource,
@@ -165,7 +174,12 @@ fn watch(
         None => Api::all_with(client, resource),
     };
     let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
-    let objects = watch_events(api, config).default_backoff().applied_objects();
+    let polled = futures::stream::unfold((api.clone(), name.to_owned()), |(api, name)| async move {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        Some((api.get(&name).await.ok().map(Ok), (api, name)))
+    });
+    let watched = watch_events(api, config).default_backoff().applied_objects();
+    let objects = futures::stream::select(watched, polled.filter_map(std::future::ready));
     objects.map(|object| serde_json::to_string(&object?).map_err(undecodable)).boxed()
 }
 

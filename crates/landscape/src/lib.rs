@@ -17,6 +17,7 @@ mod external;
 mod install;
 mod logical_clusters;
 mod metrics;
+mod owners;
 mod prefixes;
 mod quotas;
 mod readiness;

@@ -28,6 +28,7 @@ use kube::Client;
 
 use crate::cluster_index::ClusterIndex;
 use crate::metrics::ControllerMetrics;
+use crate::owners::Owners;
 use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
 use crate::tenants::{LogicalTenants, SharedTenants};
@@ -131,6 +132,7 @@ impl LogicalClusters {
         let template = Arc::new(bootstrap_template(created));
         let quotas = Arc::new(Quotas::new(index.clone(), &template));
         server.set_quota_policy(quotas.clone());
+        server.set_share_policy(Arc::new(Owners::new(quotas.clone())));
         let metrics = Arc::<ControllerMetrics>::default();
         let (source, names) = (metrics.clone(), index.clone());
         server.add_metrics(move || source.render());

@@ -7,6 +7,8 @@ use allotment_api::requests::{Cluster, Tenant};
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
 use allotment_controllers::Controllers;
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
+use allotment_core::requests::Snapshot;
+use allotment_core::write::ObjectKey;
 use allotment_store::{Store, StoreError, Template, Tenant as StorageTenant, Usage};
 
 use crate::cluster_index::{ClusterIndex, NestedOwner};
@@ -89,6 +91,16 @@ impl Quotas {
         })?
     }
 
+    /// Calls `read` with the cached Cluster that a logical cluster serves, also through a nested control plane.
+    pub(crate) fn with_served_cluster<T>(
+        &self,
+        id: &str,
+        read: impl FnOnce(&Snapshot, &ObjectKey, &Cluster) -> T,
+    ) -> Option<T> {
+        let key = self.index.get(id).map(|(key, _)| key).or_else(|| self.index.nested(id)?.cluster)?;
+        self.synced_controllers()?.try_with_snapshot(|snapshot| Some(read(snapshot, &key, snapshot.cluster(&key)?)))?
+    }
+
     /// Returns the usage of each quota of a logical cluster, or `None` if its owner is unknown.
     pub(crate) fn usage(&self, store: &dyn Store, storage: &StorageTenant) -> Option<Vec<QuotaUsage>> {
         let id = storage.as_str();
@@ -141,7 +153,9 @@ impl QuotaPolicy for Quotas {
             false => format!("{error}; fix the cause and restart the server"),
         });
         // The report holds only strings and integers, so encoding cannot fail.
-        serde_json::to_vec(&UsageReport { store_problem, quotas, omitted }).unwrap_or_default()
+        let mut report = serde_json::json!(UsageReport { store_problem, quotas, omitted });
+        report["shares"] = server.share_report();
+        serde_json::to_vec(&report).unwrap_or_default()
     }
 }
 

@@ -26,6 +26,7 @@ use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_apiserver::AddressRange;
 use allotment_apiserver::audit::AuditLog;
+use allotment_apiserver::shares::ShareLimits;
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{
     Acquired, DataDirId, Env, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise,
@@ -87,6 +88,8 @@ pub struct ReplicaOptions {
     pub audit_log: Option<AuditLog>,
     /// The default storage quota of logical clusters.
     pub tenant_limits: TenantLimits,
+    /// The shares of users. The memory limit is detected if it is unset.
+    pub share_limits: ShareLimits,
     pub simulate_rollouts: bool,
     pub webhook_allowed_addresses: Vec<AddressRange>,
     pub settings: Settings,
@@ -116,6 +119,7 @@ pub struct Replica {
     lease_duration: Duration,
     leaf_lifetime: Duration,
     tenant_limits: TenantLimits,
+    share_limits: ShareLimits,
     simulate_rollouts: bool,
     webhook_allowed_addresses: Vec<AddressRange>,
     audit_log: Option<AuditLog>,
@@ -229,6 +233,7 @@ impl Replica {
                 lease_duration: options.lease_duration,
                 leaf_lifetime: options.leaf_lifetime,
                 tenant_limits: options.tenant_limits,
+                share_limits: crate::memory::with_detected_limit(options.share_limits),
                 simulate_rollouts: options.simulate_rollouts,
                 webhook_allowed_addresses: options.webhook_allowed_addresses,
                 audit_log: options.audit_log,
@@ -491,6 +496,7 @@ impl Replica {
             }
             tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;
         }
+        tasks.spawn(crate::group_quotas::run(client.clone()));
         tasks.spawn(usage::publish(client.clone(), clusters.server().clone()));
         server.listen(&self.metrics);
         Ok(())

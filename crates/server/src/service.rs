@@ -17,7 +17,10 @@ const MIN_CONNECTIONS: u64 = 64;
 
 /// Serves the API on `listener` until `tasks` end.
 pub(crate) fn serve(tasks: &Tasks, listener: TcpListener, config: Arc<rustls::ServerConfig>, server: &ApiServer) {
-    serve_handler(tasks, listener, config, ApiService::new(server.clone()));
+    let mut limits = limits();
+    let by_memory = server.share_limits().max_connections().unwrap_or(usize::MAX);
+    limits.connections = limits.connections.min(by_memory.max(MIN_CONNECTIONS as usize));
+    spawn(tasks, listener, config, ApiService::new(server.clone()), limits);
 }
 
 /// Like [`serve`], with any handler.
@@ -27,7 +30,17 @@ pub(crate) fn serve_handler(
     config: Arc<rustls::ServerConfig>,
     service: impl RequestHandler,
 ) {
-    let (limits, stop) = (limits(), tasks.stopping());
+    spawn(tasks, listener, config, service, limits());
+}
+
+fn spawn(
+    tasks: &Tasks,
+    listener: TcpListener,
+    config: Arc<rustls::ServerConfig>,
+    service: impl RequestHandler,
+    limits: Limits,
+) {
+    let stop = tasks.stopping();
     tasks.spawn_draining(async move {
         if let Err(error) = listener::serve(listener, Some(config), service, limits, stop).await {
             error!(%error, "the API listener failed");

@@ -13,6 +13,7 @@ mod embedded;
 mod encryption;
 mod etcd;
 mod export;
+mod footprint;
 mod historical_list;
 mod history;
 mod key;
@@ -38,6 +39,7 @@ pub use embedded::{
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use export::{ArchiveError, Export, verify_archive};
+pub use footprint::Part;
 pub use history::{EVENT_COST, HistoryLimits};
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};

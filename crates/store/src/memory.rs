@@ -233,6 +233,10 @@ impl Store for Memory {
         self.shared.usage(tenant, except)
     }
 
+    fn footprint(&self, part: crate::Part<'_>) -> u64 {
+        self.shared.read().footprints.of(part)
+    }
+
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.shared.prefix_usage(tenant, prefix)
     }

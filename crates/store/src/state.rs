@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::cursor::EventBatch;
+use crate::footprint::Footprints;
 use crate::historical_list::View;
 use crate::history::{Change, History, HistoryLimits, ScopeHistory, SharedTemplate, cost};
 use crate::notifier::{Notifier, Notifiers};
@@ -50,6 +51,7 @@ pub(crate) struct State {
     pub(crate) history: History,
     /// Total [`cost`] of all tenants' objects.
     live_bytes: usize,
+    pub(crate) footprints: Footprints,
     /// Templates by ID.
     pub(crate) templates: BTreeMap<String, Arc<SharedTemplate>>,
     /// The revision at which each tenant was dropped, until it is compacted. The tenant has no history before it.
@@ -65,6 +67,7 @@ impl State {
             spaces: BTreeMap::new(),
             history: History::new(revision, limits),
             live_bytes: 0,
+            footprints: Footprints::default(),
             templates: BTreeMap::new(),
             dropped: BTreeMap::new(),
             notifiers: Notifiers::default(),
@@ -243,9 +246,10 @@ impl State {
         let added = cost(&entry);
         let (collection, bytes, usage) = self.collection_mut(tenant, &entry.resource.clone());
         usage.insert(&entry);
-        let previous = collection.objects.put(entry).inspect(|previous| usage.remove(previous));
-        let freed = previous.map_or(0, |previous| cost(&previous));
+        let previous = collection.objects.put(entry.clone()).inspect(|previous| usage.remove(previous));
+        let freed = previous.as_deref().map_or(0, cost);
         *bytes = *bytes + added - freed;
+        self.footprints.replace(tenant, previous.as_deref(), Some(&entry));
         self.live_bytes = self.live_bytes + added - freed;
     }
 
@@ -258,6 +262,7 @@ impl State {
         objects.iter_from(0).for_each(|entry| usage.insert(entry));
         *bytes += added;
         self.live_bytes += added;
+        objects.iter_from(0).for_each(|entry| self.footprints.replace(tenant, None, Some(entry)));
     }
 
     /// Removes the object that has the name of `entry`, without recording an event.
@@ -267,6 +272,7 @@ impl State {
             usage.remove(&previous);
             *bytes -= cost(&previous);
             self.live_bytes -= cost(&previous);
+            self.footprints.replace(tenant, Some(&previous), None);
         }
     }
 
@@ -295,6 +301,7 @@ impl State {
     fn apply_drop(&mut self, revision: u64, tenant: &Tenant) {
         if let Some(space) = self.spaces.remove(tenant) {
             self.live_bytes -= space.bytes;
+            self.footprints.drop_tenant(tenant);
             space.history.since(0).for_each(|event| self.history.clear_slot(event.revision.0));
             space.template.iter().for_each(|(revision, _)| self.history.clear_slot(*revision));
         }

@@ -158,6 +158,12 @@ pub trait Store: Debug + Send + Sync + 'static {
         Usage::default()
     }
 
+    /// Returns the estimated memory of a set of objects, in bytes. A backend that does not count returns zero.
+    #[doc(hidden)]
+    fn footprint(&self, _part: crate::Part<'_>) -> u64 {
+        0
+    }
+
     /// Returns the remaining disk space, if it is known.
     fn disk_space(&self) -> Option<DiskSpace> {
         None

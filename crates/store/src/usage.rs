@@ -64,7 +64,7 @@ impl Entry {
     }
 }
 
-fn prefix<'a>(namespace: &'a str, name: &'a str) -> Option<&'a str> {
+pub(crate) fn prefix<'a>(namespace: &'a str, name: &'a str) -> Option<&'a str> {
     let text = if namespace.is_empty() { name } else { namespace };
     let (end, byte) = text.bytes().take(MAX_PREFIX_LEN).enumerate().find(|(_, byte)| !byte.is_ascii_alphanumeric())?;
     (byte == b'-').then(|| &text[..=end])

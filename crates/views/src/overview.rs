@@ -84,6 +84,7 @@ pub struct Overview {
     pub requests: Option<Requests>,
     pub providers: Option<Vec<ProviderSummary>>,
     pub storage: Option<UsageReport>,
+    pub shares: Option<Vec<ShareUsage>>,
     /// The number of active AccessRequests, by Cluster UID.
     pub access: Option<BTreeMap<String, usize>>,
     /// The number of Clusters per provider, if the user can list all Clusters.
@@ -92,6 +93,18 @@ pub struct Overview {
     pub partial: bool,
     /// Messages about forbidden lists. They are values in the JSON output, so their wording is fixed.
     pub omissions: Vec<String>,
+}
+
+/// The use of one shared resource by the whole server or by one holder.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct ShareUsage {
+    pub resource: String,
+    /// `server`, `owner`, `cluster`, `tenant` or `identity`.
+    pub level: String,
+    pub name: Option<String>,
+    pub cluster: Option<String>,
+    pub used: u64,
+    pub limit: Option<u64>,
 }
 
 /// The visible ClusterRequests.

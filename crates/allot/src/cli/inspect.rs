@@ -81,6 +81,8 @@ pub(crate) enum Section {
     Providers,
     /// Objects and bytes in logical clusters, with their limits
     Storage,
+    /// The server's connections, watches and memory, and who uses most of them
+    Shares,
 }
 
 /// The row order of `allot top`.

@@ -59,6 +59,8 @@ pub(crate) struct Up {
     pub(crate) environment: String,
     #[command(flatten)]
     pub(crate) server: ServerFlags<OidcFlags>,
+    #[command(flatten)]
+    pub(crate) platform_limits: limits::PlatformLimitFlags,
 }
 
 /// The flags that `allot up` and `allot controllers` share. `Login` holds the flags for user login.

@@ -108,6 +108,7 @@ fn options(
         environment: arguments.environment,
         audit_log,
         tenant_limits: arguments.server.limits.into(),
+        share_limits: arguments.server.limits.into(),
         simulate_rollouts: arguments.server.simulate_rollouts,
         webhook_allowed_addresses: arguments.server.webhook_allowed_addresses,
         leaf_lifetime: arguments.server.lifetimes.leaf_lifetime,

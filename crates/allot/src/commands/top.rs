@@ -3,6 +3,7 @@
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
 mod rows;
+mod shares;
 mod storage;
 mod table;
 mod watch;

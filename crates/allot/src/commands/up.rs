@@ -72,6 +72,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         oidc,
         audit_log,
         tenant_limits: arguments.server.limits.into(),
+        share_limits: arguments.platform_limits.with(arguments.server.limits),
         simulate_rollouts: arguments.server.simulate_rollouts,
         webhook_allowed_addresses: arguments.server.webhook_allowed_addresses,
         leaf_lifetime: arguments.server.lifetimes.leaf_lifetime,

@@ -7,7 +7,6 @@ use allotment_machinery::apply::{Applied, Conflicts, Managers, UpdateError, Vers
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_machinery::schema::normalise_numbers;
-use allotment_machinery::yaml;
 
 use super::managed_fields::{self, KindVersions};
 use super::options::{FieldValidation, WriteOptions};
@@ -95,9 +94,7 @@ fn parse(body: &[u8]) -> Result<(Value, Vec<String>), String> {
     {
         return Ok((parsed.value, Vec::new()));
     }
-    let text = yaml::decode(body).map_err(|error| format!("yaml: {error}"))?;
-    let mut documents = yaml::parse_stream(&text).map_err(|error| error.to_string())?.into_iter();
-    let Some(document) = documents.next() else { return Ok((Value::Null, Vec::new())) };
+    let Some(document) = decode::first_yaml_document(body)? else { return Ok((Value::Null, Vec::new())) };
     Ok((document.value, document.duplicates.iter().map(ToString::to_string).collect()))
 }
 

@@ -13,7 +13,7 @@ use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Event};
 use bytes::Bytes;
 
-use super::{Output, store};
+use super::{Output, snapshot, store};
 use crate::auth::origin;
 use crate::builtin::accessors::string;
 use crate::registry::RegisteredResource;
@@ -152,6 +152,7 @@ pub(super) async fn output(cx: &Context, resource: &RegisteredResource, output: 
             Output::Object { code, body: Bytes::from(body) }
         }
         Output::List(mut page) => {
+            cx.share.pin(snapshot::size(&page.entries))?;
             page.entries = entries(cx, resource, &page.entries).await?;
             Output::List(page)
         }

@@ -14,6 +14,8 @@ use crate::negotiation::BodyMedia;
 use crate::protobuf;
 use crate::registry::{DecodeError, RegisteredResource};
 use crate::server::Context;
+use crate::service::MAX_BODY_BYTES;
+use crate::shares::may_have_aliases;
 use crate::status::ApiError;
 
 /// Maximum strict decoding errors per body, as in `sigs.k8s.io/json`. This bounds the response to a body that consists
@@ -53,11 +55,21 @@ fn json_error_message(body: &[u8], error: &json::JsonError) -> String {
 
 /// Parses a YAML body. Like kube-apiserver, uses only the first document.
 fn parse_yaml(body: &[u8]) -> Result<Parsed, String> {
-    let text = yaml::decode(body).map_err(|error| format!("yaml: {error}"))?;
-    let mut documents = yaml::parse_stream(&text).map_err(|error| error.to_string())?.into_iter();
-    let Some(document) = documents.next() else { return Ok(Parsed { value: Value::Null, strict_errors: Vec::new() }) };
+    let Some(document) = first_yaml_document(body)? else {
+        return Ok(Parsed { value: Value::Null, strict_errors: Vec::new() });
+    };
     let strict_errors = document.duplicates.iter().map(ToString::to_string).collect();
     Ok(Parsed { value: document.value, strict_errors })
+}
+
+/// Parses the first document of a YAML body. Aliases must not expand it beyond the size limit of bodies.
+pub(super) fn first_yaml_document(body: &[u8]) -> Result<Option<yaml::Document>, String> {
+    let text = yaml::decode(body).map_err(|error| format!("yaml: {error}"))?;
+    let document = yaml::parse_stream(&text).map_err(|error| error.to_string())?.into_iter().next();
+    if may_have_aliases(body) && document.as_ref().is_some_and(|it| it.value.to_vec().len() > MAX_BODY_BYTES) {
+        return Err(format!("yaml: the document has more than {MAX_BODY_BYTES} bytes once its aliases are expanded"));
+    }
+    Ok(document)
 }
 
 fn parse_protobuf(body: &[u8], api_version: &str, kind: &str) -> Result<Value, String> {

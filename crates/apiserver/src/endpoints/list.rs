@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use allotment_machinery::gotext::go_quote;
-use allotment_machinery::json::{Map, Value};
+use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::object::stored_metadata;
 use allotment_machinery::selector::{FieldSelector, FieldTerm, LabelSelector};
 use allotment_store::{Entry, ListQuery, Revision, Scope, StoreError};
 use base64::Engine;
@@ -103,6 +104,10 @@ impl Predicate {
         }
         if !self.keys.iter().all(|key| key.find(stored.body()).is_some()) {
             return false;
+        }
+        // The rest of the object can be far larger than its metadata.
+        if !needs_fields && let Some(Ok(metadata)) = stored_metadata(stored.body()).map(json::parse) {
+            return self.labels.matches(metadata.get("labels").and_then(Value::as_object));
         }
         let Ok(object) = store::decode(resource, stored.body()) else { return false };
         let labels = object.get("metadata").and_then(|metadata| metadata.get("labels")).and_then(Value::as_object);

@@ -11,10 +11,13 @@ mod delete;
 mod devices;
 mod dynamic_admission;
 mod field_order;
+mod format;
 mod get;
 mod limit_ranger;
 mod list;
+mod list_encoder;
 mod managed_fields;
+mod memory;
 pub(crate) mod metadata;
 mod options;
 mod patch;
@@ -23,6 +26,7 @@ pub(crate) mod render;
 mod route;
 mod scale;
 mod services;
+mod snapshot;
 mod store;
 mod table;
 mod update;
@@ -45,6 +49,7 @@ pub(crate) use delete::delete_entry;
 pub(crate) use dynamic_admission::{ConfigurationCache, is_configuration};
 pub(crate) use list::ListPage;
 pub(crate) use managed_fields::manager_name;
+pub(crate) use memory::reserve_memory;
 pub(crate) use options::Propagation;
 pub(crate) use pods::wait_for_default_account;
 pub(crate) use route::negotiate;
@@ -104,7 +109,7 @@ pub(crate) async fn handle(call: &Call<'_>) -> Result<render::Rendered, ApiError
         true => Box::pin(conversion::output(call.cx, call.resource, output)).await?,
         false => output,
     };
-    render::render(call, output).await
+    render::render(call, output)
 }
 
 async fn main_resource(call: &Call<'_>) -> Result<Output, ApiError> {

@@ -6,22 +6,23 @@ use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::{metadata_str, stored_metadata, type_prefix};
-use allotment_store::Revision;
+use allotment_store::{Entry, Revision};
 use bytes::Bytes;
 use jiff::Timestamp;
-use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::list::ListPage;
+use super::list_encoder::{self, Envelope};
+use super::snapshot::{self, Snapshot};
 use super::watch::{value_frame, write_stored_frame};
-use super::{Call, Output, store, table};
+use super::{Call, Output, format, store, table};
 use crate::body::{ResponseBody, Segment};
 use crate::negotiation::{self, Accept, Form, Media};
 use crate::registry::RegisteredResource;
+use crate::shares::metered;
 use crate::status::ApiError;
 
-/// Maximum size of a list that is re-encoded inline, roughly that of one large object. Larger lists are queued and
-/// encoded on a blocking thread.
-const MAX_INLINE_BYTES: usize = 1024 * 1024;
+/// A function that builds a list's item from an object's JSON.
+type BuildItem = Box<dyn Fn(&Bytes) -> Result<Value, ApiError> + Send>;
 
 /// A rendered response.
 pub(crate) struct Rendered {
@@ -31,72 +32,25 @@ pub(crate) struct Rendered {
 }
 
 /// Renders a handler's result in the negotiated format.
-pub(super) async fn render(call: &Call<'_>, output: Output) -> Result<Rendered, ApiError> {
+pub(super) fn render(call: &Call<'_>, output: Output) -> Result<Rendered, ApiError> {
     let accept = call.accept;
     let content_type = accept.media.content_type();
     let (code, body) = match output {
         Output::NoContent => return Ok(Rendered { code: 204, content_type: "", body: ResponseBody::empty() }),
         Output::Value { code, value } => (code, encoded(&value, accept)),
         Output::Object { code, body } => (code, object(call, &body)?),
-        // Box the future, so other responses do not pay for its size.
-        Output::List(page) if !is_cheap(call, &page) => (200, Box::pin(large_list(call, &page)).await?),
-        Output::List(page) => (200, list(call, &page)?),
-        Output::Watch(frames) => (200, ResponseBody::stream(frames)),
+        Output::List(page) => (200, list(call, page)?),
+        Output::Watch(frames) => match call.cx.share.holder() {
+            Some(holder) => (200, ResponseBody::stream(metered(frames, Arc::clone(holder)))),
+            None => (200, ResponseBody::stream(frames)),
+        },
     };
     Ok(Rendered { code, content_type, body })
 }
 
 /// Encodes a value in the negotiated media type.
 pub(crate) fn encoded(value: &Value, accept: Accept) -> ResponseBody {
-    match accept.media {
-        Media::Json if accept.pretty => ResponseBody::full(pretty(value)),
-        Media::Json => {
-            let mut bytes = value.to_vec();
-            bytes.push(b'\n');
-            ResponseBody::full(bytes)
-        }
-        Media::Yaml => ResponseBody::full(allotment_machinery::yaml::to_string(value)),
-    }
-}
-
-/// Formats JSON with one field per line.
-fn pretty(value: &Value) -> String {
-    let mut out = String::new();
-    pretty_into(value, 0, &mut out);
-    out.push('\n');
-    out
-}
-
-fn pretty_into(value: &Value, depth: usize, out: &mut String) {
-    let line = |out: &mut String, depth: usize| {
-        out.push('\n');
-        out.extend(std::iter::repeat_n("  ", depth));
-    };
-    match value {
-        Value::Array(items) if !items.is_empty() => {
-            out.push('[');
-            for (index, item) in items.iter().enumerate() {
-                out.push_str(if index > 0 { "," } else { "" });
-                line(out, depth + 1);
-                pretty_into(item, depth + 1, out);
-            }
-            line(out, depth);
-            out.push(']');
-        }
-        Value::Object(map) if !map.is_empty() => {
-            out.push('{');
-            for (index, (key, value)) in map.iter().enumerate() {
-                out.push_str(if index > 0 { "," } else { "" });
-                line(out, depth + 1);
-                out.push_str(&Value::from(key).to_string());
-                out.push_str(": ");
-                pretty_into(value, depth + 1, out);
-            }
-            line(out, depth);
-            out.push('}');
-        }
-        other => out.push_str(&other.to_string()),
-    }
+    ResponseBody::full(format::document(value, accept))
 }
 
 fn form_mismatch(call: &Call<'_>, list: bool) -> ApiError {
@@ -141,92 +95,77 @@ fn object(call: &Call<'_>, body: &Bytes) -> Result<ResponseBody, ApiError> {
     }
 }
 
-/// Returns whether a list is cheap to render: it is small or needs no re-encoding.
-fn is_cheap(call: &Call<'_>, page: &ListPage) -> bool {
+fn list(call: &Call<'_>, page: ListPage) -> Result<ResponseBody, ApiError> {
     let Call { resource, accept, .. } = *call;
-    let as_stored = accept.form == Form::Full && accept.media == Media::Json && !accept.pretty;
-    (as_stored && !store::needs_conversion(resource))
-        || page.entries.iter().map(|entry| entry.body_len()).sum::<usize>() <= MAX_INLINE_BYTES
-}
-
-/// Renders an expensive list without blocking the async workers. Concurrency is limited, with fair queuing by tenant
-/// and user.
-async fn large_list(call: &Call<'_>, page: &ListPage) -> Result<ResponseBody, ApiError> {
-    let cx = call.cx;
-    let _seat = cx.server.large_list_seats().acquire(&cx.tenant.tenant, &cx.user.name).await?;
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(|| list(call, page)),
-        _ => list(call, page),
-    }
-}
-
-fn list(call: &Call<'_>, page: &ListPage) -> Result<ResponseBody, ApiError> {
-    let Call { resource, accept, .. } = *call;
-    let metadata = list_metadata(resource, accept, page);
-    let bodies = page.entries.iter().map(|entry| store::convert(resource, &entry.body()));
-    match accept.form {
-        Form::Full if accept.media == Media::Json && !accept.pretty => {
-            // Skip the opening brace of custom resources, so `apiVersion` and `kind` can be prepended.
-            let from = usize::from(resource.kind.custom);
-            let items = page.entries.iter().map(|entry| store::convert_entry(call.cx, resource, entry));
-            let items: Vec<Segment> =
-                items.map(|entry| Ok(Segment::from_entry(&entry?, from))).collect::<Result<_, ApiError>>()?;
-            Ok(ResponseBody::segments(list_segments(resource, &metadata, items)))
-        }
+    let metadata = list_metadata(resource, accept, &page);
+    // kube-apiserver returns null for some empty lists, although a full list has an empty array.
+    let (mut list, field, is_null_if_empty, item): (_, _, _, BuildItem) = match accept.form {
+        Form::Full if accept.media == Media::Json && !accept.pretty => return json_list(call, &metadata, page.entries),
         Form::Full => {
-            let items: Result<Vec<Value>, ApiError> = bodies.map(|body| item(resource, &body?)).collect();
             let (kind, version) = (resource.kind.list_kind.as_str(), resource.api_version());
-            Ok(encoded(&json!({"apiVersion": version, "kind": kind, "metadata": metadata, "items": (items?)}), accept))
+            let (list, resource) =
+                (json!({"apiVersion": version, "kind": kind, "metadata": metadata}), resource.clone());
+            (list, "items", false, Box::new(move |body| item(&resource, body)))
         }
-        Form::Partial { list: false } => Err(form_mismatch(call, true)),
+        Form::Partial { list: false } => return Err(form_mismatch(call, true)),
         Form::Partial { list: true } => {
-            let items = bodies.map(|body| partial_from_stored(&body?, accept.meta_version));
             let version = format!("meta.k8s.io/{}", accept.meta_version);
-            let mut list = json!({"kind": "PartialObjectMetadataList", "apiVersion": version, "metadata": metadata});
-            if page.entries.is_empty() {
-                // kube-apiserver returns null here, although a full list has an empty array.
-                list.as_object_mut().map(|list| list.insert("items", Value::Null));
-                return Ok(encoded(&list, accept));
-            }
-            encode_list(list, "items", items, accept)
+            let list = json!({"kind": "PartialObjectMetadataList", "apiVersion": version, "metadata": metadata});
+            (list, "items", true, Box::new(move |body| partial_from_stored(body, accept.meta_version)))
         }
         Form::Table => {
-            let renderer = Renderer::for_table(call)?;
-            let rows = bodies.map(|body| Ok(renderer.table_row(resource, &full_object_map(resource, &body?)?)));
-            let mut table = table::table(accept.meta_version, metadata, Some(table::columns(resource)), Vec::new());
-            if page.entries.is_empty() {
-                if table::has_default_columns(resource) {
-                    table.as_object_mut().map(|table| table.insert("rows", Value::Null));
-                }
-                return Ok(encoded(&table, accept));
-            }
-            encode_list(table, "rows", rows, accept)
+            let table = table::table(accept.meta_version, metadata, Some(table::columns(resource)), Vec::new());
+            let (renderer, own) = (Renderer::for_table(call)?, resource.clone());
+            let row = move |body: &Bytes| Ok(renderer.table_row(&own, &full_object_map(&own, body)?));
+            (table, "rows", table::has_default_columns(resource), Box::new(row))
         }
-    }
-}
-
-/// Encodes `list` with `items` in its `field`. For compact JSON, each item is encoded as it is produced, which avoids
-/// holding all parsed values or one large buffer.
-fn encode_list(
-    mut list: Value,
-    field: &'static str,
-    items: impl Iterator<Item = Result<Value, ApiError>>,
-    accept: Accept,
-) -> Result<ResponseBody, ApiError> {
-    if accept.media != Media::Json || accept.pretty {
-        let items: Vec<Value> = items.collect::<Result<_, _>>()?;
+    };
+    if page.entries.is_empty() {
+        let items = if is_null_if_empty { Value::Null } else { Value::Array(Vec::new()) };
         list.as_object_mut().map(|list| list.insert(field, items));
         return Ok(encoded(&list, accept));
     }
-    let items: Vec<Bytes> = items.map(|item| Ok(Bytes::from(item?.to_vec()))).collect::<Result<_, ApiError>>()?;
-    list.as_object_mut().map(|list| list.remove(field));
-    let mut head = list.to_vec();
-    head.truncate(head.len() - 1);
-    head.extend_from_slice(format!(",\"{field}\":[").as_bytes());
-    let comma = Bytes::from_static(b",");
-    let items = items.into_iter().enumerate();
-    let items = items.flat_map(|(index, item)| [if index > 0 { comma.clone() } else { Bytes::new() }, item]);
-    Ok(ResponseBody::segments([Bytes::from(head)].into_iter().chain(items).chain([Bytes::from_static(b"]}\n")])))
+    let resource = resource.clone();
+    let write_item = move |body: &Bytes, out: &mut Vec<u8>| {
+        item(&store::convert(&resource, body)?).map(|item| format::write_item(item, accept, out))
+    };
+    let items = Snapshot::new(call.cx, page.entries)?;
+    list_encoder::body(call, Envelope::of(list, field, accept), items, Box::new(write_item))
+}
+
+/// Renders a list of full objects as compact JSON.
+fn json_list(call: &Call<'_>, metadata: &Value, entries: Vec<Arc<Entry>>) -> Result<ResponseBody, ApiError> {
+    let resource = call.resource;
+    let mut head = type_prefix(&resource.api_version(), &resource.kind.list_kind);
+    head.extend_from_slice(b"\"metadata\":");
+    head.extend_from_slice(&metadata.to_vec());
+    head.extend_from_slice(b",\"items\":[");
+    // Custom resources get `apiVersion` and `kind` in place of their opening brace.
+    let from = usize::from(resource.kind.custom);
+    let prefix = resource.kind.custom.then(|| type_prefix(&resource.api_version(), &resource.kind.kind));
+    let prefix = Bytes::from(prefix.unwrap_or_default());
+    if store::needs_conversion(resource) || snapshot::size(&entries) > call.cx.share.max_pinned() {
+        let resource = resource.clone();
+        let write_item = move |body: &Bytes, out: &mut Vec<u8>| {
+            out.extend_from_slice(&prefix);
+            store::convert(&resource, body).map(|body| out.extend_from_slice(&body[from..]))
+        };
+        let envelope = Envelope { head, separator: ",", tail: b"]}\n".to_vec() };
+        return list_encoder::body(call, envelope, Snapshot::new(call.cx, entries)?, Box::new(write_item));
+    }
+    let mut segments: Vec<Segment> = Vec::with_capacity(entries.len() * 3 + 2);
+    segments.push(Bytes::from(head).into());
+    for (index, entry) in entries.iter().enumerate() {
+        if index > 0 {
+            segments.push(Bytes::from_static(b",").into());
+        }
+        if from > 0 {
+            segments.push(prefix.clone().into());
+        }
+        segments.push(Segment::from_entry(entry, from));
+    }
+    segments.push(Bytes::from_static(b"]}\n").into());
+    Ok(ResponseBody::segments(segments))
 }
 
 fn list_metadata(resource: &RegisteredResource, accept: Accept, page: &ListPage) -> Value {
@@ -240,28 +179,6 @@ fn list_metadata(resource: &RegisteredResource, accept: Accept, page: &ListPage)
         metadata.insert("remainingItemCount", remaining);
     }
     Value::Object(metadata)
-}
-
-/// Assembles a list from its header, the stored items and its trailer. Items of custom resources must come without
-/// their opening brace.
-fn list_segments(resource: &RegisteredResource, metadata: &Value, items: Vec<Segment>) -> Vec<Segment> {
-    let item_prefix =
-        resource.kind.custom.then(|| Bytes::from(type_prefix(&resource.api_version(), &resource.kind.kind)));
-    let mut head = type_prefix(&resource.api_version(), &resource.kind.list_kind);
-    head.extend_from_slice(b"\"metadata\":");
-    head.extend_from_slice(&metadata.to_vec());
-    head.extend_from_slice(b",\"items\":[");
-    let mut segments = Vec::with_capacity(items.len() * 3 + 2);
-    segments.push(Bytes::from(head).into());
-    for (index, item) in items.into_iter().enumerate() {
-        if index > 0 {
-            segments.push(Bytes::from_static(b",").into());
-        }
-        segments.extend(item_prefix.clone().map(Segment::from));
-        segments.push(item);
-    }
-    segments.push(Bytes::from_static(b"]}\n").into());
-    segments
 }
 
 fn parse_stored(body: &[u8]) -> Result<Map, ApiError> {

@@ -229,21 +229,6 @@ pub(super) fn encode_to_write(resource: &RegisteredResource, object: &mut Map) -
     }
 }
 
-/// Converts an entry to the requested version, if necessary. Large results are compressed like stored entries, so a
-/// long list is never fully expanded in memory.
-pub(super) fn convert_entry(
-    cx: &Context,
-    resource: &RegisteredResource,
-    entry: &Arc<Entry>,
-) -> Result<Arc<Entry>, ApiError> {
-    if !needs_conversion(resource) {
-        return Ok(Arc::clone(entry));
-    }
-    let object = decode(resource, &entry.body())?;
-    let encoded = Encoded::of(&object).ok_or_else(|| ApiError::internal("a stored object has no UID"))?;
-    Ok(Arc::new(Entry::of(entry.key(&cx.tenant.tenant), entry.revision, encoded)))
-}
-
 /// Converts stored bytes to the requested version, without `apiVersion` and `kind`.
 pub(super) fn convert(resource: &RegisteredResource, body: &Bytes) -> Result<Bytes, ApiError> {
     if !needs_conversion(resource) {

@@ -9,6 +9,9 @@ use crate::builtin::since;
 use crate::registry::{Column, RegisteredResource};
 use allotment_machinery::jsonpath::JsonPath;
 
+/// The length of text in a row after which its further cells are empty.
+const MAX_ROW_BYTES: usize = 1 << 20;
+
 /// Builds a Table. `columns` is `None` if the client already has them.
 pub(super) fn table(version: &str, metadata: Value, columns: Option<Value>, rows: Vec<Value>) -> Value {
     let version = format!("meta.k8s.io/{version}");
@@ -40,7 +43,14 @@ pub(super) fn cells(resource: &RegisteredResource, object: &Map, now: Timestamp)
     if let Some(cells) = resource.kind.strategy.cells(object, now) {
         return cells;
     }
-    resource.version().columns.iter().map(|column| cell(column, resource.kind.custom, object, now)).collect()
+    // Each of a CRD's many columns can select the whole object.
+    let mut remaining = MAX_ROW_BYTES;
+    let bounded = |column| {
+        let value = if remaining > 0 { cell(column, resource.kind.custom, object, now) } else { Value::Null };
+        remaining = remaining.saturating_sub(value.as_str().map_or(0, str::len));
+        value
+    };
+    resource.version().columns.iter().map(bounded).collect()
 }
 
 fn cell(column: &Column, custom: bool, object: &Map, now: Timestamp) -> Value {

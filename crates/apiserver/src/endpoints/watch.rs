@@ -8,22 +8,23 @@ use std::time::Duration;
 
 use allotment_machinery::json::Value;
 use allotment_machinery::object::type_prefix;
-use allotment_store::{Entry, Event, EventKind, ListQuery, Revision, StoreError, Watch, WatchScope};
+use allotment_store::{Event, EventKind, ListQuery, Revision, StoreError, Watch, WatchScope};
 use bytes::Bytes;
 use futures::Stream;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use super::list::{self, Predicate};
 use super::options::ListOptions;
 use super::render::Renderer;
+use super::snapshot::{self, Snapshot};
 use super::store::{self, LazyObject};
 use super::{Call, Output, conversion};
 use crate::auth::WatchGuard;
 use crate::body::CHUNK_SIZE;
 use crate::registry::RegisteredResource;
 use crate::server::{Context, TenantState};
+use crate::shares::{Permit, Priority, Resource};
 use crate::status::ApiError;
 
 /// Watches without `timeoutSeconds` last between this and twice as long, so clients do not all reconnect at once.
@@ -60,7 +61,7 @@ struct WatchStream {
     predicate: Predicate,
     source: Box<dyn Watch>,
     /// The objects to send as initial events.
-    initial: std::vec::IntoIter<Arc<Entry>>,
+    initial: Snapshot,
     /// The bookmark that ends the initial events, until it is sent.
     initial_end: Option<Revision>,
     /// The timer for the next bookmark, if the client allows bookmarks.
@@ -75,18 +76,10 @@ struct WatchStream {
     last_event: Revision,
     /// The earliest time for the next frame.
     paused_until: Option<Instant>,
-    /// Counts against the tenant's watch limit. In-process watches have none.
-    permit: Option<OwnedSemaphorePermit>,
-}
-
-/// Acquires one of the tenant's watch permits. In-process users are exempt.
-fn acquire_permit(cx: &Context) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
-    if cx.user.is_in_process() {
-        return Ok(None);
-    }
-    let permit = Arc::clone(&cx.tenant.watches).try_acquire_owned();
-    let message = "too many watches are open in this cluster; close some, or retry later";
-    permit.map(Some).map_err(|_| ApiError::too_many_requests(message))
+    /// Counts against the holder's share, if the client has one.
+    _permit: Option<Permit>,
+    /// Whether the client is in this process, where a frame is cheap.
+    is_in_process: bool,
 }
 
 async fn open(
@@ -94,7 +87,7 @@ async fn open(
     options: &ListOptions,
     predicate: Predicate,
 ) -> Result<impl Stream<Item = Bytes> + Send + use<>, ApiError> {
-    let permit = acquire_permit(call.cx)?;
+    let permit = call.cx.share.holder().map(|holder| holder.take(Resource::Watches, 1, Priority::Watch)).transpose()?;
     let store = call.cx.server.store();
     let requested = match options.resource_version.as_str() {
         "" => None,
@@ -123,6 +116,7 @@ async fn open(
         Box::new(Context::new(cx.server.clone(), Arc::clone(&cx.tenant), Arc::clone(&cx.user), cx.info.clone()))
     });
     if converter.is_some() {
+        call.cx.share.pin(snapshot::size(&initial))?;
         initial = Box::pin(conversion::entries(call.cx, call.resource, &initial)).await?;
     }
     let now = Instant::now();
@@ -149,7 +143,7 @@ async fn open(
         as_stored,
         predicate,
         source,
-        initial: initial.into_iter(),
+        initial: Snapshot::new(call.cx, initial)?,
         initial_end: ends_initial.then_some(from),
         bookmark: options.bookmarks.then(|| Box::pin(sleep_until(now + BOOKMARK_INTERVAL))),
         deadline: Box::pin(sleep_until(now + timeout(call.cx, options))),
@@ -160,7 +154,8 @@ async fn open(
         converter,
         last_event: Revision::default(),
         paused_until: None,
-        permit,
+        _permit: permit,
+        is_in_process: call.cx.user.is_in_process(),
     });
     Ok(futures::stream::unfold(stream, |mut stream| async move { stream.next().await.map(|frame| (frame, stream)) }))
 }
@@ -233,7 +228,7 @@ impl WatchStream {
             if !batch.is_empty() {
                 // A full frame means that more events are waiting. A converted frame has one event, so a pause would
                 // collect nothing and only limit the rate.
-                if self.permit.is_some() && self.converter.is_none() && batch.len() < CHUNK_SIZE {
+                if !self.is_in_process && self.converter.is_none() && batch.len() < CHUNK_SIZE {
                     self.paused_until = pause_after_frame(self.source.fan_out()).map(|pause| Instant::now() + pause);
                 }
                 return Some(Bytes::from(batch));
@@ -300,15 +295,21 @@ impl WatchStream {
 
     /// Appends up to one chunk of initial events, and their closing bookmark after the last.
     fn write_initial(&mut self, out: &mut Vec<u8>) {
-        while out.len() < CHUNK_SIZE
-            && let Some(entry) = self.initial.next()
-        {
+        while out.len() < CHUNK_SIZE {
+            let entry = match self.initial.pop() {
+                Ok(Some(entry)) => entry,
+                Ok(None) => break,
+                Err(error) => {
+                    self.ended = true;
+                    return out.extend_from_slice(&error_frame(&error));
+                }
+            };
             let stored = LazyObject::new(&entry);
             if self.predicate.matches(&self.resource, &stored) {
                 self.write_frame("ADDED", stored.body(), out);
             }
         }
-        if self.initial.as_slice().is_empty()
+        if self.initial.next_len().is_none()
             && let Some(revision) = self.initial_end.take()
         {
             self.write_bookmark(revision, true, out);

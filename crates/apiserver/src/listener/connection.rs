@@ -8,7 +8,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -21,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::limits::Limits;
 use crate::body::ResponseBody;
+use crate::shares::{CachedHolder, Permit};
+use crate::status::ApiError;
 
 /// Marks a response that is not waiting for the client to read.
 const NOT_BLOCKED: u64 = 0;
@@ -36,6 +38,7 @@ pub struct ConnectionState {
     pub(super) evicted: CancellationToken,
     /// The client's address, once the connection has been accepted.
     pub(super) peer: OnceLock<IpAddr>,
+    pub(crate) holder: CachedHolder,
     state: Mutex<State>,
     /// Counts against the connection limit.
     _permit: OwnedSemaphorePermit,
@@ -50,6 +53,10 @@ impl fmt::Debug for ConnectionState {
 struct State {
     /// Whether any request on this connection was authenticated.
     authenticated: bool,
+    /// Whether the client needs no share.
+    unlimited: bool,
+    /// The connection's part of its holder's share. The requests that were admitted keep it.
+    share: Weak<Permit>,
     /// The time at which the last request finished.
     idle_since: Instant,
     next_id: u64,
@@ -61,9 +68,11 @@ struct State {
 /// A connection's rank for eviction. The lowest is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EvictionRank {
-    /// Not authenticated since it was opened at this time.
+    /// Not authenticated, although it has sent a request. It was opened at this time.
+    Rejected(Instant),
+    /// Opened at this time, and still without a request.
     Unauthenticated(Instant),
-    /// Idle since this time.
+    /// Without an admitted request since this time.
     Idle(Instant),
 }
 
@@ -89,8 +98,11 @@ impl ConnectionState {
             unread: limits.unread,
             evicted: CancellationToken::new(),
             peer: OnceLock::new(),
+            holder: CachedHolder::default(),
             state: Mutex::new(State {
                 authenticated: false,
+                unlimited: false,
+                share: Weak::new(),
                 idle_since: opened,
                 next_id: 0,
                 in_flight: BTreeMap::new(),
@@ -106,7 +118,24 @@ impl ConnectionState {
     /// Marks the client as authenticated, or otherwise legitimate. The connection gets the longer idle timeout and is
     /// evicted after unauthenticated ones.
     pub fn mark_authenticated(&self) {
+        let mut state = self.lock();
+        (state.authenticated, state.unlimited) = (true, true);
+    }
+
+    /// Like [`ConnectionState::mark_authenticated`], but only a share protects the connection from eviction.
+    pub(crate) fn mark_user(&self) {
         self.lock().authenticated = true;
+    }
+
+    /// Returns the connection's share, which `take` provides unless another request holds it.
+    pub(crate) fn share(&self, take: impl FnOnce() -> Result<Permit, ApiError>) -> Result<Arc<Permit>, ApiError> {
+        let mut state = self.lock();
+        if let Some(permit) = state.share.upgrade() {
+            return Ok(permit);
+        }
+        let permit = Arc::new(take()?);
+        state.share = Arc::downgrade(&permit);
+        Ok(permit)
     }
 
     pub(crate) fn peer(&self) -> Option<IpAddr> {
@@ -127,14 +156,17 @@ impl ConnectionState {
         RequestGuard { connection: Arc::clone(self), id, unread }
     }
 
-    /// Returns the eviction rank, or `None` while an authenticated client has a request in flight.
+    /// Returns the eviction rank, or `None` while an authenticated client has an admitted request.
     pub(super) fn eviction_rank(&self) -> Option<EvictionRank> {
         let state = self.lock();
-        match (state.authenticated, state.in_flight.is_empty()) {
-            (false, _) => Some(EvictionRank::Unauthenticated(self.opened)),
-            (true, true) => Some(EvictionRank::Idle(state.idle_since)),
-            (true, false) => None,
+        if !state.authenticated {
+            let has_response = state.next_id > state.in_flight.len() as u64;
+            return Some(if has_response { EvictionRank::Rejected } else { EvictionRank::Unauthenticated }(
+                self.opened,
+            ));
         }
+        let is_busy = state.share.strong_count() > 0 || (state.unlimited && !state.in_flight.is_empty());
+        (!is_busy).then_some(EvictionRank::Idle(state.idle_since))
     }
 
     pub(super) fn check_timeouts(&self) -> TimeoutCheck {
@@ -203,19 +235,20 @@ impl TrackedBody {
 
 impl Body for TrackedBody {
     type Data = Bytes;
-    type Error = std::convert::Infallible;
+    type Error = std::io::Error;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, std::convert::Infallible>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, std::io::Error>>> {
         let body = self.get_mut();
         body.in_flight.frame_requested();
         let polled = Pin::new(&mut body.body).poll_frame(cx);
         if matches!(polled, Poll::Ready(Some(_))) {
             body.in_flight.frame_sent();
         }
-        polled
+        if body.body.has_failed() {
+            // A client could take a truncated YAML list for a complete one.
+            return Poll::Ready(Some(Err(std::io::Error::other("the response could not be completed"))));
+        }
+        polled.map_err(|never| match never {})
     }
 
     fn is_end_stream(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Serves HTTP/1.1 and HTTP/2 on a socket, over TLS or, for tests and behind proxies, in plain text.
 //!
 //! The listener limits connections, streams and header sizes. It times out handshakes, request headers, idle
-//! connections and unread responses. At the connection limit, it evicts unauthenticated clients first (see `slots`).
+//! connections and unread responses. At the connection limit, it evicts connections without work (see `slots`).
 
 mod connection;
 mod limits;
@@ -81,6 +81,10 @@ pub trait RequestHandler: Clone + Send + Sync + 'static {
     fn before_handshake(&self, _tenant: Tenant) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
+
+    /// Runs once, before the listener accepts connections.
+    #[doc(hidden)]
+    fn listening(&self, _limits: &Limits) {}
 }
 
 impl RequestHandler for ApiService {
@@ -92,6 +96,10 @@ impl RequestHandler for ApiService {
     async fn before_handshake(&self, tenant: Tenant) {
         // After a failure, the handshake uses the last known certificate and the request reports the error.
         let _ = self.server().refresh_tenant(&tenant).await;
+    }
+
+    fn listening(&self, limits: &Limits) {
+        self.server().set_connection_limit(limits.connections);
     }
 }
 
@@ -106,6 +114,7 @@ pub async fn serve(
     limits: Limits,
     stop: CancellationToken,
 ) -> io::Result<()> {
+    service.listening(&limits);
     Server { tls, service: Arc::new(service), limits, stop, tasks: TaskTracker::new() }.run(listener).await;
     Ok(())
 }
@@ -253,7 +262,9 @@ impl Server {
                     return;
                 }
                 connection.as_mut().graceful_shutdown();
-                match tokio::time::timeout(CLOSE_TIMEOUT, connection).await {
+                // A new connection waits for the slot, so an evicted client gets no time to acknowledge.
+                let timeout = if state.evicted.is_cancelled() { Duration::ZERO } else { CLOSE_TIMEOUT };
+                match tokio::time::timeout(timeout, connection).await {
                     Ok(ended) => ended,
                     Err(_) => return,
                 }

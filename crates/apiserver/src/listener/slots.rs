@@ -1,9 +1,11 @@
 //! The connection limit and its eviction policy.
 //!
-//! When all slots are taken, each new connection evicts the oldest unauthenticated one. During a flood, a client
-//! therefore has until the slots turn over once to complete its handshake and first request. Idle connections are
-//! evicted next. Authenticated connections with a request in flight are never evicted, and the new one waits.
+//! When all slots are taken, each new connection evicts one that has no admitted request. Shares keep those that have one
+//! from taking all slots. Rejected connections go first. New ones may take a quarter of the slots before they go ahead of
+//! idle ones, and then the address with the most loses its oldest. During a flood, a client therefore has time to
+//! complete its handshake and first request.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
@@ -55,7 +57,7 @@ impl Slots {
 
     /// Acquires a slot for an accepted connection, evicting another if necessary.
     pub(super) async fn acquire(&self, limits: &Limits) -> Slot {
-        let permit = self.acquire_permit().await;
+        let permit = self.acquire_permit(limits).await;
         let state = Arc::new(ConnectionState::new(limits, permit));
         let mut connections = lock(&self.connections);
         let id = connections.next_id;
@@ -64,13 +66,13 @@ impl Slots {
         Slot { state, id, connections: Arc::clone(&self.connections) }
     }
 
-    async fn acquire_permit(&self) -> OwnedSemaphorePermit {
+    async fn acquire_permit(&self, limits: &Limits) -> OwnedSemaphorePermit {
         loop {
             if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
                 return permit;
             }
             // Give the evicted connection time to close before evicting a second one.
-            let wait = match self.eviction_candidate() {
+            let wait = match self.eviction_candidate(limits) {
                 Some(state) => {
                     state.evicted.cancel();
                     CLOSE_TIMEOUT
@@ -84,12 +86,25 @@ impl Slots {
         }
     }
 
-    /// Returns the connection to evict, or `None` if all are active and authenticated, or already evicted.
-    fn eviction_candidate(&self) -> Option<Arc<ConnectionState>> {
+    /// Returns the connection to evict, or `None` if all have admitted requests, or already evicted.
+    fn eviction_candidate(&self, limits: &Limits) -> Option<Arc<ConnectionState>> {
         let open: Vec<Arc<ConnectionState>> = lock(&self.connections).open.values().filter_map(Weak::upgrade).collect();
         let candidates = open.into_iter().filter(|state| !state.evicted.is_cancelled());
-        let ranked = candidates.filter_map(|state| state.eviction_rank().map(|eviction_rank| (eviction_rank, state)));
-        ranked.min_by_key(|(eviction_rank, _): &(EvictionRank, _)| *eviction_rank).map(|(_, state)| state)
+        let ranked: Vec<_> = candidates.filter_map(|state| Some((state.eviction_rank()?, state))).collect();
+        let is_new = |rank: &EvictionRank| matches!(rank, EvictionRank::Unauthenticated(_));
+        let mut new_by_peer = BTreeMap::<_, usize>::new();
+        for (_, state) in ranked.iter().filter(|(rank, _)| is_new(rank)) {
+            *new_by_peer.entry(state.peer()).or_default() += 1;
+        }
+        let spares_new = new_by_peer.values().sum::<usize>() <= limits.connections / 4;
+        let order = |(rank, state): &(EvictionRank, Arc<ConnectionState>)| match rank {
+            EvictionRank::Rejected(_) => (0, Reverse(0), *rank),
+            EvictionRank::Idle(_) => (2, Reverse(0), *rank),
+            EvictionRank::Unauthenticated(_) => {
+                (if spares_new { 3 } else { 1 }, Reverse(new_by_peer.get(&state.peer()).copied().unwrap_or(0)), *rank)
+            }
+        };
+        ranked.into_iter().min_by_key(order).map(|(_, state)| state)
     }
 }
 
@@ -118,6 +133,22 @@ mod tests {
         drop(acquired.remove(0));
         acquired.push(incoming.await);
         assert_eq!(evicted(&acquired), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_connection_outlasts_idle_ones_and_a_flood_from_another_address() {
+        let limits = Limits { connections: 8, ..Limits::default() };
+        let (slots, mut open) = (Slots::new(&limits), Vec::new());
+        // The first connection is the newcomer. Then come users with rejected requests, and a flood.
+        for (peer, is_user, victim) in [(1, false, 0), (2, true, 1), (2, false, 1), (2, false, 2)] {
+            let slot = slots.acquire(&limits).await;
+            slot.state.peer.get_or_init(|| [127, 0, 0, peer].into());
+            let request = is_user.then(|| (slot.state.mark_user(), slot.state.begin()));
+            open.push((slot, request));
+            tokio::time::advance(Duration::from_millis(1)).await;
+            let candidate = slots.eviction_candidate(&limits).expect("no request was admitted");
+            assert!(Arc::ptr_eq(&candidate, &open[victim].0.state), "with {} connections", open.len());
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ use crate::auth::UserInfo;
 use crate::endpoints::Conversions;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
+use crate::shares::RequestShare;
 use crate::webhook::RequestSlot;
 
 /// The context of one request.
@@ -26,14 +27,25 @@ pub struct Context {
     pub manager: String,
     warnings: Mutex<Warnings>,
     pub(crate) slot: RequestSlot,
+    pub(crate) share: RequestShare,
     pub(crate) conversions: Conversions,
 }
 
 impl Context {
     /// Creates the context for a request by `user`.
     pub fn new(server: ApiServer, tenant: Arc<TenantState>, user: Arc<UserInfo>, info: RequestInfo) -> Self {
-        let (slot, conversions) = Default::default();
-        Context { server, tenant, user, info, manager: String::new(), warnings: Mutex::default(), slot, conversions }
+        let (slot, share, conversions) = Default::default();
+        Context {
+            server,
+            tenant,
+            user,
+            info,
+            manager: String::new(),
+            warnings: Mutex::default(),
+            slot,
+            share,
+            conversions,
+        }
     }
 
     /// Adds a warning to the response, unless the warning limit is reached.

@@ -3,14 +3,14 @@
 //! # Flow
 //! After authentication and after its body is read, a request acquires a [`Seat`] and holds it until its handler
 //! returns or calls a webhook. If none is free, the request is queued. Queues are served round-robin by tenant and then by user, so one
-//! client's backlog does not delay the others. Streaming a list or a watch needs no seat; watches have their own limit.
+//! client's backlog does not delay the others. Streaming a list or a watch needs no seat; both count toward shares.
 //!
 //! # Guarantees
 //! - One tenant never holds all seats. Another tenant finds a free seat or waits only for the next release.
 //! - Queue lengths are limited per user and per tenant, and so is the wait. Beyond that, requests get 429.
 //!
 //! # Caveats
-//! In-process requests are exempt: controllers limit their own concurrency and must not queue behind their users.
+//! Requests without a holder are exempt: controllers and the platform's administrators must not queue behind users.
 //! Bodies are read first, so a slow client cannot hold a seat.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -52,9 +52,6 @@ impl Default for Limits {
         }
     }
 }
-
-/// Maximum open watches per tenant, excluding in-process ones. Each costs a few KiB and some CPU time per event.
-pub(super) const MAX_WATCHES: usize = 4096;
 
 /// A pool of seats with fair queuing.
 #[derive(Clone, Default)]

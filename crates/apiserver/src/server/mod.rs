@@ -48,6 +48,7 @@ use crate::health::ReadinessCheck;
 use crate::metrics::Metrics;
 use crate::openapi::DocumentCache;
 use crate::registry::Registry;
+use crate::shares::{Ledger, Storage};
 use crate::status::ApiError;
 use crate::webhook::AddressRange;
 
@@ -102,6 +103,8 @@ struct Shared {
     tenants: RwLock<BTreeMap<Tenant, Arc<TenantState>>>,
     tenant_locks: tenant_locks::TenantLocks,
     lifecycle: lifecycle::Lifecycle,
+    ledger: Arc<Ledger>,
+    storage: Storage,
     flow_control: FlowControl,
     large_list_seats: FlowControl,
     quota_policy: OnceLock<Arc<dyn QuotaPolicy>>,
@@ -149,6 +152,8 @@ impl ApiServer {
                 tenants: RwLock::default(),
                 tenant_locks: tenant_locks::TenantLocks::default(),
                 lifecycle: lifecycle::Lifecycle::default(),
+                ledger: Arc::default(),
+                storage: Storage::default(),
                 flow_control: FlowControl::default(),
                 large_list_seats: FlowControl::for_large_lists(),
                 quota_policy: OnceLock::new(),
@@ -242,6 +247,14 @@ impl ApiServer {
 
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.shared.metrics
+    }
+
+    pub(crate) fn ledger(&self) -> &Arc<Ledger> {
+        &self.shared.ledger
+    }
+
+    pub(crate) fn storage(&self) -> &Storage {
+        &self.shared.storage
     }
 
     pub(crate) fn flow_control(&self) -> &FlowControl {
@@ -338,6 +351,7 @@ impl ApiServer {
     /// Registers and loads a tenant whose key space exists. The caller must hold the tenant's lock.
     async fn start_serving(&self, config: TenantConfig) -> Result<Arc<TenantState>, ApiError> {
         let tenant = config.tenant.clone();
+        self.storage().set_template(&config.template);
         let registry = Arc::new(self.shared.config.builtin.clone());
         let state = Arc::new(TenantState::new(config, registry, Arc::clone(&self.shared.interner), self.stopping()));
         let state = {

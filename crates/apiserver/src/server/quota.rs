@@ -140,7 +140,21 @@ impl Context {
         if self.user.is_in_process() {
             return Ok(QuotaPermit::default());
         }
-        self.server.acquire_quota(&self.tenant, key, old, len).await
+        let growth = Usage { objects: 1, bytes: len as u64 } - old;
+        if !key.tenant.is_platform() || growth.bytes == 0 || self.share.holder().is_none() {
+            return self.server.acquire_quota(&self.tenant, key, old, len).await;
+        }
+        let claim = Box::pin(self.claim_platform_storage(key, growth)).await?;
+        Ok(QuotaPermit { _quota: Some(claim), ..self.server.acquire_quota(&self.tenant, key, old, len).await? })
+    }
+
+    /// Claims room for a user's write to the platform.
+    async fn claim_platform_storage(&self, key: &Key, growth: Usage) -> Result<Claim<'_>, ApiError> {
+        let scope = self.server.platform_scope(key).await?;
+        let name = scope.as_ref().map_or("", |scope| &scope.name);
+        let footprint = Usage { objects: 0, bytes: growth.footprint(&key.resource) };
+        let fits = |pending: Usage| self.server.fits_platform_storage(key, scope.as_ref(), growth, pending.bytes);
+        self.tenant.pending_growth.claim(name, footprint, fits).await
     }
 }
 
@@ -157,7 +171,11 @@ impl ApiServer {
         let quota = self.claim_growth(tenant, key, new - old).await?;
         // An update in the platform can revoke access even if it adds bytes.
         let is_cleanup = new.bytes < old.bytes || (old.objects > 0 && key.tenant.is_platform());
-        Ok(QuotaPermit { _quota: quota, _disk: Some(self.claim_disk(new, is_cleanup).await?) })
+        let disk = self.claim_disk(new, is_cleanup).await?;
+        if !key.tenant.is_platform() {
+            self.check_cluster_storage(key, new - old, disk.total.bytes - new.bytes)?;
+        }
+        Ok(QuotaPermit { _quota: quota, _disk: Some(disk) })
     }
 
     async fn claim_growth<'a>(

@@ -8,11 +8,9 @@ use std::sync::{Arc, OnceLock, RwLock};
 use allotment_machinery::schema::Interner;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Revision, Template, Tenant};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::flow_control::MAX_WATCHES;
 use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
@@ -65,8 +63,6 @@ pub struct TenantState {
     pub(crate) quota_ledgers: Ledgers,
     /// Held during CRD writes, so two CRDs cannot both acquire a free name.
     pub(crate) naming: Arc<tokio::sync::Mutex<()>>,
-    /// Limits the watches of network clients.
-    pub(crate) watches: Arc<Semaphore>,
     /// Cancelled when the server stops or the tenant is suspended.
     pub(crate) stop_watches: CancellationToken,
     /// The tenant's webhooks and admission policies.
@@ -109,7 +105,6 @@ impl TenantState {
             service_allocator: ServiceAllocator::default(),
             pending_growth: PendingGrowth::default(),
             quota_ledgers: Ledgers::default(),
-            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             naming: Arc::default(),
             stop_watches: stop.child_token(),
             admission: ConfigurationCache::default(),

@@ -7,6 +7,7 @@ mod env;
 mod floods;
 mod http2;
 mod memory;
+mod shares;
 mod slow_clients;
 
 use std::net::SocketAddr;

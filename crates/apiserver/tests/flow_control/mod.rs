@@ -23,8 +23,9 @@ const SEATS: usize = 128;
 const SEATS_PER_TENANT: usize = 96;
 /// The queue limit per user.
 const QUEUED_PER_USER: usize = 512;
-/// The watch limit per tenant.
+/// The watch limits per cluster and per user.
 const MAX_WATCHES: usize = 4096;
+const WATCHES_PER_USER: usize = 1024;
 /// The upper bound for every wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -220,13 +221,14 @@ async fn watches_and_health_checks_need_no_seat() {
 #[tokio::test]
 async fn watch_limit_is_per_tenant() {
     let fixture = start(&["one", "two"]).await;
-    let watch = async |tenant: &str| {
+    let watch_as = async |tenant: &str, user: &str| {
         let request = fixture.request("GET", &format!("/clusters/{tenant}{CONFIG_MAPS}?watch=1"), &Value::Null);
-        fixture.raw(as_remote(request, "w")).await
+        fixture.raw(as_remote(request, user)).await
     };
+    let watch = async |tenant: &str| watch_as(tenant, "w").await;
     let mut open = Vec::new();
-    for _ in 0..MAX_WATCHES {
-        open.push(watch("one").await);
+    for number in 0..MAX_WATCHES {
+        open.push(watch_as("one", &format!("user-{}", number / WATCHES_PER_USER)).await);
     }
     assert!(open.iter().all(|response| response.status() == 200));
     let rejected = watch("one").await;

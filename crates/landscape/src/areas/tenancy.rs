@@ -50,6 +50,12 @@ pub(crate) const AREA: Area = Area {
             verbs: &["list", "watch"],
         },
         SERVICES_AND_CONFIG_MAPS,
+        RequiredRule {
+            purpose: "Limit the objects in the namespaces of ProjectGroups.",
+            groups: &[""],
+            resources: &["resourcequotas"],
+            verbs: &["list", "create"],
+        },
     ],
     admission: |context| {
         let tenancy = Box::new(TenancyAdmission::new(context.clone()));

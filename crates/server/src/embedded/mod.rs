@@ -12,6 +12,7 @@ use allotment_apiserver::AddressRange;
 use allotment_apiserver::audit::AuditLog;
 use allotment_apiserver::auth::OidcAuthenticator;
 use allotment_apiserver::server::ApiServer;
+use allotment_apiserver::shares::ShareLimits;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_controllers::framework::{FailureSignal, LeaseTiming, Tasks};
@@ -55,6 +56,8 @@ pub struct Options {
     pub audit_log: Option<AuditLog>,
     /// The default storage quota of logical clusters.
     pub tenant_limits: TenantLimits,
+    /// The shares of users. The memory limit is detected if it is unset.
+    pub share_limits: ShareLimits,
     pub simulate_rollouts: bool,
     pub webhook_allowed_addresses: Vec<AddressRange>,
     /// An additional path to write the admin kubeconfig to.
@@ -84,6 +87,7 @@ impl Options {
             oidc: None,
             audit_log: None,
             tenant_limits: TenantLimits::default(),
+            share_limits: ShareLimits::default(),
             simulate_rollouts: false,
             webhook_allowed_addresses: Vec::new(),
             kubeconfig: None,
@@ -218,6 +222,7 @@ impl PlatformServer {
             .with_tenancy();
         let certificates = Arc::new(ServingCertificates::new(&serving)?);
         landscape.clusters().set_tenant_limits(options.tenant_limits);
+        server.set_share_limits(crate::memory::with_detected_limit(options.share_limits));
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);
         server.set_webhook_allowed_addresses(options.webhook_allowed_addresses.clone());
         server.set_oidc_authenticator(options.oidc.clone());

@@ -67,6 +67,7 @@ impl Replica {
         };
         let clusters = LogicalClusters::serve(config, None, Vec::new());
         clusters.set_tenant_limits(self.tenant_limits);
+        clusters.server().set_share_limits(self.share_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
         clusters.server().set_webhook_allowed_addresses(self.webhook_allowed_addresses.clone());
         clusters.server().set_audit_log(self.audit_log.clone());

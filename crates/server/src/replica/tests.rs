@@ -63,6 +63,7 @@ impl TestReplica {
             environment: "test".to_owned(),
             audit_log: None,
             tenant_limits: Default::default(),
+            share_limits: Default::default(),
             simulate_rollouts: false,
             webhook_allowed_addresses: Vec::new(),
             leaf_lifetime: Duration::from_secs(3600),

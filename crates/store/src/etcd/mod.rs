@@ -127,6 +127,10 @@ impl Store for Etcd {
         self.engine.shared.usage(tenant, except)
     }
 
+    fn footprint(&self, part: crate::Part<'_>) -> u64 {
+        self.engine.shared.read().footprints.of(part)
+    }
+
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.engine.shared.prefix_usage(tenant, prefix)
     }

@@ -11,8 +11,8 @@ use allotment_views::overview::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use super::storage;
 use super::table::{Row, Table};
+use super::{shares, storage};
 use crate::cli::{Section, SortBy, Top};
 use crate::output;
 
@@ -39,6 +39,10 @@ pub(super) fn sections(snapshot: &Overview, arguments: &Top, now: Timestamp) -> 
         Some(report) if is_selected(Section::Storage) => tables.push(storage::table(report, arguments)),
         None if arguments.section == Some(Section::Storage) => tables.push(forbidden("storage", "Storage")),
         _ => {}
+    }
+    if arguments.section == Some(Section::Shares) {
+        let table = snapshot.shares.as_ref().map(|usage| shares::table(usage, arguments));
+        tables.push(table.unwrap_or_else(|| forbidden("shares", "Shares")));
     }
     tables
 }
@@ -377,6 +381,7 @@ mod tests {
             access: Some([("uid-n/a".to_owned(), 2)].into()),
             clusters_by_provider: Some([("p".to_owned(), 3)].into()),
             storage: None,
+            shares: None,
             partial: false,
             omissions: Vec::new(),
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
-use allotment_apiserver::listener::RequestHandler;
+use allotment_apiserver::listener::{Limits, RequestHandler};
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::ApiService;
 use allotment_store::{Key, Resource, Tenant};
@@ -71,5 +71,9 @@ impl RequestHandler for ControllerHost {
             return Response::new(ResponseBody::full(self.state()));
         }
         self.api.answer(request).await
+    }
+
+    fn listening(&self, limits: &Limits) {
+        self.api.listening(limits);
     }
 }

@@ -1,0 +1,24 @@
+//! Fair shares of everything that the server counts: connections, watches, memory and storage.
+//!
+//! Each request has a `Holder`: the authenticated identity, its tenant in a shared cluster, the cluster, and the owner
+//! of that tenant or cluster. A `Permit` charges an amount to all of them until it is dropped. In-process users and
+//! platform administrators have no holder and no limits.
+//!
+//! One rule keeps room for others: an owner grows only while it holds at most twice what remains free.
+
+mod estimate;
+mod holder;
+mod ledger;
+mod limits;
+mod policy;
+mod report;
+mod request;
+mod storage;
+
+pub(crate) use estimate::{body_cost, json_cost, may_have_aliases};
+pub(crate) use holder::CachedHolder;
+pub(crate) use ledger::{Holder, Ledger, Permit, Priority, Resource};
+pub use limits::ShareLimits;
+pub use policy::{Party, PlatformScope, SharePolicy};
+pub(crate) use request::{RequestShare, metered};
+pub(crate) use storage::Storage;

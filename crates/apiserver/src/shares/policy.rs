@@ -1,0 +1,55 @@
+//! The interface through which the platform tells the server to whom identities and objects belong.
+
+use std::fmt::Debug;
+
+use allotment_store::{Store, StoreError, Tenant};
+
+const NAMESPACE_OWNER: &str = "namespace ";
+
+/// The source of tenants and owners. Without one, only identities and clusters have shares, and the platform API has no
+/// storage limit.
+#[doc(hidden)]
+#[async_trait::async_trait]
+pub trait SharePolicy: Debug + Send + Sync + 'static {
+    /// Returns the party of a user of the platform or of a logical cluster.
+    fn party(&self, cluster: &Tenant, user: &str) -> Party;
+
+    /// Returns the name prefixes of a logical cluster's tenants, each with its owner. The empty prefix stands for all
+    /// other objects.
+    fn owners(&self, cluster: &Tenant) -> Vec<(String, String)>;
+
+    /// Returns the storage limit that covers a namespace of the platform, if any.
+    async fn platform_scope(&self, store: &dyn Store, namespace: &str) -> Result<Option<PlatformScope>, StoreError>;
+}
+
+/// The groups of identities with which a user shares its limits. The names appear in errors and reports.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Party {
+    /// The user's tenant, if the cluster is shared.
+    pub tenant: Option<String>,
+    /// The owner of that tenant or of the cluster, who may have many.
+    pub owner: Option<String>,
+}
+
+/// Namespaces of the platform that share one storage limit.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlatformScope {
+    /// The scope's name in errors. It is also the name of its owner.
+    pub name: String,
+    pub namespaces: Vec<String>,
+    /// The name prefix of all scopes of this kind, if users can create more of them. They count as one owner.
+    pub common_prefix: Option<&'static str>,
+}
+
+impl PlatformScope {
+    /// Returns the name of the owner that is a namespace of the platform.
+    pub fn namespace_owner(namespace: &str) -> String {
+        format!("{NAMESPACE_OWNER}{namespace}")
+    }
+
+    pub(super) fn namespace_of(owner: &str) -> Option<&str> {
+        owner.strip_prefix(NAMESPACE_OWNER)
+    }
+}

@@ -1,0 +1,128 @@
+//! Reports who uses which share, for `/usage` and the metrics.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+
+use allotment_store::{Part, Tenant};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use serde_json::{Value, json};
+
+use super::ledger::{Level, owner_limit};
+use super::limits::UNLIMITED;
+use super::{PlatformScope, Resource};
+use crate::server::ApiServer;
+
+/// Maximum holders in a report, for each resource and level.
+const MAX_HOLDERS: usize = 5;
+/// Maximum characters of a holder's name in a report.
+const MAX_NAME_CHARS: usize = 160;
+const STORAGE: &str = "stored_bytes";
+
+/// The use of one resource by the whole server or by one holder.
+struct Row {
+    resource: &'static str,
+    /// `None` for the server.
+    level: Option<Level>,
+    cluster: Option<Tenant>,
+    name: String,
+    used: u64,
+    limit: u64,
+}
+
+impl ApiServer {
+    /// Returns the totals and the largest holders of each resource, as a JSON array.
+    #[doc(hidden)]
+    pub fn share_report(&self) -> Value {
+        let encode = |row: Row| {
+            let level = match row.level {
+                None => "server",
+                Some(Level::Owner) => "owner",
+                Some(Level::Cluster) => "cluster",
+                Some(Level::Tenant) => "tenant",
+                Some(Level::Identity) => "identity",
+            };
+            let cluster = row.cluster.map(|id| self.tenant_name(&id).unwrap_or_else(|| id.as_str().to_owned()));
+            json!({
+                "resource": row.resource, "level": level, "cluster": cluster, "used": row.used,
+                "name": Some(row.name).filter(|name| !name.is_empty()),
+                "limit": Some(row.limit).filter(|limit| *limit < UNLIMITED / 8),
+            })
+        };
+        self.share_rows().into_iter().map(encode).collect()
+    }
+
+    /// Registers the totals, and the largest owners. The number of series is bounded.
+    pub(crate) fn observe_shares(&self, registry: &mut Registry) {
+        let [used, limit] = [(); 2].map(|()| Family::<[(&str, &str); 1], Gauge>::default());
+        let owners = Family::<[(&str, String); 2], Gauge>::default();
+        for row in self.share_rows() {
+            if row.level.is_none() {
+                used.get_or_create(&[("resource", row.resource)]).set(row.used.cast_signed());
+                if row.limit < UNLIMITED {
+                    limit.get_or_create(&[("resource", row.resource)]).set(row.limit.cast_signed());
+                }
+            } else if row.level == Some(Level::Owner) {
+                // The encoder does not escape label values.
+                let name = row.name.replace(|c: char| c.is_control() || matches!(c, '"' | '\\'), "_");
+                let labels = [("resource", row.resource.to_owned()), ("owner", name)];
+                owners.get_or_create(&labels).set(row.used.cast_signed());
+            }
+        }
+        let rejections = Family::<[(&str, &str); 1], Counter>::default();
+        let counts = Resource::ALL.map(|resource| (resource.name(), &self.ledger().rejections[resource as usize]));
+        for (resource, count) in counts.into_iter().chain([(STORAGE, &self.storage().rejections)]) {
+            rejections.get_or_create(&[("resource", resource)]).inc_by(count.load(Relaxed));
+        }
+        registry.register("share_used", "Amount of each shared resource that is in use", used);
+        registry.register("share_limit", "Total of each shared resource that has one", limit);
+        registry.register("share_owner_used", "Amount that each of the five largest owners uses", owners);
+        registry.register("share_rejections", "Requests rejected for exceeding a share", rejections);
+    }
+
+    fn share_rows(&self) -> Vec<Row> {
+        let (ledger, mut rows) = (self.ledger(), Vec::new());
+        let total =
+            |resource, used, limit| Row { resource, level: None, cluster: None, name: String::new(), used, limit };
+        let limit = self.share_limits().storage();
+        rows.push(total(STORAGE, self.stored(), limit));
+        let mut owners = self.count_owners();
+        for (owner, used) in &mut owners {
+            let namespace = PlatformScope::namespace_of(owner);
+            *used += namespace.map_or(0, |namespace| self.store().footprint(Part::PlatformNamespace(namespace)));
+        }
+        let owners = owners.into_iter().map(|(name, used)| Row {
+            level: Some(Level::Owner),
+            name,
+            ..total(STORAGE, used, owner_limit(0, limit))
+        });
+        rows.extend(largest(owners));
+        let accounts = ledger.accounts();
+        for resource in Resource::ALL {
+            rows.push(total(resource.name(), ledger.used[resource as usize].load(Relaxed), ledger.total(resource)));
+            let holders = accounts.iter().filter(|account| account.held(resource) > 0).map(|account| Row {
+                resource: resource.name(),
+                level: Some(account.key.level),
+                cluster: account.key.cluster.clone(),
+                name: account.key.name.chars().take(MAX_NAME_CHARS).collect(),
+                used: account.held(resource),
+                limit: ledger.share(resource, account.key.level),
+            });
+            rows.extend(largest(holders));
+        }
+        rows
+    }
+}
+
+/// Keeps the largest rows of each level.
+fn largest(rows: impl Iterator<Item = Row>) -> impl Iterator<Item = Row> {
+    let mut by_level = BTreeMap::<_, Vec<Row>>::new();
+    rows.for_each(|row| by_level.entry(row.level).or_default().push(row));
+    by_level.into_values().flat_map(|mut rows| {
+        rows.sort_by_key(|row| Reverse(row.used));
+        rows.into_iter().take(MAX_HOLDERS)
+    })
+}

@@ -1,0 +1,195 @@
+//! The shares of storage: the server's total, and the limits in the platform API.
+//!
+//! The store counts the footprints, so there are no permits. The total applies the ledger's rule: a cluster or tenant
+//! grows only while it stores less than remains free, and its owner while it stores less than twice that.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use allotment_machinery::sync::IgnorePoison;
+use allotment_store::{Key, Part, Template, Tenant, Usage};
+use tokio::time::Instant;
+
+use super::ledger::owner_limit;
+use super::{PlatformScope, SharePolicy};
+use crate::server::ApiServer;
+use crate::status::{ApiError, ErrorSubject};
+
+/// How long the owners' footprints are reused, unless the total changes by [`CENSUS_PRECISION`].
+const CENSUS_LIFETIME: Duration = Duration::from_secs(1);
+/// The fraction of the server's total by which the owners' footprints may be out of date.
+const CENSUS_PRECISION: u64 = 256;
+/// An update in the platform that adds at most this many bytes may be a revocation.
+const MAX_REVOCATION_BYTES: u64 = 4 << 10;
+
+/// The state of the storage shares.
+#[derive(Debug, Default)]
+pub(crate) struct Storage {
+    pub(super) policy: OnceLock<Arc<dyn SharePolicy>>,
+    /// The footprint of the default objects, which all clusters share.
+    template: AtomicU64,
+    pub(super) rejections: AtomicU64,
+    warning: OnceLock<()>,
+    census: Mutex<Option<Census>>,
+}
+
+/// The footprint of each owner's logical clusters. Counting takes time, so it is done only when the store fills up.
+#[derive(Debug)]
+struct Census {
+    taken: Instant,
+    used: u64,
+    by_owner: BTreeMap<String, u64>,
+}
+
+impl Storage {
+    /// Records the template from which a tenant was created.
+    pub(crate) fn set_template(&self, template: &Template) {
+        let footprints = template.entries.iter().map(|entry| {
+            let usage = Usage { objects: 1, bytes: entry.body.bytes.len() as u64 };
+            usage.footprint(&entry.resource)
+        });
+        self.template.fetch_max(footprints.sum(), Relaxed);
+    }
+}
+
+impl ApiServer {
+    /// Returns the footprint of all stored objects.
+    pub(super) fn stored(&self) -> u64 {
+        self.store().footprint(Part::All { template: self.storage().template.load(Relaxed) })
+    }
+
+    /// Checks that the server's total has room for `growth` in a logical cluster. `pending` is the size of the writes in
+    /// flight.
+    ///
+    /// # Errors
+    /// 403 with the limit.
+    pub(crate) fn check_cluster_storage(&self, key: &Key, growth: Usage, pending: u64) -> Result<(), ApiError> {
+        let growth = growth.footprint(&key.resource);
+        let Some((used, free)) = self.scarce_storage(growth, pending) else { return Ok(()) };
+        let owners = self.storage().policy.get().map(|policy| policy.owners(&key.tenant)).unwrap_or_default();
+        let find = |prefix: &str| owners.iter().find(|(candidate, _)| candidate == prefix);
+        let part = key.prefix().and_then(find).or_else(|| find(""));
+        let prefix = part.map_or("", |(prefix, _)| prefix);
+        let held = self.part_footprint(&key.tenant, prefix, &owners);
+        let subject = if prefix.is_empty() { "this cluster" } else { "this tenant" };
+        self.check_total(key, subject, held, growth, (held + free) / 2)?;
+        let Some((_, owner)) = part else { return Ok(()) };
+        let held = self.owner_footprint(owner, used) + self.platform_footprint(owner);
+        self.check_total(key, owner, held, growth, owner_limit(held, free))
+    }
+
+    /// Returns the storage limit that covers an object of the platform, if any.
+    pub(crate) async fn platform_scope(&self, key: &Key) -> Result<Option<PlatformScope>, ApiError> {
+        let Some(policy) = self.storage().policy.get() else { return Ok(None) };
+        let scope = policy.platform_scope(self.store().as_ref(), &key.namespace).await;
+        scope.map_err(|error| crate::endpoints::api_error(&error))
+    }
+
+    /// Returns whether a user's write fits the platform's limits together with the `pending` writes in its scope.
+    ///
+    /// # Errors
+    /// 403 with the limit, if it does not fit even alone.
+    pub(crate) fn fits_platform_storage(
+        &self,
+        key: &Key,
+        scope: Option<&PlatformScope>,
+        growth: Usage,
+        pending: u64,
+    ) -> Result<bool, ApiError> {
+        let may_revoke = growth.objects == 0 && growth.bytes <= MAX_REVOCATION_BYTES;
+        let growth = growth.footprint(&key.resource);
+        let footprint = |namespace: &str| self.store().footprint(Part::PlatformNamespace(namespace));
+        let Some(scope) = scope else {
+            let held = footprint(&key.namespace);
+            return match self.scarce_storage(growth, pending).filter(|_| !may_revoke) {
+                Some((_, free)) => {
+                    self.check_total(key, "this part of the platform", held, growth, (held + free) / 2).map(|()| true)
+                }
+                None => Ok(true),
+            };
+        };
+        let held: u64 = scope.namespaces.iter().map(|namespace| footprint(namespace)).sum();
+        let limit = self.share_limits().platform_bytes;
+        let ceiling = if may_revoke { limit + limit / 4 } else { limit };
+        if held + growth > ceiling {
+            return Err(self.exceeded(key, &scope.name, held, growth, limit, "--platform-max-bytes"));
+        }
+        if let Some((used, free)) = self.scarce_storage(growth, pending).filter(|_| !may_revoke) {
+            self.check_total(key, &scope.name, held, growth, (held + free) / 2)?;
+            let held = match scope.common_prefix {
+                Some(prefix) => self.store().footprint(Part::Prefix(&key.tenant, prefix)),
+                None => held + self.owner_footprint(&scope.name, used),
+            };
+            self.check_total(key, &scope.name, held, growth, owner_limit(held, free))?;
+        }
+        Ok(held + pending + growth <= ceiling)
+    }
+
+    /// Returns the used and the free storage, unless so little is used that every holder is within its share.
+    fn scarce_storage(&self, growth: u64, pending: u64) -> Option<(u64, u64)> {
+        let limits = self.share_limits();
+        limits.memory.filter(|_| growth > 0)?;
+        let (used, total) = (self.stored(), limits.storage());
+        (used + pending + growth > total / 2).then(|| (used, total.saturating_sub(used + pending)))
+    }
+
+    fn check_total(&self, key: &Key, subject: &str, held: u64, growth: u64, limit: u64) -> Result<(), ApiError> {
+        if held + growth <= limit {
+            return Ok(());
+        }
+        self.storage().warning.get_or_init(|| {
+            tracing::warn!("the largest holders have reached their share of the storage; run `allot top shares`");
+        });
+        Err(self.exceeded(key, subject, held, growth, limit, "the server's memory limit"))
+    }
+
+    fn exceeded(&self, key: &Key, subject: &str, held: u64, growth: u64, limit: u64, setting: &str) -> ApiError {
+        self.storage().rejections.fetch_add(1, Relaxed);
+        let (resource, group) = key.resource.as_str().split_once('.').unwrap_or((key.resource.as_str(), ""));
+        let detail = format!(
+            "exceeded share: {subject} stores {held} of its limit of {limit} bytes, and this write adds {growth}; delete \
+             objects, or ask an operator to raise {setting}"
+        );
+        ApiError::forbidden(ErrorSubject { group, resource, name: &key.name }, &detail)
+    }
+
+    /// Returns the footprint of one of a cluster's `owners`' parts.
+    fn part_footprint(&self, cluster: &Tenant, prefix: &str, owners: &[(String, String)]) -> u64 {
+        let of_prefix = |prefix: &str| self.store().footprint(Part::Prefix(cluster, prefix));
+        if !prefix.is_empty() {
+            return of_prefix(prefix);
+        }
+        let others: u64 = owners.iter().map(|(prefix, _)| of_prefix(prefix)).sum();
+        self.store().footprint(Part::Tenant(cluster)).saturating_sub(others + self.storage().template.load(Relaxed))
+    }
+
+    /// Returns the footprint of the platform namespace that is `owner`, if it is one.
+    fn platform_footprint(&self, owner: &str) -> u64 {
+        let namespace = PlatformScope::namespace_of(owner);
+        namespace.map_or(0, |namespace| self.store().footprint(Part::PlatformNamespace(namespace)))
+    }
+
+    fn owner_footprint(&self, owner: &str, used: u64) -> u64 {
+        let tolerance = self.share_limits().storage() / CENSUS_PRECISION;
+        let mut census = self.storage().census.lock().ignore_poison();
+        census.take_if(|census| census.taken.elapsed() > CENSUS_LIFETIME || census.used.abs_diff(used) > tolerance);
+        let census =
+            census.get_or_insert_with(|| Census { taken: Instant::now(), used, by_owner: self.count_owners() });
+        census.by_owner.get(owner).copied().unwrap_or_default()
+    }
+
+    /// Returns the footprint of each owner's logical clusters and tenants.
+    pub(super) fn count_owners(&self) -> BTreeMap<String, u64> {
+        let mut by_owner = BTreeMap::new();
+        let Some(policy) = self.storage().policy.get() else { return by_owner };
+        for state in self.tenants() {
+            let owners = policy.owners(&state.tenant);
+            for (prefix, owner) in &owners {
+                *by_owner.entry(owner.clone()).or_default() += self.part_footprint(&state.tenant, prefix, &owners);
+            }
+        }
+        by_owner
+    }
+}

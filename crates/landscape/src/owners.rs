@@ -1,0 +1,149 @@
+//! Tells the API server to whom identities and objects belong, so that more of them do not multiply a share.
+//!
+//! The owner of a cluster or tenant is the namespace of its ClusterRequest.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use allotment_api::catalog::GROUP;
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::placement::GARDEN_NAMESPACE;
+use allotment_api::requests::Cluster;
+use allotment_api::tenancy::names::GROUP_NAMESPACE_PREFIX;
+use allotment_apiserver::shares::{Party, PlatformScope, SharePolicy};
+use allotment_core::access::{NamesAllowed, names_allowed};
+use allotment_core::quota::tenants_with_quota;
+use allotment_machinery::json::{self, Value};
+use allotment_machinery::sync::IgnorePoison;
+use allotment_macros::async_impl;
+use allotment_store::{Entry, ListQuery, Resource, Revision, Scope, Store, StoreError, Tenant};
+
+use crate::quotas::Quotas;
+
+/// Every user can create a ProjectGroup and ServiceAccounts in it, so all of these count as one party.
+const GROUP_ACCOUNTS: &str = "the set of all ProjectGroups' ServiceAccounts";
+/// The scope of the groups' namespaces that no user or other namespace accounts for.
+const OTHER_GROUPS: &str = "the set of ProjectGroups without a known creator";
+/// The prefix of the platform's own namespaces, in which providers write on behalf of all users.
+const PLATFORM_PREFIX: &str = "allot-";
+
+/// The share policy of the platform and its logical clusters.
+#[derive(Debug)]
+pub(crate) struct Owners {
+    quotas: Arc<Quotas>,
+    /// The ProjectGroups of the last lookup, by revision.
+    groups: Mutex<BTreeMap<Revision, Group>>,
+}
+
+#[derive(Debug)]
+struct Group {
+    namespace: String,
+    /// The name of its storage scope.
+    scope: String,
+}
+
+impl Owners {
+    pub(crate) fn new(quotas: Arc<Quotas>) -> Self {
+        Owners { quotas, groups: Mutex::default() }
+    }
+
+    /// Returns the scope of a group's namespace: those of all groups with the same creator.
+    fn group_scope(&self, entries: &[Arc<Entry>], namespace: &str) -> PlatformScope {
+        let mut groups = self.groups.lock().ignore_poison();
+        let mut known = std::mem::take(&mut *groups);
+        let current = |entry: &Arc<Entry>| known.remove(&entry.revision).unwrap_or_else(|| Group::of(entry));
+        *groups = entries.iter().map(|entry| entry.revision).zip(entries.iter().map(current)).collect();
+        let own = groups.values().find(|group| group.namespace == namespace);
+        let name = own.map_or(OTHER_GROUPS, |group| &group.scope).to_owned();
+        let others = groups.values().filter(|group| group.scope == name).map(|group| group.namespace.clone());
+        let mut namespaces: Vec<String> = others.chain([namespace.to_owned()]).collect();
+        namespaces.sort();
+        namespaces.dedup();
+        PlatformScope { name, namespaces, common_prefix: Some(GROUP_NAMESPACE_PREFIX) }
+    }
+}
+
+impl Group {
+    fn of(entry: &Entry) -> Self {
+        let object = json::parse(&entry.body()).unwrap_or_default();
+        let text = |path: &[&str]| object.at(path).and_then(Value::as_str);
+        let creator = |field| text(&["spec", "createdBy", field]);
+        let creator = match creator("kind") {
+            Some("ServiceAccount") => creator("namespace").map(account_party),
+            _ => creator("name").map(platform_party),
+        };
+        let namespace = text(&["spec", "namespace"]).map(str::to_owned);
+        Group {
+            namespace: namespace.unwrap_or_else(|| format!("{GROUP_NAMESPACE_PREFIX}{}", entry.name)),
+            scope: creator.filter(|creator| creator != GROUP_ACCOUNTS).map_or_else(
+                || OTHER_GROUPS.to_owned(),
+                |creator| format!("the set of ProjectGroups created by {creator}"),
+            ),
+        }
+    }
+}
+
+#[async_impl]
+impl SharePolicy for Owners {
+    fn party(&self, cluster: &Tenant, user: &str) -> Party {
+        if cluster.is_platform() {
+            let name = platform_party(user);
+            return Party { tenant: Some(name.clone()), owner: Some(name) };
+        }
+        let party = self.quotas.with_served_cluster(cluster.as_str(), |snapshot, key, cluster| {
+            match names_allowed(snapshot, key, cluster.metadata.uid.as_deref().unwrap_or_default(), user) {
+                NamesAllowed::Prefix { prefix, request } => Party {
+                    tenant: Some(format!("tenant {prefix}")),
+                    owner: Some(PlatformScope::namespace_owner(&request.namespace)),
+                },
+                NamesAllowed::Any | NamesAllowed::Unknown => Party { tenant: None, owner: sole_owner(cluster) },
+            }
+        });
+        party.unwrap_or_default()
+    }
+
+    fn owners(&self, cluster: &Tenant) -> Vec<(String, String)> {
+        let owners = self.quotas.with_served_cluster(cluster.as_str(), |_, _, cluster| match sole_owner(cluster) {
+            Some(owner) => vec![(String::new(), owner)],
+            None => tenants_with_quota(cluster)
+                .map(|tenant| (tenant.prefix.clone(), PlatformScope::namespace_owner(&tenant.namespace)))
+                .collect(),
+        });
+        owners.unwrap_or_default()
+    }
+
+    async fn platform_scope(&self, store: &dyn Store, namespace: &str) -> Result<Option<PlatformScope>, StoreError> {
+        if namespace.is_empty() || namespace.starts_with(PLATFORM_PREFIX) || namespace == GARDEN_NAMESPACE {
+            return Ok(None);
+        }
+        if !namespace.starts_with(GROUP_NAMESPACE_PREFIX) {
+            let name = PlatformScope::namespace_owner(namespace);
+            return Ok(Some(PlatformScope { name, namespaces: vec![namespace.to_owned()], common_prefix: None }));
+        }
+        let resource = Resource::new("projectgroups", GROUP);
+        let scope = Scope { tenant: Tenant::platform(), resource, namespace: None };
+        let page = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await?;
+        Ok(Some(self.group_scope(&page.entries, namespace)))
+    }
+}
+
+/// Returns the owner of a dedicated Cluster.
+fn sole_owner(cluster: &Cluster) -> Option<String> {
+    let tenant = cluster.spec.tenants.last().filter(|_| cluster.spec.dedicated != Some(false))?;
+    Some(PlatformScope::namespace_owner(&tenant.namespace))
+}
+
+/// Returns the party of a user of the platform. Each provider's ServiceAccount is one of its own.
+fn platform_party(user: &str) -> String {
+    match user.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':')) {
+        Some((namespace, _)) if namespace != SYSTEM_NAMESPACE => account_party(namespace),
+        _ => format!("user {user}"),
+    }
+}
+
+fn account_party(namespace: &str) -> String {
+    match namespace.starts_with(GROUP_NAMESPACE_PREFIX) {
+        true => GROUP_ACCOUNTS.to_owned(),
+        false => PlatformScope::namespace_owner(namespace),
+    }
+}
