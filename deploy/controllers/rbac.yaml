@@ -92,6 +92,10 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings, clusterroles, clusterrolebindings]
   verbs: [list, watch]
+# Limit the objects in the namespaces of ProjectGroups.
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list, create]
 #
 # Required for the catalog and projects:
 # Manage the kinds of Gardener's API group.

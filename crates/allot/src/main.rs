@@ -6,6 +6,7 @@ mod output;
 
 use std::process::ExitCode;
 
+use allotment_server::memory::limit_arenas;
 use allotment_system::exit::{Code, Failure};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser};
@@ -27,6 +28,12 @@ fn main() -> ExitCode {
         }
     };
     log_to_stderr(&cli);
+    match &cli.command {
+        _ if !cfg!(feature = "jemalloc") => {}
+        Command::Up(arguments) => limit_arenas(arguments.server.limits.into()),
+        Command::Controllers(arguments) => limit_arenas(arguments.server.limits.into()),
+        _ => {}
+    }
     // This fails only if a provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {

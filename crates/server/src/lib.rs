@@ -13,7 +13,7 @@ pub mod fatal;
 mod fleets;
 mod group_quotas;
 mod listen;
-mod memory;
+pub mod memory;
 mod metrics;
 pub mod outputs;
 pub mod rejections;

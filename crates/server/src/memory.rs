@@ -1,10 +1,38 @@
-//! Detects how much memory the process may use.
+//! Detects how much memory the process may use, and fits the allocator to it.
 
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
+use std::process::Command;
 
 use allotment_apiserver::shares::ShareLimits;
 use rustix::process::{Resource, getrlimit};
 use tracing::{debug, warn};
+
+/// The variable from which jemalloc reads its options when the process starts.
+const JEMALLOC_OPTIONS: &str = "_RJEM_MALLOC_CONF";
+/// The memory for each of jemalloc's arenas. An arena keeps the memory of its largest request for itself.
+const MEMORY_PER_ARENA: u64 = 2 << 30;
+/// The memory limit up to which the number of arenas is reduced.
+const MAX_SMALL_MEMORY: u64 = 8 << 30;
+
+/// Replaces the process by one with fewer jemalloc arenas if its memory limit is small. Call it before anything has
+/// started. It returns if that is unnecessary or fails, or if the user has configured jemalloc.
+///
+/// By default, each thread has an arena. Large requests that run one after another on different threads then take as
+/// much memory as if they had run at once.
+pub fn limit_arenas(limits: ShareLimits) {
+    if std::env::var_os(JEMALLOC_OPTIONS).is_some() {
+        return;
+    }
+    let Some(memory) = limits.memory.or_else(detect).filter(|memory| *memory <= MAX_SMALL_MEMORY) else { return };
+    let (options, mut arguments) = (format!("narenas:{}", (memory / MEMORY_PER_ARENA).max(1)), std::env::args_os());
+    let name = arguments.next().unwrap_or_default();
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program).arg0(name).args(arguments).env(JEMALLOC_OPTIONS, &options).exec(),
+        Err(error) => error,
+    };
+    warn!(%error, "failed to fit the allocator to the memory limit; set {JEMALLOC_OPTIONS}={options}");
+}
 
 /// Returns `limits` with the detected memory limit, unless they have one.
 pub(crate) fn with_detected_limit(mut limits: ShareLimits) -> ShareLimits {
@@ -52,7 +80,7 @@ fn physical_memory(text: &str) -> Option<u64> {
 
 /// Returns the physical memory on macOS.
 fn sysctl_memory() -> Option<u64> {
-    let output = std::process::Command::new("/usr/sbin/sysctl").args(["-n", "hw.memsize"]).output().ok()?;
+    let output = Command::new("/usr/sbin/sysctl").args(["-n", "hw.memsize"]).output().ok()?;
     String::from_utf8_lossy(&output.stdout).trim().parse().ok()
 }
 

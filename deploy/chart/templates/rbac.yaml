@@ -79,6 +79,9 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings, clusterroles, clusterrolebindings]
   verbs: [list, watch]
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list, create]
 {{- end }}
 {{- if or $features.catalog $projects }}
 - apiGroups: [core.gardener.cloud]

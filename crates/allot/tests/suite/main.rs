@@ -58,6 +58,7 @@ mod quotas;
 mod replicas;
 mod requests;
 mod revocation;
+mod shares;
 mod steady_state;
 mod tenancy;
 mod undecodable;

@@ -15,7 +15,7 @@ use crate::commands::{check, output_text};
 use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, create, embedded_only, run};
 
 /// Creates a ServiceAccount with `rules` in one namespace, and returns the path of its kubeconfig.
-async fn restricted_kubeconfig(env: &TestEnv, admin: &Client, namespace: &str, rules: Value) -> String {
+pub(crate) async fn restricted_kubeconfig(env: &TestEnv, admin: &Client, namespace: &str, rules: Value) -> String {
     let accounts = Api::<ServiceAccount>::namespaced(admin.clone(), namespace);
     create(&accounts, json!({"metadata": {"name": "few"}})).await;
     create(&Api::<Role>::namespaced(admin.clone(), namespace), json!({"metadata": {"name": "few"}, "rules": rules}))

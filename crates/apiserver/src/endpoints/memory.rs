@@ -18,7 +18,8 @@ pub(crate) async fn reserve_memory(call: &Call<'_>) -> Result<Option<Permit>, Ap
     let Some(holder) = share.holder() else { return Ok(None) };
     let mut cost = 0;
     if !call.body.is_empty() {
-        let (body, limit) = (body_cost(call.content_type, &call.body), holder.max_amount(Resource::Parsing));
+        // An update needs the other half for the stored object.
+        let (body, limit) = (body_cost(call.content_type, &call.body), holder.max_amount(Resource::Parsing) / 2);
         if body.literal > limit {
             return Err(ApiError::too_large(format_args!(
                 "parsing the body needs about {} bytes of memory, and the limit is {limit}; use fewer fields and list \
@@ -32,7 +33,9 @@ pub(crate) async fn reserve_memory(call: &Call<'_>) -> Result<Option<Permit>, Ap
         cost += COLLECTION_COST;
     } else if parses_stored_object(call) {
         let key = store::key(call.cx, call.resource, &call.object_namespace(), &call.cx.info.name);
-        cost += Box::pin(store::find(call.cx, &key)).await?.map_or(0, |entry| json_cost(&entry.body()));
+        // A patch parses the stored object twice.
+        let times = if call.cx.info.verb == "patch" { 2 } else { 1 };
+        cost += Box::pin(store::find(call.cx, &key)).await?.map_or(0, |entry| times * json_cost(&entry.body()));
     }
     share.reserve_parsing(cost).await
 }

@@ -160,7 +160,7 @@ async fn body_that_cannot_be_parsed_within_the_memory_gets_413() {
     let fixture = start(64, &["a"]).await;
     let dense = json!({"metadata": {"name": "m"}, "items": (vec![json!({"a": 1}); 20_000])});
     let response = send(&fixture, "u", "POST", &maps("a"), &dense).await;
-    assert!(response.code == 413 && response.text(&["message"]).contains("the limit is 11184810"), "{}", response.body);
+    assert!(response.code == 413 && response.text(&["message"]).contains("the limit is 5592405"), "{}", response.body);
     assert_eq!(send(&fixture, "u", "POST", &maps("a"), &config_map("m", &dense.to_string())).await.code, 201);
 }
 
