@@ -61,6 +61,11 @@ impl Footprints {
         found.unwrap_or_default()
     }
 
+    pub(crate) fn namespaces(&self) -> Vec<(String, u64)> {
+        let sizes = self.tenants.get(&Tenant::platform()).into_iter().flat_map(|platform| &platform.by_namespace);
+        sizes.filter(|(name, _)| !name.is_empty()).map(|(name, size)| (name.to_string(), *size)).collect()
+    }
+
     /// Records that `new` has replaced `old`. Both have the same key, and either may be missing.
     pub(crate) fn replace(&mut self, tenant: &Tenant, old: Option<&Entry>, new: Option<&Entry>) {
         let Some(entry) = new.or(old) else { return };

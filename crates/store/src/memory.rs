@@ -237,6 +237,10 @@ impl Store for Memory {
         self.shared.read().footprints.of(part)
     }
 
+    fn namespace_footprints(&self) -> Vec<(String, u64)> {
+        self.shared.read().footprints.namespaces()
+    }
+
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.shared.prefix_usage(tenant, prefix)
     }

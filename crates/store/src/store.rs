@@ -164,6 +164,12 @@ pub trait Store: Debug + Send + Sync + 'static {
         0
     }
 
+    /// Returns the footprint of each of the platform's namespaces.
+    #[doc(hidden)]
+    fn namespace_footprints(&self) -> Vec<(String, u64)> {
+        Vec::new()
+    }
+
     /// Returns the remaining disk space, if it is known.
     fn disk_space(&self) -> Option<DiskSpace> {
         None

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
-use allotment_store::{Part, Tenant};
+use allotment_store::Tenant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -90,9 +90,10 @@ impl ApiServer {
         let limit = self.share_limits().storage();
         rows.push(total(STORAGE, self.stored(), limit));
         let mut owners = self.count_owners();
-        for (owner, used) in &mut owners {
-            let namespace = PlatformScope::namespace_of(owner);
-            *used += namespace.map_or(0, |namespace| self.store().footprint(Part::PlatformNamespace(namespace)));
+        if self.storage().policy.get().is_some() {
+            for (namespace, used) in self.store().namespace_footprints() {
+                *owners.entry(PlatformScope::namespace_owner(&namespace)).or_default() += used;
+            }
         }
         let owners = owners.into_iter().map(|(name, used)| Row {
             level: Some(Level::Owner),

@@ -151,6 +151,8 @@ async fn platform_limit_stops_users_but_not_administrators_or_revocations() {
     assert_eq!(fill(&fixture, "v", "/api/v1/namespaces/kube-public/configmaps").await.0, 2);
     assert_eq!(send(&fixture, "u", "POST", CONFIG_MAPS, &config_map("admin", &"x".repeat(60_000))).await.code, 201);
     assert_eq!(send(&fixture, "v", "POST", CONFIG_MAPS, &config_map("small", "")).await.code, 403);
+    let metrics = fixture.server.render_metrics().await;
+    assert!(metrics.contains(r#"{resource="stored_bytes",owner="namespace default"} 26"#), "{metrics}");
     let update = config_map("m0", &"x".repeat(100_100));
     assert_eq!(send(&fixture, "v", "PUT", &format!("{CONFIG_MAPS}/m0"), &update).await.code, 200);
 }

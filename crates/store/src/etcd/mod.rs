@@ -131,6 +131,10 @@ impl Store for Etcd {
         self.engine.shared.read().footprints.of(part)
     }
 
+    fn namespace_footprints(&self) -> Vec<(String, u64)> {
+        self.engine.shared.read().footprints.namespaces()
+    }
+
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.engine.shared.prefix_usage(tenant, prefix)
     }
