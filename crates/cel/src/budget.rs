@@ -1,5 +1,8 @@
 //! The budget that limits the work of compilation and evaluation.
 
+use allotment_machinery::schema::TooExpensive;
+use allotment_machinery::work;
+
 use crate::error::EvalError;
 
 /// Steps in one unit of Kubernetes' cost model. A step is about the work of processing one byte.
@@ -31,8 +34,21 @@ impl Budget {
     }
 
     pub(crate) fn charge(&mut self, steps: usize) -> Result<(), EvalError> {
-        self.steps = self.steps.saturating_sub(steps);
+        self.steps = if work::charge(steps) { self.steps.saturating_sub(steps) } else { 0 };
         if self.steps == 0 { Err(EvalError::CostLimit) } else { Ok(()) }
+    }
+
+    /// Runs a search, which subtracts its own steps. The first `prepaid` of them are charged even if it needs fewer.
+    pub(crate) fn search<T>(
+        &mut self,
+        prepaid: usize,
+        search: impl FnOnce(&mut usize) -> Result<T, TooExpensive>,
+    ) -> Result<T, EvalError> {
+        let mut left = self.steps;
+        self.charge(prepaid)?;
+        let result = search(&mut left);
+        self.steps = if result.is_ok() { self.steps.min(left) } else { 0 };
+        result.map_err(|_| EvalError::CostLimit)
     }
 
     /// Charges for creating `count` list items or map entries.

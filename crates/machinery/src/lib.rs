@@ -30,6 +30,8 @@ pub mod sync;
 pub mod text;
 pub mod time;
 pub mod version;
+#[doc(hidden)]
+pub mod work;
 pub mod yaml;
 
 #[doc(hidden)]

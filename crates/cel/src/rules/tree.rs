@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use allotment_machinery::json::Value;
+use allotment_machinery::work;
 
 use super::rule::{Compiled, Rule};
 use crate::budget::Budget;
@@ -41,12 +42,20 @@ impl RuleNode {
     }
 
     /// Returns the compiled rules. Every call must pass the declaration of the schema that the node was read from.
-    pub(super) fn compiled(&self, declaration: Declaration<'_>) -> &[Result<Compiled, String>] {
-        self.compiled.get_or_init(|| {
+    ///
+    /// Returns `None` if the caller's [`work`] limit interrupts the compilation.
+    pub(super) fn compiled(&self, declaration: Declaration<'_>) -> Option<&[Result<Compiled, String>]> {
+        // Threads may compile concurrently, because waiting for another one would evade the limit.
+        if self.compiled.get().is_none() {
             // The whole CRD was compiled within one such budget before it was stored.
             let mut budget = Budget::default();
-            self.rules.iter().map(|rule| rule.compile(declaration, &mut budget)).collect()
-        })
+            let rules = self.rules.iter().take_while(|_| work::remaining() > 0);
+            let results = rules.map(|rule| rule.compile(declaration, &mut budget)).collect();
+            if work::remaining() > 0 {
+                self.set_compiled(results);
+            }
+        }
+        self.compiled.get().map(|results| &**results)
     }
 
     /// Keeps the results of compiling the rules.

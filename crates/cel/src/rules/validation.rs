@@ -180,7 +180,11 @@ impl Validator<'_> {
     fn rules(&mut self, node: &RuleNode, place: &Place<'_>, pair: Option<&Pair<'_>>) -> ControlFlow<()> {
         let new = place.bind(place.new, self.budget);
         let old = place.old.map(|old| place.bind(old, self.budget));
-        for (rule, compiled) in node.rules.iter().zip(node.compiled(place.declaration)) {
+        let Some(compiled) = node.compiled(place.declaration) else {
+            self.errors.push(place.error("validation failed due to running out of cost budget"));
+            return Break(());
+        };
+        for (rule, compiled) in node.rules.iter().zip(compiled) {
             // Skipped rules also take time. The evaluation reports an exhausted budget.
             let _ = self.budget.charge(UNIT);
             let compiled = match compiled {

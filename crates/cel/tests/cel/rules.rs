@@ -130,3 +130,20 @@ fn all_rules_of_an_object_share_one_budget() {
     let errors = object_errors(&source, &object(Value::Array(vec![json!(500_000); 30])), None);
     assert!(matches!(&errors[..], [error] if error.contains("running out of cost budget")), "{errors:?}");
 }
+
+#[test]
+fn interrupted_validation_fails_and_leaves_the_rules_intact() {
+    let source = schema(r#"{type: string, rules: [{rule: "self.matches('^\\\\p{L}{1,63}$')"}]}"#);
+    let parsed = super::parse_structural(&source, &super::Path::root()).expect("a structural schema");
+    let rules = super::Rules::new(&source, parsed.into()).expect("rules");
+    let is_valid = |text: &str| {
+        let mut errors = Vec::new();
+        rules.validate(&object(json!(text)), None, &mut errors);
+        errors.is_empty()
+    };
+    // The limits end the compilation of the rule, the compilation of its pattern, and the search.
+    let limited = |steps| allotment_machinery::work::limited(steps, || is_valid("Größe"));
+    assert_eq!([100, 40_000].map(limited), [(false, 0); 2]);
+    assert!(is_valid("Größe") && !is_valid("1"));
+    assert_eq!(limited(30), (false, 0));
+}

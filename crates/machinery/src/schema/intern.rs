@@ -31,11 +31,12 @@ impl Interner {
             return found;
         }
         let interned = Arc::new(schema);
+        same_hash.retain(|schema| schema.strong_count() > 0);
         same_hash.push(Arc::downgrade(&interned));
-        known.retain(|_, schemas| {
-            schemas.retain(|schema| schema.strong_count() > 0);
-            !schemas.is_empty()
-        });
+        // Pruning on every call would make loading many CRDs quadratic.
+        if known.len().is_power_of_two() {
+            known.retain(|_, schemas| schemas.iter().any(|schema| schema.strong_count() > 0));
+        }
         interned
     }
 

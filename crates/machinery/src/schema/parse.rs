@@ -9,6 +9,12 @@ use super::{format, keywords, structural};
 use crate::field::{FieldError, Path};
 use crate::json::{Number, Value};
 
+/// Maximum steps for compiling all patterns of a CRD. Its CEL rules have the same budget.
+const MAX_PATTERN_STEPS: usize = 100_000_000;
+
+/// Maximum size of all compiled patterns of a CRD.
+const MAX_PATTERN_MIB: usize = 8;
+
 /// Parses the schema at `path` in a CRD.
 ///
 /// # Errors
@@ -39,6 +45,39 @@ pub fn read_structural(value: &Value, path: &Path) -> (Option<Schema>, Vec<Field
         errors.extend(defaults_check::check(&schema, path));
     }
     ((!keywords.unsupported).then_some(schema), errors)
+}
+
+/// Parses the schema of a stored CRD in linear time. It validates nothing, so stricter limits cannot make it fail.
+pub fn read_stored(value: &Value) -> Schema {
+    node(Raw::new(value))
+}
+
+/// Checks that the patterns in all schemas of a CRD fit one budget. Call it first, because [`read_structural`] parses
+/// every pattern.
+///
+/// # Errors
+/// Returns the limit that the patterns exceed. An invalid pattern is not an error here.
+pub fn check_pattern_budget<'a>(schemas: impl IntoIterator<Item = &'a Value>) -> Result<(), String> {
+    const FIX: &str = "use fewer patterns, or replace large repetitions with maxLength";
+    let mut pending: Vec<Raw<'_>> = schemas.into_iter().map(Raw::new).collect();
+    let (mut steps, mut bytes) = (0_usize, 0);
+    while let Some(raw) = pending.pop() {
+        pending.extend(children(raw));
+        let Some(source) = raw.text("pattern") else { continue };
+        steps = steps.saturating_add(Pattern::parse_steps(source));
+        if steps <= MAX_PATTERN_STEPS
+            && let Ok((_, cost)) = Pattern::with_cost(source)
+        {
+            (steps, bytes) = (steps + cost.build_steps, bytes + cost.bytes);
+        }
+        if steps > MAX_PATTERN_STEPS {
+            return Err(format!("the patterns of all versions together take too long to compile; {FIX}"));
+        }
+        if bytes > MAX_PATTERN_MIB << 20 {
+            return Err(format!("the compiled patterns of all versions together exceed {MAX_PATTERN_MIB} MiB; {FIX}"));
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether any node sets `$schema`.
@@ -122,7 +161,7 @@ fn rules(raw: Raw<'_>) -> ValueRules {
     let count = |name: &str| raw.get(name).and_then(Value::as_i64).and_then(|value| u64::try_from(value).ok());
     ValueRules {
         format: raw.text("format").unwrap_or("").into(),
-        pattern: raw.text("pattern").and_then(|pattern| Pattern::new(pattern).ok()),
+        pattern: raw.text("pattern").map(Pattern::unchecked),
         one_of_values: raw.list("enum").iter().map(normalised).collect(),
         minimum: number(raw, "minimum").map(|limit| (limit, raw.flag("exclusiveMinimum"))),
         maximum: number(raw, "maximum").map(|limit| (limit, raw.flag("exclusiveMaximum"))),

@@ -5,17 +5,23 @@
 
 use super::lazy_path::LazyPath;
 use super::node::{Junctors, ListType, Schema, Shape, ValueRules};
+use super::pattern::Pattern;
 use super::{embedded, format, lists};
 use crate::field::{FieldError, Path};
 use crate::gotext::go_quote;
 use crate::json::{Map, Number, Value};
+use crate::work;
 
 /// Number of errors after which validation stops.
 const MAX_ERRORS: usize = 256;
 
 /// Cost budget for one validation, counted in visited nodes, compared values and matched characters. It fits the
 /// largest object under any realistic schema and stops pathological schemas.
-const MAX_STEPS: u64 = 50_000_000;
+const MAX_STEPS: usize = 50_000_000;
+
+/// The [`work`] of visiting a node, and of trying an alternative, which usually formats an error.
+const NODE_WORK: usize = 16;
+const ALTERNATIVE_WORK: usize = 128;
 
 /// Validates an object, excluding its top-level metadata.
 pub fn validate(schema: &Schema, object: &Map) -> Vec<FieldError> {
@@ -113,7 +119,7 @@ impl Outcome {
 struct Validator<'a> {
     /// The prefix of all error paths.
     base: &'a Path,
-    steps: u64,
+    steps: usize,
     exhausted: bool,
 }
 
@@ -128,11 +134,24 @@ impl Validator<'_> {
 
     /// Charges `count` steps to the budget. Returns `false` once the budget is exhausted.
     fn step(&mut self, count: usize) -> bool {
-        match self.steps.checked_sub(count as u64) {
+        match self.steps.checked_sub(count) {
             Some(left) => self.steps = left,
             None => self.exhausted = true,
         }
+        self.work(count)
+    }
+
+    /// Counts work against the caller's limit, but not against the budget. Returns `false` once either is exhausted.
+    fn work(&mut self, steps: usize) -> bool {
+        self.exhausted |= !work::charge(steps);
         !self.exhausted
+    }
+
+    /// Returns whether `text` is known not to match.
+    fn violates(&mut self, pattern: &Pattern, text: &str) -> bool {
+        let matches = pattern.try_match(text, &mut self.steps);
+        self.exhausted |= matches.is_err();
+        matches == Ok(false)
     }
 
     fn path(&self, name: LazyPath<'_>) -> Path {
@@ -161,7 +180,10 @@ impl Validator<'_> {
         name: LazyPath<'_>,
         outcome: &mut Outcome,
     ) {
-        if !self.step(1) || outcome.errors.len() >= MAX_ERRORS {
+        if !self.step(1)
+            || !self.work(NODE_WORK + value.as_str().map_or(0, str::len) / 8)
+            || outcome.errors.len() >= MAX_ERRORS
+        {
             return;
         }
         let before = outcome.errors.len();
@@ -263,8 +285,7 @@ impl Validator<'_> {
         } else if let Some(min) = rules.min_length.filter(|min| falls_short(length, *min)) {
             outcome.push(self.invalid(name, &value(), &format!("should be at least {min} chars long")));
         } else if let Some(pattern) = &rules.pattern
-            && self.step(text.len())
-            && !pattern.is_match(text)
+            && self.violates(pattern, text)
         {
             outcome.push(self.invalid(name, &value(), &format!("should match '{}'", pattern.source())));
         }
@@ -427,7 +448,9 @@ impl Validator<'_> {
 
     fn try_one(&mut self, schema: &Schema, value: &Value, name: LazyPath<'_>) -> Outcome {
         let mut outcome = Outcome::default();
-        self.value(schema, value, None, name, &mut outcome);
+        if self.work(ALTERNATIVE_WORK) {
+            self.value(schema, value, None, name, &mut outcome);
+        }
         outcome
     }
 
