@@ -107,6 +107,7 @@ impl ApiServer {
         let mut current = Registry::with_prefix("apiserver");
         self.observe_store(&mut current).await;
         self.observe_shares(&mut current);
+        self.observe_cpu(&mut current);
         if let Some(log) = self.audit_log() {
             current.register("audit_event", "Audit events generated", ConstCounter::new(log.generated()));
             current.register("audit_error", "Audit events that were not written", ConstCounter::new(log.lost()));

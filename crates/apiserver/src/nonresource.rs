@@ -45,7 +45,10 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
         [".well-known" | "openid", ..] => {
             auth::openid_document(&cx.tenant, &cx.info.path).map(|document| openid(parts, document))
         }
-        ["openapi", rest @ ..] => openapi::serve(cx, parts, query, rest).await,
+        ["openapi", rest @ ..] => {
+            let served = cx.metered(Box::pin(openapi::serve(cx, parts, query, rest))).await;
+            served.unwrap_or_else(|error| Some(status_response(&error, errors_accept(parts))))
+        }
         _ => None,
     };
     if let Some(response) = handled {

@@ -38,6 +38,9 @@ use crate::service::{GZIP_THRESHOLD, accepts_gzip, response, text};
 use cache::CachedDocument;
 use document::{Document, Encoding};
 
+/// The work of adding one version of a kind to a digest.
+const DIGEST_STEPS: usize = 500;
+
 const JSON: &str = "application/json";
 /// The protobuf media type for OpenAPI v2, followed by its deprecated spelling.
 const PROTOBUF_V2: [&str; 2] = [
@@ -58,6 +61,7 @@ pub(crate) async fn serve(
     segments: &[&str],
 ) -> Option<Response<ResponseBody>> {
     let registry = cx.tenant.registry();
+    cx.meter.spend(registry.custom_kinds().map(|kind| kind.versions.len() * DIGEST_STEPS).sum()).await;
     let version = &cx.tenant.current_version();
     match segments {
         ["v2"] => {
@@ -165,7 +169,7 @@ async fn serve_document(
         res.headers_mut().remove(header::CONTENT_TYPE);
         res
     } else {
-        let cached = cx.server.documents().get(digest, document, encoding).await;
+        let cached = cx.server.documents().get(digest, document, encoding, &cx.meter).await;
         document_response(parts, media, &cached)
     };
     set_header(&mut res, header::ETAG, &etag);

@@ -24,6 +24,9 @@ use crate::status::{ApiError, ErrorSubject};
 /// The name of the stored resource.
 pub(crate) const QUOTAS: &str = "resourcequotas";
 
+/// The work of parsing and evaluating one byte of an object.
+const STEPS_PER_BYTE: usize = 2;
+
 /// The ledgers of a tenant's namespaces that have quotas.
 #[derive(Debug, Default)]
 pub(crate) struct Ledgers(Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<Ledger>>>>);
@@ -123,6 +126,7 @@ pub(crate) async fn reconcile(cx: &Context, namespace: &str) -> Result<(), Store
         totals.insert(resource.to_owned(), ledger.totals(cx, namespace, resource).await?);
     }
     for mut stored in quotas {
+        cx.meter.spend(stored.entry.body_len()).await;
         stored.quota.set_usage(&totals);
         stored.write_status(cx).await?;
     }
@@ -149,9 +153,12 @@ async fn load(
     namespace: &str,
     parse: impl Fn(&Map) -> ResourceQuota,
 ) -> Result<Vec<StoredQuota>, StoreError> {
-    let entries = list(cx, namespace, QUOTAS, 0).await?.entries.into_iter();
-    let objects = entries.filter_map(|entry| Some((decode(&entry)?, entry)));
-    Ok(objects.map(|(object, entry)| StoredQuota { quota: parse(&object), entry, object }).collect())
+    let mut quotas = Vec::new();
+    for entry in list(cx, namespace, QUOTAS, 0).await?.entries {
+        cx.meter.spend(entry.body_len() * STEPS_PER_BYTE).await;
+        quotas.extend(decode(&entry).map(|object| StoredQuota { quota: parse(&object), entry, object }));
+    }
+    Ok(quotas)
 }
 
 async fn list(cx: &Context, namespace: &str, resource: &str, limit: usize) -> Result<Page, StoreError> {
@@ -213,6 +220,7 @@ impl Ledger {
         let (mut totals, now) = (Totals::default(), cx.server.clock().now());
         for entry in entries {
             let key = (Arc::clone(&entry.name), entry.revision);
+            cx.meter.spend(if previous.contains_key(&key) { 100 } else { entry.body_len() * STEPS_PER_BYTE }).await;
             let evaluate = || Consumption::of(resource, &decode(&entry).unwrap_or_default());
             let consumption = previous.remove(&key).unwrap_or_else(evaluate);
             totals.add(&consumption, now);

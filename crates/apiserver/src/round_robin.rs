@@ -44,7 +44,12 @@ impl<K: Ord + Clone, T> RoundRobin<K, T> {
 
     /// Removes the first item of the next key, and moves that key to the back.
     pub(crate) fn pop(&mut self) -> Option<T> {
-        let key = self.ring.pop_front()?;
+        self.pop_where(|_| true)
+    }
+
+    /// Like [`RoundRobin::pop`], for the next key that `is_eligible` accepts. The others keep their place.
+    pub(crate) fn pop_where(&mut self, is_eligible: impl FnMut(&K) -> bool) -> Option<T> {
+        let key = self.ring.remove(self.ring.iter().position(is_eligible)?)?;
         let queue = self.queues.get_mut(&key)?;
         let item = queue.pop_front()?;
         self.len -= 1;

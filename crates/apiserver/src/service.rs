@@ -395,7 +395,10 @@ async fn serve_non_resource(cx: &Context, parts: &Parts, query: &Query) -> Respo
         acquire_seat(cx).await
     };
     match seat.await {
-        Ok(_seat) => nonresource::handle(cx, parts, query).await,
+        Ok(seat) => {
+            cx.slot.hold(seat);
+            nonresource::handle(cx, parts, query).await
+        }
         Err(error) => status_response(&error, errors_accept(parts)),
     }
 }

@@ -8,6 +8,7 @@ mod authorization;
 mod background;
 mod certificates;
 mod conformance;
+mod cpu;
 mod disk;
 mod evictions;
 mod fixture;

@@ -27,7 +27,9 @@ pub(crate) use self::core::pod::referenced_secrets;
 pub(crate) use self::core::pod::{
     MIRROR as MIRROR_POD_ANNOTATION, check_ephemeral_secrets, check_mountable as check_mountable_secrets,
 };
-pub(crate) use self::core::service::allocation::{Allocation, AllocationError, AllocationPool, allocate, allocations};
+pub(crate) use self::core::service::allocation::{
+    Allocation, AllocationError, AllocationPool, NODE_PORTS, allocate, allocations,
+};
 pub(crate) use apiregistration::local_condition as local_api_service_condition;
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;

@@ -8,15 +8,10 @@ use allotment_machinery::time;
 use allotment_store::{Entry, Expect, Key, ListQuery, Resource, Scope, StoreError, Write};
 
 use super::graph::ObjectKey;
-use crate::auth::{GROUP_MASTERS, UserInfo};
 use crate::endpoints::{Propagation, delete_entry};
 use crate::registry::{Kind, RegisteredResource};
-use crate::request::RequestInfo;
-use crate::server::{ApiServer, Context, TenantState};
+use crate::server::{ApiServer, Context, INLINE_STEPS, TenantState};
 use crate::status::ApiError;
-
-/// The user that admission sees for the controllers' deletions.
-const USER: &str = "system:kube-controller-manager";
 
 /// The reason a reconcile failed.
 #[derive(Debug, thiserror::Error)]
@@ -94,8 +89,9 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new(server: ApiServer, tenant: Arc<TenantState>) -> Self {
-        let user = Arc::new(UserInfo::in_process(USER, &[GROUP_MASTERS]));
-        Client { cx: Context::new(server, tenant, user, RequestInfo { verb: "delete", ..RequestInfo::default() }) }
+        let mut cx = Context::background(server, tenant, INLINE_STEPS);
+        cx.info.verb = "delete";
+        Client { cx }
     }
 
     pub(super) fn context(&self) -> &Context {
@@ -127,7 +123,15 @@ impl Client {
 
     /// Reads the latest version of an object without parsing it.
     pub(super) async fn entry(&self, key: &ObjectKey) -> Result<Option<Arc<Entry>>, ReconcileError> {
-        Ok(self.cx.server.store().get(&self.store_key(key)).await?)
+        let entry = self.cx.server.store().get(&self.store_key(key)).await?;
+        self.cx.meter.spend(entry.as_ref().map_or(0, |entry| entry.body_len())).await;
+        Ok(entry)
+    }
+
+    /// Parses a listed object.
+    pub(super) async fn read(&self, entry: &Arc<Entry>) -> Option<Object> {
+        self.cx.meter.spend(entry.body_len()).await;
+        Object::read(Arc::clone(entry))
     }
 
     /// Returns the first `limit` objects of a resource and the number of remaining objects.
@@ -198,6 +202,7 @@ impl Client {
         entry: &Arc<Entry>,
         propagation: Option<Propagation>,
     ) -> Result<(), ReconcileError> {
+        self.cx.meter.spend(entry.body_len()).await;
         match self.registered_resource(&entry.resource) {
             Some(resource) => match delete_entry(&self.cx, &resource, Arc::clone(entry), propagation).await {
                 Ok(()) => Ok(()),

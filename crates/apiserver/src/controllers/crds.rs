@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use allotment_store::Resource;
 
-use super::client::{Client, Object, ReconcileError};
+use super::client::{Client, ReconcileError};
 use super::graph::ObjectKey;
 use crate::crd;
 
@@ -55,14 +55,12 @@ pub(super) async fn accept_names(client: &Client, group: &str) -> Result<(), Rec
     let resource = Resource::new("customresourcedefinitions", "apiextensions.k8s.io");
     let _guard = client.tenant().naming.lock().await;
     let (entries, _) = client.list(&resource, None, 0).await?;
-    let in_group =
-        entries.iter().filter(|entry| entry.name.split_once('.').is_some_and(|(_, crd_group)| crd_group == group));
-    for crd in in_group.cloned().filter_map(Object::read) {
-        if !crd::has_name_conflict(&crd.content) {
+    for entry in &entries {
+        if entry.name.split_once('.').is_none_or(|(_, crd_group)| crd_group != group) {
             continue;
         }
-        let registry = client.tenant().registry();
-        let others = crd::NamesInUse::in_group(group, &crd.entry.name, &registry, &entries);
+        let Some(crd) = client.read(entry).await.filter(|crd| crd::has_name_conflict(&crd.content)) else { continue };
+        let others = crd::NamesInUse::in_group(client.context(), group, &crd.entry.name, &entries).await;
         let mut content = crd.content.clone();
         crd::establish(&mut content, &others, &client.now());
         if content != crd.content {

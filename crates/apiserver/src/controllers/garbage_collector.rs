@@ -63,7 +63,7 @@ pub(super) async fn reconcile_dependent(
     let dependents: Vec<ObjectKey> = index.lock().dependents(tenant, object.uid());
     let propagation = if any(OwnerState::Waiting) && !dependents.is_empty() {
         // Unblock the owners, because an ownership cycle would deadlock.
-        if dependents.iter().any(|dependent| index.lock().is_waiting(tenant, dependent)) {
+        if index.lock().is_any_waiting(tenant, &dependents) {
             client.update(&object, without_blocking(&object)).await?;
             return Err(ReconcileError::Conflict);
         }

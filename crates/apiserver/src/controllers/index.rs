@@ -80,9 +80,10 @@ impl Index {
         self.tenants.get(tenant).map(|index| index.graph.blocking(uid)).unwrap_or_default()
     }
 
-    /// Returns whether the object is terminating and waits for the garbage collector.
-    pub(super) fn is_waiting(&self, tenant: &Tenant, key: &ObjectKey) -> bool {
-        self.tenants.get(tenant).is_some_and(|index| index.waiting.values().any(|waiting| waiting == key))
+    /// Returns whether any of the objects is terminating and waits for the garbage collector.
+    pub(super) fn is_any_waiting(&self, tenant: &Tenant, keys: &[ObjectKey]) -> bool {
+        let keys: BTreeSet<&ObjectKey> = keys.iter().collect();
+        self.tenants.get(tenant).is_some_and(|index| index.waiting.values().any(|waiting| keys.contains(waiting)))
     }
 }
 
@@ -325,7 +326,7 @@ mod tests {
             index.apply(&config_map(EventKind::Modified, "o", waits)),
             [Work::Owner(key("o")), Work::Dependent(key("d"))]
         );
-        assert!(index.is_waiting(&Tenant::platform(), &key("o")));
+        assert!(index.is_any_waiting(&Tenant::platform(), &[key("d"), key("o")]));
         assert_eq!(index.apply(&config_map(EventKind::Deleted, "d", owned)), [Work::Owner(key("o"))]);
     }
 

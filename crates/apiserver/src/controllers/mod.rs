@@ -9,6 +9,7 @@
 //! - Every write is a compare-and-swap. A conflict causes a retry.
 //! - A work item is keyed by its object, never runs concurrently with itself, and is retried with exponential backoff.
 //! - Everything is reconciled at startup, so a crash between any two writes is safe.
+//! - Tenants take turns, and long reconciles of one tenant delay no other. Expensive ones use its share of the CPU.
 //! - An event causes a scan only of the objects that it affects.
 //! - A panic in a worker counts as a failed reconcile. Only the watch task modifies the index, and a panic there ends
 //!   the process.
@@ -47,9 +48,6 @@ pub use rollouts::is_simulated_resource;
 
 use crate::resource_quota;
 use crate::server::{ApiServer, Component};
-
-/// Maximum number of concurrent reconciles. They mostly wait for the store.
-const MAX_WORKERS: usize = 16;
 
 /// Delay before restarting the watch after an error.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -93,9 +91,7 @@ async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mu
     let mut prune = tokio::time::interval(PRUNE_INTERVAL);
     prune.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        while workers.len() < MAX_WORKERS
-            && let Some(item) = queue.take(tokio::time::Instant::now())
-        {
+        while let Some(item) = queue.take(tokio::time::Instant::now()) {
             workers.spawn(run_item(server.clone(), Arc::clone(index), item));
         }
         let next_retry = queue.next_retry();
@@ -128,8 +124,7 @@ async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mu
                     queue.add(Item { tenant: tenant.clone(), work });
                 }
             }
-            // Ignore the retry timer while all workers are busy, or the loop would spin.
-            () = sleep_until(next_retry), if next_retry.is_some() && workers.len() < MAX_WORKERS => {}
+            () = sleep_until(next_retry), if next_retry.is_some() => {}
             _ = prune.tick() => prune_tenants(server, index, queue).await,
         }
     }
@@ -247,5 +242,5 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::Owner(key) => garbage_collector::reconcile_owner(&client, index, key).await,
         }
     };
-    tenant.run_until_removed(work).await.unwrap_or(Err(ReconcileError::NotServed))
+    tenant.run_until_removed(client.context().metered(Box::pin(work))).await.ok_or(ReconcileError::NotServed)??
 }

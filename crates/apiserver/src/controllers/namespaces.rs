@@ -60,7 +60,7 @@ async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaini
     for resource in client.resources().await? {
         let (entries, more) = client.list(&resource, Some(namespace), BATCH_SIZE).await?;
         for entry in &entries {
-            let is_deleting = Object::read(Arc::clone(entry)).is_some_and(|object| object.is_deleting());
+            let is_deleting = client.read(entry).await.is_some_and(|object| object.is_deleting());
             if is_deleting {
                 continue;
             }
@@ -78,7 +78,8 @@ async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaini
         if !undeleted.is_empty() {
             remaining.resources.insert(group_resource(&resource), undeleted.len() + more);
         }
-        for object in undeleted.into_iter().filter_map(Object::read) {
+        for entry in &undeleted {
+            let Some(object) = client.read(entry).await else { continue };
             let list = object.metadata().and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
             for finalizer in list.unwrap_or_default().iter().filter_map(Value::as_str) {
                 *remaining.finalizers.entry(finalizer.to_owned()).or_default() += 1;

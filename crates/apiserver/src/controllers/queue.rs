@@ -15,6 +15,12 @@ use crate::round_robin::RoundRobin;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
+/// The number of concurrent reconciles that tenants share. They mostly wait for the store.
+const SHARED_WORKERS: usize = 16;
+
+/// Maximum number of concurrent reconciles. Those beyond the shared ones are for tenants that have none running.
+const MAX_WORKERS: usize = 64;
+
 /// A work item of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Item {
@@ -71,7 +77,7 @@ impl Queue {
         }
     }
 
-    /// Dequeues the next item and marks it as running.
+    /// Dequeues the next item that may start, and marks it as running.
     pub(super) fn take(&mut self, now: Instant) -> Option<Item> {
         while let Some((deadline, _)) = self.delayed.first() {
             if *deadline > now {
@@ -81,7 +87,12 @@ impl Queue {
                 self.add(item);
             }
         }
-        let item = self.ready.pop()?;
+        let running = &self.running;
+        let item = match running.len() {
+            ..SHARED_WORKERS => self.ready.pop(),
+            MAX_WORKERS.. => None,
+            _ => self.ready.pop_where(|tenant| running.iter().all(|item| item.tenant != *tenant)),
+        }?;
         self.queued.remove(&item);
         self.running.insert(item.clone());
         Some(item)
@@ -169,6 +180,18 @@ mod tests {
         queue.add(quiet.clone());
         let taken: Vec<_> = (0..2).filter_map(|_| queue.take(Instant::now())).collect();
         assert!(taken.contains(&quiet), "{taken:?}");
+    }
+
+    #[test]
+    fn long_reconciles_leave_a_worker_for_other_tenants() {
+        let mut queue = Queue::default();
+        let start_all = |queue: &mut Queue, id: &str| {
+            (0..100).for_each(|name| queue.add(Item { tenant: Tenant::logical(id), ..item(&name.to_string()) }));
+            std::iter::from_fn(|| queue.take(Instant::now())).count()
+        };
+        assert_eq!(["a", "b", "c"].map(|id| start_all(&mut queue, id)), [SHARED_WORKERS, 1, 1]);
+        (0..100).for_each(|id| _ = start_all(&mut queue, &id.to_string()));
+        assert_eq!(queue.running.len(), MAX_WORKERS);
     }
 
     #[test]

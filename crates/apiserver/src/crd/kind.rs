@@ -7,7 +7,7 @@ use std::sync::Arc;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json::{Map, Value};
-use allotment_machinery::schema::{Interner, parse_structural};
+use allotment_machinery::schema::{Interner, read_stored};
 use allotment_pki::token_digest;
 use allotment_store::Entry;
 use base64::Engine;
@@ -126,13 +126,13 @@ const VERBS: &[&str] = &["delete", "deletecollection", "get", "list", "patch", "
 /// the CRD's store entry.
 ///
 /// # Errors
-/// A schema is invalid. This cannot happen for a CRD that passed validation.
+/// A schema or the storage version is missing. This cannot happen for a CRD that passed validation.
 pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner) -> Result<Kind, Vec<FieldError>> {
     let mut versions = Vec::new();
     for (index, version) in spec::versions(crd).enumerate() {
         let path = Path::new("spec").child("versions").index(index).child("schema").child("openAPIV3Schema");
         let schema = match version.schema() {
-            Some(schema) => parse_structural(schema, &path)?,
+            Some(schema) => read_stored(schema),
             None => return Err(vec![FieldError::required(&path, "")]),
         };
         versions.push((version, interner.intern(schema)));

@@ -19,7 +19,10 @@ pub(super) fn shared(source: &Value, schema: &Arc<Schema>, digest: &str) -> Opti
         return Some(existing);
     }
     let rules = Arc::new(rules);
-    in_use.retain(|_, rules| rules.strong_count() > 0);
+    // Pruning on every call would make loading many CRDs quadratic.
+    if in_use.len().is_power_of_two() {
+        in_use.retain(|_, rules| rules.strong_count() > 0);
+    }
     in_use.insert(digest.into(), Arc::downgrade(&rules));
     Some(rules)
 }

@@ -11,7 +11,7 @@ use allotment_machinery::object::metadata_mut;
 use allotment_store::Entry;
 
 use super::spec;
-use crate::registry::Registry;
+use crate::server::Context;
 
 /// The finalizer that blocks a CRD's deletion until its instances are deleted.
 pub const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
@@ -31,19 +31,21 @@ pub struct NamesInUse {
 impl NamesInUse {
     /// Collects the names in `group` from built-in kinds and from the accepted names of the CRDs in `entries`, whether
     /// served or not. Skips the CRD named `exclude`.
-    pub(crate) fn in_group(group: &str, exclude: &str, registry: &Registry, entries: &[Arc<Entry>]) -> Self {
-        let mut names = NamesInUse::default();
+    pub(crate) async fn in_group(cx: &Context, group: &str, exclude: &str, entries: &[Arc<Entry>]) -> Self {
+        let (mut names, registry) = (NamesInUse::default(), cx.tenant.registry());
         for kind in registry.kinds().filter(|kind| !kind.custom && kind.group == group) {
             names.resources.extend([kind.plural.clone(), kind.singular.clone()]);
             names.resources.extend(kind.short_names.iter().cloned());
             names.kinds.extend([kind.kind.clone(), kind.list_kind.clone()]);
         }
         // CRDs are named PLURAL.GROUP, so those of other groups need no parsing.
-        let others = entries.iter().filter(|entry| {
+        for entry in entries {
             let in_group = entry.name.strip_suffix(group).is_some_and(|prefix| prefix.ends_with('.'));
-            in_group && *entry.name != *exclude
-        });
-        for crd in others.filter_map(|entry| json::parse(&entry.body()).ok()) {
+            if !in_group || *entry.name == *exclude {
+                continue;
+            }
+            cx.meter.spend(entry.body_len()).await;
+            let crd = json::parse(&entry.body()).unwrap_or_default();
             let Some(accepted) = crd.at(&["status", "acceptedNames"]).and_then(Value::as_object) else {
                 continue;
             };

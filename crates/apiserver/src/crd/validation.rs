@@ -21,7 +21,7 @@ use crate::builtin::admissionregistration::client_config;
 pub(super) fn validate_create(crd: &Map) -> Vec<FieldError> {
     let mut errors = Vec::new();
     check_name(crd, &mut errors);
-    check_common(crd, &mut errors);
+    check_common(crd, None, &mut errors);
     errors.extend(check_approval(crd, None));
     errors
 }
@@ -29,7 +29,7 @@ pub(super) fn validate_create(crd: &Map) -> Vec<FieldError> {
 /// Validates an update from `old`.
 pub(super) fn validate_update(crd: &Map, old: &Map) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    check_common(crd, &mut errors);
+    check_common(crd, Some(old), &mut errors);
     check_immutable(crd, old, &mut errors);
     errors.extend(check_approval(crd, Some(old)));
     errors
@@ -54,14 +54,14 @@ fn check_name(crd: &Map, errors: &mut Vec<FieldError>) {
     }
 }
 
-fn check_common(crd: &Map, errors: &mut Vec<FieldError>) {
+fn check_common(crd: &Map, old: Option<&Map>, errors: &mut Vec<FieldError>) {
     let crd_spec = spec::of(crd);
     let path = Path::new("spec");
     names::group(spec::text(crd_spec, "group"), &path, errors);
     check_enum(&path.child("scope"), spec::text(crd_spec, "scope"), &["Cluster", "Namespaced"], errors);
     names::required(spec::names(crd), &path.child("names"), errors);
     names::check(spec::names(crd), &path.child("names"), errors);
-    versions::check(crd, &path, errors);
+    versions::check(crd, old, &path, errors);
     conversion(crd_spec, &path.child("conversion"), errors);
     errors.extend(validate_status(crd));
     check_stored_versions(crd, errors);

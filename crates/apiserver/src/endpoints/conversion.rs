@@ -79,6 +79,12 @@ pub(super) fn has_webhook(resource: &RegisteredResource) -> bool {
 
 /// Decodes a stored object into the version of `resource`.
 pub(super) async fn decode(cx: &Context, resource: &RegisteredResource, body: &[u8]) -> Result<Map, ApiError> {
+    cx.meter.spend(body.len()).await;
+    decode_written(cx, resource, body).await
+}
+
+/// Like [`decode`], for the result of a write. The request can no longer be rejected as too expensive.
+pub(super) async fn decode_written(cx: &Context, resource: &RegisteredResource, body: &[u8]) -> Result<Map, ApiError> {
     let object = store::decode(resource, body)?;
     if !has_webhook(resource) {
         return Ok(object);

@@ -17,7 +17,7 @@ use crate::registry::RegisteredResource;
 use crate::server::Context;
 use crate::status::ApiError;
 
-fn is_crd(resource: &RegisteredResource) -> bool {
+pub(super) fn is_crd(resource: &RegisteredResource) -> bool {
     resource.kind.group == "apiextensions.k8s.io" && resource.kind.plural == "customresourcedefinitions"
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn before_write(
     let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: resource.kind.resource(), namespace: None };
     let query = ListQuery { scope, at: None, after: None, limit: 0 };
     let page = cx.server.store().list(query).await.map_err(|error| store::api_error(&error))?;
-    let others = crd::NamesInUse::in_group(group, name, &cx.tenant.registry(), &page.entries);
+    let others = crd::NamesInUse::in_group(cx, group, name, &page.entries).await;
     crd::establish(object, &others, &format_time(cx.server.clock().now()));
     Ok(Some(guard))
 }
@@ -63,6 +63,7 @@ async fn check_migrated(cx: &Context, object: &Map) -> Result<(), ApiError> {
     let page = cx.server.store().list(query).await.map_err(|error| store::api_error(&error))?;
     for entry in page.entries {
         tokio::task::coop::consume_budget().await;
+        cx.meter.spend(entry.body_len()).await;
         if json::parse(&entry.body()).is_ok_and(|stored| !crd::ConversionWebhook::records_version(&stored)) {
             let detail = format!(
                 "must start with {version} while objects such as {:?} are stored in it; rewrite them first, for \

@@ -231,7 +231,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     certificates::before_write(cx, resource, Operation::Create, &mut object).await?;
     devices::before_write(cx, resource, Operation::Create, &mut object).await?;
     resource.kind.strategy.prepare(Operation::Create, &mut object);
-    validate(resource, &object)?;
+    super::run_validation(cx, resource, || validate(resource, &object)).await?;
     for text in resource.kind.strategy.warnings(Operation::Create, &object) {
         cx.warn(text);
     }

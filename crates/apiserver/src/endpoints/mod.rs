@@ -32,12 +32,13 @@ mod table;
 mod update;
 mod watch;
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 
 use allotment_machinery::json::Value;
 use bytes::Bytes;
 use futures::Stream;
 
+use crate::builtin::admissionregistration;
 use crate::negotiation::{self, Accept, BodyMedia};
 use crate::query::Query;
 use crate::registry::RegisteredResource;
@@ -101,15 +102,29 @@ impl Call<'_> {
 
 /// Dispatches a request to its handler and renders the result.
 pub(crate) async fn handle(call: &Call<'_>) -> Result<render::Rendered, ApiError> {
-    let output = match call.cx.info.subresource.as_str() {
-        "" => main_resource(call).await?,
-        name => Box::pin(subresource(call, name)).await?,
-    };
+    let output = call.cx.metered(pin!(dispatch(call))).await??;
     let output = match conversion::has_webhook(call.resource) {
         true => Box::pin(conversion::output(call.cx, call.resource, output)).await?,
         false => output,
     };
     render::render(call, output)
+}
+
+async fn dispatch(call: &Call<'_>) -> Result<Output, ApiError> {
+    call.cx.meter.spend(call.body.len()).await;
+    match call.cx.info.subresource.as_str() {
+        "" => main_resource(call).await,
+        name => Box::pin(subresource(call, name)).await,
+    }
+}
+
+/// Runs the validation of a kind, which must have no side effects.
+async fn run_validation<T>(cx: &Context, resource: &RegisteredResource, validate: impl Fn() -> T) -> T {
+    // The size of these objects says little about the cost of compiling them.
+    if crds::is_crd(resource) || resource.kind.group == admissionregistration::GROUP {
+        cx.meter.spend_all().await;
+    }
+    cx.compute(validate).await
 }
 
 async fn main_resource(call: &Call<'_>) -> Result<Output, ApiError> {

@@ -72,7 +72,7 @@ async fn set(call: &Call<'_>, scale: &Scale) -> Result<Output, ApiError> {
         check_uid(resource, &object, &current, options.dry_run)?;
         match replace_tracked(cx, resource, current, old, object, options, RevisionSource::Patched).await {
             Ok(body) => {
-                let value = scale_of(scale, &conversion::decode(cx, resource, &body).await?);
+                let value = scale_of(scale, &conversion::decode_written(cx, resource, &body).await?);
                 return Ok(Output::Value { code: 200, value });
             }
             Err(failure) => failure.retry(&mut attempts)?,

@@ -301,7 +301,14 @@ async fn prepare_update(
         // A replica count outside the schema increments the generation and is then pruned.
         resource.version().schema.decode(&mut object).map_err(|error| ApiError::bad_request(error.message))?;
     }
-    validate(cx, resource, operation, old, &object, name)?;
+    let (warnings, result) = super::run_validation(cx, resource, || {
+        let mut warnings = Vec::new();
+        let result = validate(resource, operation, old, &object, name, &mut warnings);
+        (warnings, result)
+    })
+    .await;
+    warnings.into_iter().for_each(|text| cx.warn(text));
+    result?;
     for text in resource.kind.strategy.warnings(operation, &object) {
         cx.warn(text);
     }
@@ -366,12 +373,12 @@ fn update_generation(
 }
 
 fn validate(
-    cx: &Context,
     resource: &RegisteredResource,
     operation: Operation<'_>,
     old: &Map,
     new: &Map,
     name: &str,
+    warnings: &mut Vec<String>,
 ) -> Result<(), ApiError> {
     create::check_kind(resource, Some(old), new)?;
     let empty = Map::new();
@@ -390,9 +397,7 @@ fn validate(
         _ => schema.validate(Some(old), new),
     });
     errors.extend(resource.kind.strategy.validate(operation, new));
-    for text in schema.validate_rules(Some(old), new, &mut errors) {
-        cx.warn(text);
-    }
+    *warnings = schema.validate_rules(Some(old), new, &mut errors);
     if errors.is_empty() {
         Ok(())
     } else {

@@ -16,6 +16,7 @@ use super::types::{self, Leaf};
 use super::{custom, render};
 use crate::builtin::{self, Message};
 use crate::registry::{Kind, Published, Version};
+use crate::server::Meter;
 
 /// The input that a schema is rendered from.
 enum Source<'a> {
@@ -31,16 +32,17 @@ pub(super) struct Builder<'a> {
     paths: BTreeMap<String, PathItem>,
     schemas: BTreeMap<String, Source<'a>>,
     group_versions: Vec<(String, String)>,
+    meter: &'a Meter,
 }
 
 impl<'a> Builder<'a> {
-    pub(super) fn collect(document: &Document<'a>, spec: SpecVersion) -> Self {
+    pub(super) fn collect(document: &Document<'a>, spec: SpecVersion, meter: &'a Meter) -> Self {
         let mut group_versions: Vec<(String, String)> =
             document.kinds.iter().map(|(kind, version)| (kind.group.clone(), version.name.clone())).collect();
         group_versions.push((String::new(), "v1".to_owned()));
         group_versions.sort();
         group_versions.dedup();
-        let mut builder = Builder { spec, paths: BTreeMap::new(), schemas: BTreeMap::new(), group_versions };
+        let mut builder = Builder { spec, paths: BTreeMap::new(), schemas: BTreeMap::new(), group_versions, meter };
         builder.add_discovery(document);
         for served in &document.kinds {
             builder.add_kind(*served);
@@ -301,18 +303,17 @@ fn security() -> Value {
 
 impl Builder<'_> {
     async fn render_section(&self, mut emit: impl FnMut(&str, Value), section: Section) {
-        let mut rendered = 0;
         match section {
             Section::Paths => {
                 for (name, item) in &self.paths {
                     emit(name, render::path_item(self.spec, item));
-                    yield_periodically(&mut rendered).await;
+                    self.meter.spend_all().await;
                 }
             }
             Section::Schemas => {
                 for (name, source) in &self.schemas {
                     emit(name, self.schema(source));
-                    yield_periodically(&mut rendered).await;
+                    self.meter.spend_all().await;
                 }
             }
         }
@@ -412,18 +413,6 @@ impl Builder<'_> {
 enum Section {
     Paths,
     Schemas,
-}
-
-/// Number of entries to render before yielding to the runtime.
-const ENTRIES_PER_YIELD: u32 = 32;
-
-/// Yields periodically, so that a tenant with many CRDs does not block other tasks.
-async fn yield_periodically(rendered: &mut u32) {
-    *rendered += 1;
-    if *rendered == ENTRIES_PER_YIELD {
-        *rendered = 0;
-        tokio::task::yield_now().await;
-    }
 }
 
 fn wrap(number: u32, content: &[u8]) -> Vec<u8> {

@@ -12,6 +12,7 @@ use flate2::write::GzEncoder;
 
 use super::document::{Document, Encoding};
 use crate::lru::LruCache;
+use crate::server::Meter;
 
 /// Cache capacity in bytes: about three times the documents of a tenant without CRDs. It limits memory use even if
 /// thousands of tenants have distinct documents.
@@ -69,18 +70,26 @@ pub(crate) struct DocumentCache {
 
 impl DocumentCache {
     /// Returns the document with this digest, rendering it on a cache miss.
-    pub(super) async fn get(&self, digest: &str, document: &Document<'_>, encoding: Encoding) -> CachedDocument {
+    pub(super) async fn get(
+        &self,
+        digest: &str,
+        document: &Document<'_>,
+        encoding: Encoding,
+        meter: &Meter,
+    ) -> CachedDocument {
         let key = (digest.to_owned(), encoding);
         if let Some(found) = self.lock().documents.get(&key) {
             return found;
         }
+        // Count the request as expensive before it waits for the lock.
+        meter.spend_all().await;
         // The lock is per document, so requests for other documents are not blocked.
         let render_lock = self.lock().render_lock(&key);
         let _guard = render_lock.lock().await;
         if let Some(found) = self.lock().documents.get(&key) {
             return found;
         }
-        let cached = CachedDocument::new(&document.render(encoding).await);
+        let cached = CachedDocument::new(&document.render(encoding, meter).await);
         self.lock().documents.insert(key, cached.clone(), cached.gzip.len());
         cached
     }

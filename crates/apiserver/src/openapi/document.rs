@@ -13,6 +13,7 @@ use super::descriptions;
 use super::names::SpecVersion;
 use crate::builtin;
 use crate::registry::{Kind, Registry, Version};
+use crate::server::Meter;
 
 /// The version of the rendering code, which is part of every digest. Increment it when the output changes, because
 /// clients cache a document until its digest changes.
@@ -146,9 +147,10 @@ impl Document<'_> {
     }
 
     /// Renders the document.
-    pub(super) async fn render(&self, encoding: Encoding) -> Vec<u8> {
+    pub(super) async fn render(&self, encoding: Encoding, meter: &Meter) -> Vec<u8> {
+        meter.spend_all().await;
         let spec = if self.subject == Subject::All { SpecVersion::V2 } else { SpecVersion::V3 };
-        let builder = Builder::collect(self, spec);
+        let builder = Builder::collect(self, spec, meter);
         match encoding {
             Encoding::Json => builder.json(self).await,
             Encoding::Protobuf => builder.protobuf(self).await,
@@ -224,7 +226,7 @@ mod tests {
         by_path.insert("v2".to_owned(), v2_document(&registry, "1.36.0"));
         let mut texts = Vec::new();
         for document in by_path.values() {
-            let text = document.render(Encoding::Json).await;
+            let text = document.render(Encoding::Json, &Meter::default()).await;
             texts.push(without_descriptions(parse(&text).expect("JSON")).to_string());
         }
         let found = (FORMAT_VERSION, hexadecimal(&token_digest(texts.join("\n").as_bytes())[..8]));

@@ -8,14 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_machinery::json::{self, Value};
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Scope, StoreError, WatchScope};
+use allotment_store::{Event, Resource, Revision, StoreError, WatchScope};
 use tokio::sync::Notify;
 
 use super::{ApiServer, TenantState};
 use crate::auth::Dependency;
-use crate::crd;
 use crate::endpoints::is_configuration;
 use crate::status::ApiError;
 
@@ -140,7 +138,7 @@ impl ApiServer {
             if is_cached(&event.entry.resource)
                 && let Some(tenant) = self.known_tenant(&event.tenant)
             {
-                tenant.apply(&event, self).await;
+                tenant.apply(&event, self);
                 if event.entry.resource.as_str() == CLUSTER_ROLES {
                     self.aggregation().enqueue(&event.tenant);
                 }
@@ -173,7 +171,7 @@ impl ApiServer {
     }
 
     /// Loads a tenant's CRDs. The RBAC index is loaded on first use.
-    pub(super) async fn load(&self, tenant: &TenantState) -> Result<(), ApiError> {
+    pub(super) async fn load(&self, tenant: &Arc<TenantState>) -> Result<(), ApiError> {
         // Wait for the sync task to start, so it sees every write after this list.
         let started = tokio::select! {
             biased;
@@ -183,70 +181,18 @@ impl ApiServer {
         if !started {
             return Err(ApiError::unavailable("the server is stopping"));
         }
-        let mut loaded = tenant.loaded.lock().await;
-        let resource = Resource::new("customresourcedefinitions", "apiextensions.k8s.io");
-        let scope = Scope { tenant: tenant.tenant.clone(), resource, namespace: None };
-        let query = ListQuery { scope, at: None, after: None, limit: 0 };
-        let page = self.store().list(query).await.map_err(|error| crate::endpoints::api_error(&error))?;
-        // Replace all custom kinds, because a reload may follow missed deletions.
-        let kinds: Vec<_> = page.entries.iter().filter_map(|entry| tenant.kind_of(entry, self)).collect();
-        let registry = tenant.registry();
-        if !kinds.is_empty() || registry.custom_kinds().next().is_some() {
-            tenant.set_registry(Arc::new(registry.with_custom(kinds)));
-        }
-        *loaded = page.revision;
-        Ok(())
+        tenant.load_crds(self).await
     }
 }
 
 impl TenantState {
-    async fn apply(&self, event: &Event, server: &ApiServer) {
+    fn apply(&self, event: &Event, server: &ApiServer) {
         if is_configuration(&event.entry.resource) {
             self.admission.invalidate();
-        } else if event.entry.resource.as_str() != CRDS {
-            self.access.apply(event);
-        } else if event.revision > *self.loaded.lock().await {
-            // The initial list includes older events. Replaying them could restore a deleted CRD.
+        } else if event.entry.resource.as_str() == CRDS {
             self.apply_crd(event, server);
-        }
-    }
-
-    /// Updates the registry for a changed CRD.
-    fn apply_crd(&self, event: &Event, server: &ApiServer) {
-        let deleted = event.kind == EventKind::Deleted;
-        let kind = if deleted { None } else { self.kind_of(&event.entry, server) };
-        let registry = self.registry();
-        // A CRD is named `PLURAL.GROUP`.
-        let others =
-            registry.custom_kinds().filter(|kind| format!("{}.{}", kind.plural, kind.group) != *event.entry.name);
-        let kinds: Vec<_> = others.cloned().chain(kind).collect();
-        self.set_registry(Arc::new(registry.with_custom(kinds)));
-    }
-
-    fn kind_of(&self, entry: &Arc<Entry>, server: &ApiServer) -> Option<Arc<crate::registry::Kind>> {
-        let Ok(Value::Object(object)) = json::parse(&entry.body()) else { return None };
-        if !crd::is_established(&object) {
-            return None;
-        }
-        match crd::kind_from_crd(&object, Some(entry), &self.interner) {
-            Ok(mut kind) => {
-                for plugin in server.admission().iter().filter(|_| self.tenant.is_platform()) {
-                    for version in &mut kind.versions {
-                        version.subresources.others.extend(plugin.subresources(&kind.group, &kind.plural));
-                    }
-                }
-                Some(Arc::new(kind))
-            }
-            Err(errors) => {
-                // The CRD passed validation, so a newer server version must have written it.
-                let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
-                tracing::error!(
-                    crd = &*entry.name,
-                    errors = errors.join("; "),
-                    "cannot serve a CRD with an invalid schema"
-                );
-                None
-            }
+        } else {
+            self.access.apply(event);
         }
     }
 }

@@ -131,6 +131,14 @@ impl FlowControl {
         FlowControl::new(Limits { seats, seats_per_tenant: seats, ..Limits::default() })
     }
 
+    /// Creates the pool for [`super::cpu`], with half of the cores. That module limits the queues, and a write that has
+    /// started must not time out here.
+    pub(super) fn for_computations() -> Self {
+        let seats = std::thread::available_parallelism().map_or(1, |cores| cores.get() / 2).max(1);
+        let (queued_per_user, queued_per_tenant, queue_timeout) = (usize::MAX, usize::MAX, Duration::MAX);
+        FlowControl::new(Limits { seats, seats_per_tenant: seats, queued_per_user, queued_per_tenant, queue_timeout })
+    }
+
     fn new(limits: Limits) -> Self {
         FlowControl(Arc::new(Shared { limits, state: Mutex::default() }))
     }

@@ -4,6 +4,8 @@ mod admission;
 mod backup;
 mod cache_sync;
 mod context;
+mod cpu;
+mod custom_kinds;
 mod flow_control;
 mod hooks;
 mod lifecycle;
@@ -31,6 +33,7 @@ use tokio_util::task::TaskTracker;
 
 pub use admission::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 pub use context::Context;
+pub(crate) use cpu::{INLINE_STEPS, Meter};
 use flow_control::FlowControl;
 pub(crate) use flow_control::Seat;
 pub use options::{Component, ServerOptions, ServiceRange, ServiceRangeError};
@@ -123,6 +126,7 @@ struct Shared {
     interner: Arc<Interner>,
     metrics: Metrics,
     hooks: hooks::Hooks,
+    cpu: cpu::Cpu,
     aggregation: Aggregation,
     /// The cached OpenAPI documents of all tenants.
     documents: DocumentCache,
@@ -169,6 +173,7 @@ impl ApiServer {
                 interner: Arc::default(),
                 metrics: Metrics::default(),
                 hooks: hooks::Hooks::default(),
+                cpu: cpu::Cpu::default(),
                 aggregation: Aggregation::default(),
                 documents: DocumentCache::default(),
                 discovery_cache: discovery::DocumentCache::default(),
@@ -353,7 +358,7 @@ impl ApiServer {
         let tenant = config.tenant.clone();
         self.storage().set_template(&config.template);
         let registry = Arc::new(self.shared.config.builtin.clone());
-        let state = Arc::new(TenantState::new(config, registry, Arc::clone(&self.shared.interner), self.stopping()));
+        let state = Arc::new(TenantState::new(config, registry, self));
         let state = {
             let mut tenants = self.shared.tenants.write().ignore_poison();
             Arc::clone(tenants.entry(tenant).or_insert(state))

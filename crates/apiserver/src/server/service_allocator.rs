@@ -12,6 +12,8 @@
 //!
 //! On a shared store, a reservation also holds the tenant's Service lock, so other servers list only after the write.
 //!
+//! Each tenant of a shared cluster can hold only a share of the node ports and of the cluster IPs.
+//!
 //! ## Caveats
 //! A write whose response was lost may still be committed. Its values stay reserved, up to [`MAX_UNCONFIRMED`], but
 //! only in this process.
@@ -23,12 +25,15 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{ListQuery, LockGuard, Resource, Revision, Scope};
 
-use super::{Context, TenantState};
-use crate::builtin::{self, Allocation, AllocationError, AllocationPool};
-use crate::status::ApiError;
+use super::{Context, ServiceRange, TenantState};
+use crate::builtin::{self, Allocation, AllocationError, AllocationPool, NODE_PORTS};
+use crate::status::{ApiError, ErrorSubject};
 
 /// Maximum reservations kept for writes with an unknown outcome. A range has ten times as many values.
 const MAX_UNCONFIRMED: usize = 256;
+
+/// The number of shares into which a shared cluster divides each range.
+const SHARES: usize = 32;
 
 /// A tenant's allocated and reserved cluster IPs and node ports.
 #[derive(Debug, Default)]
@@ -48,7 +53,8 @@ struct Index {
 
 #[derive(Debug, Default)]
 struct Reservations {
-    reserved: BTreeSet<Allocation>,
+    /// The namespace of the write that reserves each value.
+    reserved: BTreeMap<Allocation, Arc<str>>,
     unconfirmed: VecDeque<Allocation>,
 }
 
@@ -134,7 +140,7 @@ impl ServiceAllocator {
         old: Option<&Map>,
         service: &mut Map,
     ) -> Result<Reservation, ReserveError> {
-        let tenant = Arc::clone(&cx.tenant);
+        let (tenant, prefix) = (Arc::clone(&cx.tenant), cx.tenant_prefix(namespace));
         let lock = cx.server.lock_replicas(&tenant.tenant, "services", "").await.map_err(ReserveError::Failed)?;
         let mut index = tenant.service_allocator.index.lock().await;
         index.refresh(cx).await.map_err(ReserveError::Failed)?;
@@ -142,7 +148,7 @@ impl ServiceAllocator {
         let mut reservations = tenant.service_allocator.reservations();
         let is_taken = |allocation: Allocation| {
             let others = index.owners.get(&allocation).is_some_and(|owners| owners.iter().any(|owner| *owner != own));
-            others || reservations.reserved.contains(&allocation)
+            others || reservations.reserved.contains_key(&allocation)
         };
         let random_below = |bound: u32| {
             let mut bytes = [0; 4];
@@ -153,8 +159,18 @@ impl ServiceAllocator {
         let range = cx.server.options().service_range;
         builtin::allocate(old, service, &AllocationPool { range, is_taken: &is_taken, random_below: &random_below })
             .map_err(ReserveError::Rejected)?;
-        let allocations: Vec<Allocation> = builtin::allocations(service).difference(&before).copied().collect();
-        reservations.reserved.extend(allocations.iter().copied());
+        let after = builtin::allocations(service);
+        let allocations: Vec<Allocation> = after.difference(&before).copied().collect();
+        if let Some(prefix) = prefix {
+            let others = index.services.iter().filter(|(name, _)| name.0.starts_with(&prefix) && **name != own);
+            let reserved = reservations.reserved.iter().filter(|(_, namespace)| namespace.starts_with(&prefix));
+            let others = others.flat_map(|(_, (_, held))| held).chain(reserved.map(|(allocation, _)| allocation));
+            if let Some(detail) = exceeded_share(&prefix, &others.copied().collect(), &before, &after, range) {
+                let subject = ErrorSubject { group: "", resource: "services", name };
+                return Err(ReserveError::Failed(ApiError::forbidden(subject, &detail)));
+            }
+        }
+        reservations.reserved.extend(allocations.iter().map(|allocation| (*allocation, Arc::clone(&own.0))));
         drop(reservations);
         drop(index);
         let lock = (!allocations.is_empty()).then_some(lock);
@@ -162,11 +178,34 @@ impl ServiceAllocator {
     }
 }
 
+/// Returns the denial message if a Service grows beyond its tenant's share. `others` holds the tenant's other values.
+fn exceeded_share(
+    prefix: &str,
+    others: &BTreeSet<Allocation>,
+    before: &BTreeSet<Allocation>,
+    after: &BTreeSet<Allocation>,
+    range: ServiceRange,
+) -> Option<String> {
+    let ranges = [("node ports", true, NODE_PORTS.len()), ("cluster IPs", false, range.allocatable().count())];
+    ranges.into_iter().find_map(|(values, is_port, size)| {
+        let count = |held: &BTreeSet<_>| {
+            held.iter().filter(|value| matches!(value, Allocation::NodePort(_)) == is_port).count()
+        };
+        let (total, limit) = (count(others) + count(after), (size / SHARES).max(1));
+        (count(after) > count(before) && total > limit).then(|| {
+            format!(
+                "exceeded quota: the tenant with the prefix {prefix:?} would hold {total} {values}, and its limit is \
+                 {limit}; delete Services, or request a dedicated Cluster"
+            )
+        })
+    })
+}
+
 /// The reason an allocation failed.
 #[derive(Debug)]
 pub(crate) enum ReserveError {
     /// The requested values are invalid or unavailable.
     Rejected(AllocationError),
-    /// Locking or listing the Services failed.
+    /// Locking or listing the Services failed, or the tenant's share is used up.
     Failed(ApiError),
 }

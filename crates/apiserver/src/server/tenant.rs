@@ -5,12 +5,15 @@ use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
-use allotment_machinery::schema::Interner;
+use allotment_machinery::schema::{Interner, PatternAccount};
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Revision, Template, Tenant};
+use allotment_store::{Template, Tenant};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::ApiServer;
+use super::cpu::Ledger;
+use super::custom_kinds::CustomKinds;
 use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
@@ -72,8 +75,10 @@ pub struct TenantState {
     registry: RwLock<Arc<Registry>>,
     /// Deduplicates CRD schemas across tenants.
     pub(super) interner: Arc<Interner>,
-    /// The revision at which the CRDs were listed. Locked during the list.
-    pub(super) loaded: tokio::sync::Mutex<Revision>,
+    pub(super) custom_kinds: CustomKinds,
+    pub(super) cpu: Ledger,
+    /// The memory of the tenant's compiled patterns.
+    pub(super) patterns: Arc<PatternAccount>,
     ready: AtomicBool,
     /// Cancelled when the tenant is removed.
     removed: CancellationToken,
@@ -89,12 +94,7 @@ struct Published {
 }
 
 impl TenantState {
-    pub(super) fn new(
-        config: TenantConfig,
-        registry: Arc<Registry>,
-        interner: Arc<Interner>,
-        stop: &CancellationToken,
-    ) -> Self {
+    pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, server: &ApiServer) -> Self {
         let published = Published { version: config.version.as_str().into(), root_ca_pem: config.root_ca_pem.clone() };
         TenantState {
             tenant: config.tenant,
@@ -106,13 +106,15 @@ impl TenantState {
             pending_growth: PendingGrowth::default(),
             quota_ledgers: Ledgers::default(),
             naming: Arc::default(),
-            stop_watches: stop.child_token(),
+            stop_watches: server.stopping().child_token(),
             admission: ConfigurationCache::default(),
             webhook_calls: OnceLock::new(),
             published: RwLock::new(published),
             registry: RwLock::new(registry),
-            interner,
-            loaded: tokio::sync::Mutex::default(),
+            interner: Arc::clone(&server.shared.interner),
+            custom_kinds: CustomKinds::default(),
+            cpu: Ledger::default(),
+            patterns: server.shared.cpu.pattern_account(),
             ready: AtomicBool::new(false),
             removed: CancellationToken::new(),
             work: TaskTracker::new(),

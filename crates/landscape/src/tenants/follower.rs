@@ -181,7 +181,8 @@ impl Follower {
             self.log_failure("serve a logical cluster", &error);
             Some(id)
         };
-        let failures: Vec<Option<String>> = stream::iter(ids).map(sync).buffered(MAX_CONCURRENCY).collect().await;
+        let failures: Vec<Option<String>> =
+            stream::iter(ids).map(sync).buffer_unordered(MAX_CONCURRENCY).collect().await;
         failures.into_iter().flatten().collect()
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! The copied rules count against the tenant's quota. A role that does not fit gains no rules, but still loses the
 //! revoked ones.
+//!
+//! Each tenant with changes has its own task, which uses the tenant's share of the CPU. No tenant therefore waits for
+//! another one's reconcile.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::panic::AssertUnwindSafe;
@@ -13,15 +16,17 @@ use allotment_machinery::json::Value;
 use allotment_machinery::object::{Encoded, metadata_mut};
 use allotment_machinery::selector::LabelSelector;
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Entry, Expect, ListQuery, Resource, Scope, StoreError, Tenant, Write};
+use allotment_store::{Expect, ListQuery, Resource, Scope, StoreError, Tenant, Write};
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::RBAC_GROUP;
+use super::sources::{Rule, Sources, rules_of};
 use crate::endpoints::MAX_OBJECT_BYTES;
-use crate::server::{ApiServer, TenantState};
+use crate::server::{ApiServer, Context, INLINE_STEPS, TenantState};
 
 /// Maximum iterations per reconcile. Aggregation can be nested; the default roles are three levels deep.
 const MAX_ROUNDS: usize = 8;
@@ -38,11 +43,14 @@ const SLOW_RECONCILE: Duration = Duration::from_millis(5);
 /// Delay that batches the changes of a tenant with many roles, because each reconcile reads all of them.
 const BATCH_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The inline allowance of a reconcile. It covers a few hundred roles, so that a revocation rarely waits for a seat.
+const MAX_INLINE_STEPS: usize = 5 * INLINE_STEPS;
+
 /// The field manager of aggregated rules, as in kube-controller-manager. Manually written rules stay until a role
 /// matches. Aggregated rules are removed with the last matching role.
 const MANAGER: &str = "clusterrole-aggregation-controller";
 
-/// Returns the desired rules of `role`, deduplicated and ordered by source role name. Returns `None` if the role has no
+/// Returns the rules of a default role, in the same order as [`Sources::select`]. Returns `None` if the role has no
 /// aggregation rule.
 pub(super) fn aggregated_rules(role: &Value, roles: &[Value]) -> Option<Vec<Value>> {
     let selectors = role.at(&["aggregationRule", "clusterRoleSelectors"])?.as_array()?;
@@ -78,23 +86,14 @@ fn is_managed(role: &Value) -> bool {
     entries.iter().any(|entry| entry.get("manager").and_then(Value::as_str) == Some(MANAGER))
 }
 
-fn rules_of(role: &Value) -> &[Value] {
-    role.get("rules").and_then(Value::as_array).unwrap_or_default()
-}
-
-/// Returns the role's current rules that are still desired.
-fn remaining_rules(role: &Value, desired: &[Value]) -> Vec<Value> {
-    let desired: HashSet<&Value> = desired.iter().collect();
-    rules_of(role).iter().filter(|rule| desired.contains(rule)).cloned().collect()
-}
-
-/// Encodes the role with these rules, or returns `None` if it is up to date.
-fn with_rules(role: &Value, rules: &[Value], now: Timestamp) -> Option<Encoded> {
-    if rules_of(role) == rules || (rules.is_empty() && !is_managed(role)) {
+/// Encodes the role with these rules in place of `current`, or returns `None` if it is up to date.
+fn with_rules(role: &Value, current: &[Rule], rules: &[Rule], now: Timestamp) -> Option<Encoded> {
+    if current == rules || (rules.is_empty() && !is_managed(role)) {
         return None;
     }
     let mut object = role.as_object()?.clone();
-    object.insert("rules", if rules.is_empty() { Value::Null } else { Value::Array(rules.to_vec()) });
+    let rules: Vec<Value> = rules.iter().filter_map(|rule| json::parse(rule).ok()).collect();
+    object.insert("rules", if rules.is_empty() { Value::Null } else { Value::Array(rules) });
     if !is_managed(role) {
         let metadata = metadata_mut(&mut object)?;
         let mut entries = metadata.get("managedFields").and_then(Value::as_array).unwrap_or_default().to_vec();
@@ -122,21 +121,34 @@ impl Aggregation {
         self.notify.notify_one();
     }
 
-    fn take(&self) -> Option<Tenant> {
-        self.pending.lock().ignore_poison().pop_first()
+    /// Dequeues the tenants that are not in `running`.
+    fn take(&self, running: &BTreeSet<Tenant>) -> Vec<Tenant> {
+        self.pending.lock().ignore_poison().extract_if(.., |tenant| !running.contains(tenant)).collect()
     }
+}
+
+/// The reason to reconcile a tenant again after [`DEFERRED_RETRY_INTERVAL`].
+enum Deferral {
+    /// The rules of the named role did not fit.
+    Incomplete(Arc<str>),
+    Panicked,
 }
 
 /// Keeps aggregated roles up to date until the server stops.
 pub(crate) async fn run_aggregation(server: ApiServer) {
-    let stopping = server.stopping().clone();
     let mut deferred = BTreeMap::<Tenant, Instant>::new();
-    let mut batching = BTreeMap::<Tenant, Instant>::new();
+    let (mut running, mut tasks) = (BTreeSet::new(), JoinSet::<(Tenant, Option<Deferral>)>::new());
     loop {
         let retry_at = deferred.values().min().copied();
         tokio::select! {
             biased;
-            () = stopping.cancelled() => return,
+            () = server.stopping().cancelled() => return tasks.shutdown().await,
+            Some(Ok((tenant, deferral))) = tasks.join_next() => {
+                running.remove(&tenant);
+                if let Some(deferral) = deferral {
+                    deferred.entry(tenant).or_insert_with_key(|tenant| deferral.log(tenant));
+                }
+            }
             () = server.aggregation().notify.notified() => {}
             () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
         }
@@ -144,45 +156,44 @@ pub(crate) async fn run_aggregation(server: ApiServer) {
         deferred
             .extract_if(.., |_, retry_at| *retry_at <= now)
             .for_each(|(tenant, _)| server.aggregation().enqueue(&tenant));
-        while let Some(tenant) = server.aggregation().take() {
+        for tenant in server.aggregation().take(&running) {
             // An unknown tenant was removed, or will be enqueued again once it is registered.
             let Some(state) = server.known_tenant(&tenant) else { continue };
-            let started = Instant::now();
-            batching.retain(|_, until| *until > started);
-            if let Some(until) = batching.get(&tenant) {
-                deferred.insert(tenant, *until);
-                continue;
-            }
-            let now = server.clock().now();
-            let work = state.run_until_removed(reconcile_aggregates(&server, &state, now));
-            let result = AssertUnwindSafe(work).catch_unwind().await;
+            running.insert(tenant.clone());
+            // Always retry: revoked rules stay in effect until aggregation succeeds.
+            let work = AssertUnwindSafe(reconcile_tenant(server.clone(), state)).catch_unwind();
+            tasks.spawn(async move { (tenant, work.await.unwrap_or(Some(Deferral::Panicked))) });
+        }
+    }
+}
+
+impl Deferral {
+    /// Logs the deferral and returns the time of the retry.
+    fn log(&self, tenant: &Tenant) -> Instant {
+        let tenant = tenant.as_str();
+        match self {
+            Deferral::Incomplete(role) => tracing::warn!(tenant, %role, "aggregated rules exceed a storage limit"),
+            Deferral::Panicked => tracing::error!(tenant, "ClusterRole aggregation panicked, retrying later"),
+        }
+        Instant::now() + DEFERRED_RETRY_INTERVAL
+    }
+}
+
+/// Reconciles a tenant, and then waits until its next reconcile may start.
+async fn reconcile_tenant(server: ApiServer, state: Arc<TenantState>) -> Option<Deferral> {
+    let (started, cx) = (Instant::now(), Context::background(server, state, MAX_INLINE_STEPS));
+    match cx.tenant.run_until_removed(cx.metered(reconcile_aggregates(&cx))).await?.ok()? {
+        Ok(incomplete) => {
             if started.elapsed() > SLOW_RECONCILE {
-                batching.insert(tenant.clone(), Instant::now() + BATCH_INTERVAL);
+                sleep(BATCH_INTERVAL).await;
             }
-            let error = match result {
-                Ok(None | Some(Ok(None))) => continue,
-                Ok(Some(Ok(Some(role)))) => {
-                    deferred.entry(tenant).or_insert_with_key(|tenant| {
-                        tracing::warn!(tenant = tenant.as_str(), %role, "aggregated rules exceed a storage limit");
-                        Instant::now() + DEFERRED_RETRY_INTERVAL
-                    });
-                    continue;
-                }
-                Ok(Some(Err(error))) => error,
-                // Always retry: revoked rules stay in effect until aggregation succeeds.
-                Err(_) => {
-                    tracing::error!(tenant = tenant.as_str(), "ClusterRole aggregation panicked, retrying later");
-                    deferred.insert(tenant, Instant::now() + DEFERRED_RETRY_INTERVAL);
-                    continue;
-                }
-            };
-            tracing::warn!(tenant = tenant.as_str(), %error, "failed to aggregate ClusterRoles, retrying");
-            server.aggregation().enqueue(&tenant);
-            tokio::select! {
-                biased;
-                () = stopping.cancelled() => return,
-                () = sleep(RETRY_INTERVAL) => {}
-            }
+            incomplete.map(Deferral::Incomplete)
+        }
+        Err(error) => {
+            tracing::warn!(tenant = cx.tenant.tenant.as_str(), %error, "failed to aggregate ClusterRoles, retrying");
+            cx.server.aggregation().enqueue(&cx.tenant.tenant);
+            sleep(RETRY_INTERVAL).await;
+            None
         }
     }
 }
@@ -197,14 +208,10 @@ struct Round {
 
 /// Updates a tenant's aggregated roles. Returns the name of a role whose rules did not fit, if any. Conflicts are
 /// skipped, because the conflicting write triggers another reconcile.
-async fn reconcile_aggregates(
-    server: &ApiServer,
-    state: &TenantState,
-    now: Timestamp,
-) -> Result<Option<Arc<str>>, StoreError> {
-    let mut round = Round::default();
+async fn reconcile_aggregates(cx: &Context) -> Result<Option<Arc<str>>, StoreError> {
+    let (mut round, now) = (Round::default(), cx.server.clock().now());
     for _ in 0..MAX_ROUNDS {
-        round = reconcile_once(server, state, now).await?;
+        round = reconcile_once(cx, now).await?;
         if !round.changed {
             break;
         }
@@ -212,27 +219,32 @@ async fn reconcile_aggregates(
     Ok(round.incomplete)
 }
 
-async fn reconcile_once(server: &ApiServer, state: &TenantState, now: Timestamp) -> Result<Round, StoreError> {
+async fn reconcile_once(cx: &Context, now: Timestamp) -> Result<Round, StoreError> {
+    let (server, state) = (&cx.server, &*cx.tenant);
     let resource = Resource::new("clusterroles", RBAC_GROUP);
     let scope = Scope { tenant: state.tenant.clone(), resource, namespace: None };
-    let page = server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await?;
-    let read = |entry: &Arc<Entry>| json::parse(&entry.body()).ok().map(|role| (Arc::clone(entry), role));
-    let (entries, roles): (Vec<Arc<Entry>>, Vec<Value>) = page.entries.iter().filter_map(read).unzip();
-    let mut round = Round::default();
-    for (entry, role) in entries.iter().zip(&roles) {
-        tokio::task::coop::consume_budget().await;
-        let Some(rules) = aggregated_rules(role, &roles) else { continue };
-        let Some(mut body) = with_rules(role, &rules, now) else { continue };
-        let key = entry.key(&state.tenant);
-        let permit = match body.bytes.len() {
-            len if len > MAX_OBJECT_BYTES => None,
-            len => server.acquire_quota(state, &key, entry.usage(), len).await.ok(),
+    let entries = server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await?.entries;
+    let (mut sources, mut round) = (Sources::new(&entries, &cx.meter), Round::default());
+    for (index, entry) in entries.iter().enumerate() {
+        let Some(role) = sources.candidate(index).await else { continue };
+        let selectors = role.at(&["aggregationRule", "clusterRoleSelectors"]).and_then(Value::as_array);
+        let Some(selectors) = selectors else { continue };
+        let current = rules_of(&role);
+        let selected = sources.select(index, selectors, &current).await;
+        let body = match selected.all.map(|rules| with_rules(&role, &current, &rules, now)) {
+            Some(None) => continue,
+            body => body.flatten().filter(|body| body.bytes.len() <= MAX_OBJECT_BYTES),
         };
-        if permit.is_none() {
+        let key = entry.key(&state.tenant);
+        let permit = match &body {
+            Some(body) => server.acquire_quota(state, &key, entry.usage(), body.bytes.len()).await.ok(),
+            None => None,
+        };
+        let body = body.filter(|_| permit.is_some()).or_else(|| {
             round.incomplete = Some(Arc::clone(&entry.name));
-            let Some(smaller) = with_rules(role, &remaining_rules(role, &rules), now) else { continue };
-            body = smaller;
-        }
+            with_rules(&role, &current, &selected.remaining, now)
+        });
+        let Some(body) = body else { continue };
         match server.store().commit(Write::Put { key, expect: Expect::Revision(entry.revision), body }).await {
             Ok(_) => round.changed = true,
             Err(StoreError::Conflict { .. }) => {}

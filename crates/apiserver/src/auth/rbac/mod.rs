@@ -6,6 +6,7 @@ mod bootstrap;
 mod escalation;
 mod index;
 mod policy;
+mod sources;
 
 pub(crate) use aggregate::{Aggregation, run_aggregation};
 pub use bootstrap::bootstrap_policy;

@@ -1,16 +1,18 @@
 //! Validates a CRD's versions and the fields that they share.
 
+use std::collections::BTreeSet;
+
 use allotment_cel::{Budget, check_rules};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names::dns1035_label;
-use allotment_machinery::schema::{Schema, read_structural};
+use allotment_machinery::schema::{Schema, check_pattern_budget, read_stored, read_structural};
 
 use super::{columns, go_format, selectable};
 use crate::crd::spec::{self, VersionSpec};
 
 /// Checks `spec.versions`. `path` is the path of `spec`.
-pub(super) fn check(crd: &Map, path: &Path, errors: &mut Vec<FieldError>) {
+pub(super) fn check(crd: &Map, old: Option<&Map>, path: &Path, errors: &mut Vec<FieldError>) {
     let versions: Vec<VersionSpec<'_>> = spec::versions(crd).collect();
     let versions_path = path.child("versions");
     // Kubernetes also validates the first name as the legacy `spec.version` field.
@@ -26,9 +28,7 @@ pub(super) fn check(crd: &Map, path: &Path, errors: &mut Vec<FieldError>) {
         }
     }
     let formatted = || go_format::versions(&versions, |field| is_shared(&versions, field));
-    let unique =
-        (1..versions.len()).all(|index| versions[..index].iter().all(|other| other.name() != versions[index].name()));
-    if !unique {
+    if versions.iter().map(|version| version.name()).collect::<BTreeSet<_>>().len() < versions.len() {
         errors.push(FieldError::invalid(&versions_path, formatted(), "must contain unique version names"));
     }
     let is_set = crd.get("spec").and_then(|spec| spec.get("versions")).is_some_and(|is_set| !is_set.is_null());
@@ -37,7 +37,16 @@ pub(super) fn check(crd: &Map, path: &Path, errors: &mut Vec<FieldError>) {
         let formatted = if is_set { formatted() } else { BadValue::raw("null".to_owned()) };
         errors.push(FieldError::invalid(&versions_path, formatted, detail));
     }
-    let schemas = check_schemas(&versions, path, errors);
+    let schemas = match check_pattern_budget(schemas_of(crd)) {
+        Ok(()) => check_schemas(&versions, path, errors),
+        Err(detail) => {
+            // A stored CRD may exceed the budget. Its other fields, such as its finalizers, must remain writable.
+            if !old.is_some_and(|old| schemas_of(old).eq(schemas_of(crd))) {
+                errors.push(FieldError::forbidden(&versions_path, detail));
+            }
+            versions.iter().map(|version| version.schema().map(read_stored)).collect()
+        }
+    };
     for (version, path) in versions_to_check(&versions, "additionalPrinterColumns", path) {
         let path = path.child("additionalPrinterColumns");
         for (index, column) in spec::list(version.0, "additionalPrinterColumns").iter().enumerate() {
@@ -57,6 +66,10 @@ pub(super) fn check(crd: &Map, path: &Path, errors: &mut Vec<FieldError>) {
         let fields = spec::list(version.0, "selectableFields");
         selectable::check(fields, schema, &path.child("selectableFields"), errors);
     }
+}
+
+fn schemas_of(crd: &Map) -> impl Iterator<Item = &Value> {
+    spec::versions(crd).filter_map(VersionSpec::schema)
 }
 
 /// Returns the versions in which to validate `field`, each with its error path. If all versions share the field,

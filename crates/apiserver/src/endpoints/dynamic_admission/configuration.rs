@@ -141,11 +141,11 @@ async fn load<T>(
         let value = match previous.get(&entry.name).filter(|(revision, _)| *revision == entry.revision) {
             Some((_, unchanged)) => Arc::clone(unchanged),
             None => {
-                tokio::task::yield_now().await;
+                cx.meter.spend(entry.body_len()).await;
                 let Ok(Value::Object(object)) = json::parse(&entry.body()) else {
                     return Err(ApiError::internal(format!("failed to decode {plural} {:?}", entry.name)));
                 };
-                Arc::new(compile(&object))
+                Arc::new(cx.compute(|| compile(&object)).await)
             }
         };
         compiled.insert(Arc::clone(&entry.name), (entry.revision, value));

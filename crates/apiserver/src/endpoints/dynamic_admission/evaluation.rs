@@ -18,6 +18,8 @@ use crate::server::Context;
 
 /// Maximum repetitions. Only a check that depends on the decision of another needs more than one.
 const MAX_REPETITIONS: usize = 8;
+/// The work of preparing an evaluation, or of deciding an authorization check.
+const SETUP_STEPS: usize = 500;
 const OUT_OF_BUDGET: &str =
     "validation failed due to running out of cost budget, no further validation rules will be run";
 
@@ -87,13 +89,13 @@ pub(super) async fn evaluate<T>(
 ) -> Result<T, String> {
     let mut decisions = BTreeMap::new();
     for _ in 0..=MAX_REPETITIONS {
-        // A tenant can have many expensive policies, which must not keep the thread from other requests.
-        tokio::task::yield_now().await;
-        let (result, undecided) = attempt(request, inputs, &decisions, &work);
+        request.cx.meter.spend(SETUP_STEPS + inputs.variables.len() * 10).await;
+        let (result, undecided) = request.cx.compute(|| attempt(request, inputs, &decisions, &work)).await;
         if undecided.is_empty() {
             return result;
         }
         for check in undecided {
+            request.cx.meter.spend(SETUP_STEPS).await;
             let decision = decide(request.cx, &check).await;
             decisions.insert(check, decision);
         }

@@ -18,6 +18,8 @@ pub(super) struct Matcher {
     is_equivalent: bool,
     namespaces: LabelSelector,
     objects: LabelSelector,
+    /// The work of matching a write.
+    steps: usize,
 }
 
 #[derive(Debug)]
@@ -49,13 +51,15 @@ impl Matcher {
             let parsed = parent.get(field).and_then(|selector| LabelSelector::from_object(Some(selector)).ok());
             parsed.unwrap_or(LabelSelector::everything())
         };
-        Matcher {
-            rules: included,
-            excluded: rules(parent, "excludeResourceRules"),
-            is_equivalent: string(parent, "matchPolicy") != "Exact",
-            namespaces: selector("namespaceSelector"),
-            objects: selector("objectSelector"),
-        }
+        let (excluded, namespaces, objects) =
+            (rules(parent, "excludeResourceRules"), selector("namespaceSelector"), selector("objectSelector"));
+        let lists = included.iter().flatten().chain(&excluded);
+        let lists =
+            lists.flat_map(|rule| [&rule.operations, &rule.groups, &rule.versions, &rule.resources, &rule.names]);
+        let terms = [&namespaces, &objects].into_iter().flat_map(LabelSelector::requirements);
+        let items: usize = lists.map(Vec::len).chain(terms.map(|term| 1 + term.values().len())).sum();
+        let is_equivalent = string(parent, "matchPolicy") != "Exact";
+        Matcher { rules: included, excluded, is_equivalent, namespaces, objects, steps: 100 + items * 10 }
     }
 
     /// Returns the resource as which the write matches, if it does.
@@ -64,6 +68,7 @@ impl Matcher {
         request: &Request<'_>,
         object: &Value,
     ) -> Result<Option<RegisteredResource>, ApiError> {
+        request.cx.meter.spend(self.steps).await;
         let matched = match &self.rules {
             Some(rules) => self.find(rules, request, object),
             None => Some(request.resource.clone()),

@@ -57,6 +57,7 @@ pub(super) async fn mutate(
 pub(super) async fn validate(admission: &Admission<'_>, mut object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
     if admission.resource.kind.group == GROUP && admission.cx.info.subresource.is_empty() {
         Box::pin(params::authorize(admission, &object, old)).await?;
+        admission.cx.meter.spend_all().await;
         type_checking::update_status(admission, &mut object);
     }
     let Some(configuration) = configuration_for_parent(admission).await? else { return Ok(object) };

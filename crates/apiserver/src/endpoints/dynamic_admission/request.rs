@@ -151,6 +151,7 @@ impl<'a> Request<'a> {
     /// Converts an object that was mutated in the version of `from` back, and decodes it like a request body.
     pub(super) async fn restore(&self, from: &RegisteredResource, mutated: Value) -> Result<Value, ApiError> {
         let bytes = mutated.to_vec();
+        self.cx.meter.spend(bytes.len() * 2).await;
         if bytes.len() > MAX_MUTATED_BYTES {
             return Err(ApiError::too_large(format_args!("the mutated object exceeds {MAX_MUTATED_BYTES} bytes")));
         }

@@ -17,7 +17,7 @@ use crate::server::ServiceRange;
 const ALREADY_ALLOCATED: &str = "provided IP is already allocated";
 const OTHER_NETWORK: &str = "the provided network does not match the current range";
 /// The default node port range of Kubernetes.
-const NODE_PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
+pub(crate) const NODE_PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
 
 /// A cluster IP or node port, which only one Service in a cluster can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
