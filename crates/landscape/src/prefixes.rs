@@ -159,7 +159,8 @@ impl InProcessAdmission for PrefixPolicy {
         match self.allowed_on_any_replica(request.tenant.as_str(), &request.user.name).await {
             NamesAllowed::Any => verdict(self.nested_refusal(request, write).await?),
             NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
-                verdict(write.refusal(&prefix).or_else(|| write.interception_refusal()))
+                let refusal = write.refusal(&prefix).or_else(|| write.crd_name_refusal(&prefix, request.old));
+                verdict(refusal.or_else(|| write.interception_refusal()))
             }
             NamesAllowed::Prefix { prefix, request } => {
                 // The ValidatingAdmissionPolicy on other target clusters uses the same wording.

@@ -174,8 +174,9 @@ pub(crate) fn rbac_cases() -> Vec<RbacCase> {
     ]
 }
 
-/// Creates and patches each RBAC test case as `caller`, and checks the prefix policy's decision.
+/// Writes each RBAC test case and CRD name as `caller`, and checks the prefix policy's decision.
 pub(crate) async fn check_rbac_cases(caller: &Client, admin: &Client, prefix: Option<&str>) {
+    check_crd_names(caller, admin, prefix).await;
     for RbacCase { case, object, allowed } in rbac_cases() {
         let expect = match prefix {
             None => 200,
@@ -198,6 +199,46 @@ pub(crate) async fn check_rbac_cases(caller: &Client, admin: &Client, prefix: Op
             check_create_and_patch::<ClusterRole>((caller, admin), object, make_harmless, case, expect).await;
         }
     }
+}
+
+/// Checks that a tenant's CRD cannot gain a name with another prefix, and can keep one that it has.
+async fn check_crd_names(caller: &Client, admin: &Client, prefix: Option<&str>) {
+    let crd = |field: &str, value: Value| {
+        let mut crd = json!({"metadata": {"name": "foo-qs.example.com"}, "spec": {"group": "example.com",
+            "scope": "Cluster", "names": {"plural": "foo-qs", "singular": "q", "kind": "Q", "listKind": "QList"},
+            "versions": [{"name": "v1", "served": true, "storage": true,
+                "schema": {"openAPIV3Schema": {"type": "object"}}}]}});
+        crd["spec"]["names"][field] = value;
+        serde_json::from_value::<CustomResourceDefinition>(crd).expect("a CRD")
+    };
+    let expect = |allowed: bool| if prefix.is_none() || (allowed && prefix == Some("foo-")) { 200 } else { 403 };
+    let (crds, all) = (Api::<CustomResourceDefinition>::all(caller.clone()), Api::all(admin.clone()));
+    let dry = PostParams { dry_run: true, ..PostParams::default() };
+    for (field, value, allowed) in [
+        ("shortNames", json!(["qq", "foo-qq"]), true),
+        ("kind", json!("Foo-Q"), true),
+        ("shortNames", json!(["qq", "bar-qs"]), false),
+        ("singular", json!("bar-q"), false),
+        ("kind", json!("Bar-Q"), false),
+        ("listKind", json!("Bar-QList"), false),
+    ] {
+        assert_eq!(code(crds.create(&dry, &crd(field, value.clone())).await), expect(allowed), "{field}: {value}");
+    }
+    let (name, dry) = ("foo-qs.example.com", PatchParams::default().dry_run());
+    all.create(&PostParams::default(), &crd("shortNames", json!(["bar-old"]))).await.expect("the write succeeds");
+    for (short_names, allowed) in [(json!(["bar-old", "qq"]), true), (json!(["bar-new"]), false)] {
+        let names = json!({"shortNames": short_names});
+        let change = Patch::Merge(json!({"spec": {"names": names}, "status": {"acceptedNames": names}}));
+        assert_eq!(code(crds.patch(name, &dry, &change).await), expect(allowed), "{names}");
+        assert_eq!(code(crds.patch_status(name, &dry, &change).await), expect(allowed), "status: {names}");
+    }
+    all.delete(name, &DeleteParams::default()).await.expect("delete succeeds");
+    let deleted = async {
+        while all.get_opt(name).await.expect("a read").is_some() {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, deleted).await.expect("the CRD is deleted");
 }
 
 /// Checks the status code for creating `object`, and for patching a harmless version into it.

@@ -8,6 +8,7 @@
 //! a label and a condition, then validates the provider's response.
 
 mod authorize;
+mod crd_names;
 mod decide;
 mod default_ceiling;
 mod delegated;

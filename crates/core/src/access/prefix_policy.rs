@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 pub use super::deprecated::in_prefix_policy::*;
 use super::prefix_table::ANY;
 pub use super::prefix_table::{CapacityError, Isolation, MAX_IDENTITIES_PER_TENANT, Table, table};
-use super::rbac_isolation;
+use super::{crd_names, rbac_isolation};
 
 /// The name of the policy, its binding and the dry-run Namespace of the [`probe`].
 pub const POLICY_NAME: &str = "allotment-prefixes";
@@ -214,7 +214,7 @@ fn validations(stamp: &str) -> Value {
          "messageExpression": format!(
             "'{requirement} \"' + variables.prefix + '\", the prefix of ClusterRequest ' + variables.request")}),
     ];
-    validations.extend(rbac_isolation::expressions(&exempt).into_iter().map(
+    validations.extend(rbac_isolation::expressions(&exempt).into_iter().chain([crd_names::expression(&exempt)]).map(
         |(expression, message, message_expression)| {
             let mut validation = json!({"expression": expression, "reason": "Forbidden", "message": message});
             if let Some(message_expression) = message_expression {
