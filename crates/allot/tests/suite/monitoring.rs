@@ -20,9 +20,23 @@ const ONLY_EMBEDDED: &[&str] = &["apiserver_oidc_issuer_up"];
 const ONLY_EXTERNAL: &[&str] =
     &["allot_controllers_serves_clusters", "allot_reviews_total", "allot_review_panics_total"];
 
-/// The labels whose values the source code fixes. The webhook listener serves them without authentication.
-const LABELS: &[&str] =
-    &["code", "controller", "kind", "le", "outcome", "owner", "phase", "read", "ready", "reason", "result", "verb"];
+/// The labels whose values the source code fixes. The webhook listener serves them without authentication. Only `cluster`
+/// varies: it has the random IDs of at most ten logical clusters.
+const LABELS: &[&str] = &[
+    "cluster",
+    "code",
+    "controller",
+    "kind",
+    "le",
+    "outcome",
+    "owner",
+    "phase",
+    "read",
+    "ready",
+    "reason",
+    "result",
+    "verb",
+];
 
 fn promtool(arguments: &[&str], input: impl Into<Stdio>) {
     let mut command = Command::new(std::env::var_os("PROMTOOL").expect("PROMTOOL is set"));
