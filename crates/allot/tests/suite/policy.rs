@@ -15,10 +15,13 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
+use kube::runtime::wait::{Condition as _, conditions::is_crd_established};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate};
+use crate::harness::{
+    TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate, wait_for, wait_for_deletion,
+};
 
 /// One user for each class of caller that the policy distinguishes.
 const CALLERS: [&str; 14] = [
@@ -226,6 +229,8 @@ async fn check_crd_names(caller: &Client, admin: &Client, prefix: Option<&str>) 
     }
     let (name, dry) = ("foo-qs.example.com", PatchParams::default().dry_run());
     all.create(&PostParams::default(), &crd("shortNames", json!(["bar-old"]))).await.expect("the write succeeds");
+    // kube-apiserver may never finalize a CRD that is deleted while its controllers establish it.
+    wait_for(&all, name, |crd| is_crd_established().matches_object(Some(crd))).await;
     for (short_names, allowed) in [(json!(["bar-old", "qq"]), true), (json!(["bar-new"]), false)] {
         let names = json!({"shortNames": short_names});
         let change = Patch::Merge(json!({"spec": {"names": names}, "status": {"acceptedNames": names}}));
@@ -233,12 +238,7 @@ async fn check_crd_names(caller: &Client, admin: &Client, prefix: Option<&str>) 
         assert_eq!(code(crds.patch_status(name, &dry, &change).await), expect(allowed), "status: {names}");
     }
     all.delete(name, &DeleteParams::default()).await.expect("delete succeeds");
-    let deleted = async {
-        while all.get_opt(name).await.expect("a read").is_some() {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(TIMEOUT, deleted).await.expect("the CRD is deleted");
+    wait_for_deletion(&all, name).await;
 }
 
 /// Checks the status code for creating `object`, and for patching a harmless version into it.
