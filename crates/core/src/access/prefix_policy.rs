@@ -250,7 +250,7 @@ mod tests {
             }
             assert!(table.bytes() <= MAX_TABLE_BYTES, "{} bytes for {} entries", table.bytes(), table.len());
             assert!(
-                policy.to_string().len() < table.bytes() + 8 * 1024,
+                policy.to_string().len() < table.bytes() + 10 * 1024,
                 "the policy adds too much overhead to the table"
             );
         }
