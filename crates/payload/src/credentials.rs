@@ -49,7 +49,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 fn read(file: &Path, image: &Reference) -> Result<Option<HeaderValue>> {
-    let bytes = match std::fs::read(file) {
+    let bytes = match allotment_pki::input::read_file(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         bytes => bytes?,
     };

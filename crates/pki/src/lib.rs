@@ -9,6 +9,8 @@ mod chain;
 mod deprecated;
 mod discovery;
 mod error;
+#[doc(hidden)]
+pub mod input;
 mod issuer;
 mod key;
 mod kubeconfig;

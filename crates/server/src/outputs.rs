@@ -26,7 +26,7 @@ pub fn check_output_path(flag: &str, path: &Path) -> Result<(), Failure> {
 /// erase the user's other clusters.
 pub(crate) fn check_kubeconfig(path: &Path) -> Result<(), Failure> {
     check_output_path("--kubeconfig", path)?;
-    let text = match fs::read_to_string(path) {
+    let text = match allotment_pki::input::read_text(path) {
         Ok(text) if text.trim().is_empty() => return Ok(()),
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

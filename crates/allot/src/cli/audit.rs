@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_apiserver::audit::{AuditFile, AuditLog, AuditPolicy, Rotation};
+use allotment_pki::input::read_text;
 use allotment_server::env::system_env;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
@@ -61,6 +62,6 @@ impl AuditFlags {
 
 fn read_policy(path: &Path) -> Result<AuditPolicy, Failure> {
     let name = path.display();
-    let text = std::fs::read_to_string(path).with_context(|| format!("--audit-policy-file: cannot read {name}"))?;
+    let text = read_text(path).with_context(|| format!("--audit-policy-file: cannot read {name}"))?;
     AuditPolicy::parse(&text).map_err(|error| Failure::new(Code::Usage, format!("--audit-policy-file {name}: {error}")))
 }

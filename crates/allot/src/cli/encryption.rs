@@ -1,9 +1,9 @@
 //! The flag that selects the keys for encryption at rest.
 
 use std::fs::File;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use allotment_pki::input::read_limited;
 use allotment_store::Keyring;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::paths::resolve;
@@ -11,7 +11,7 @@ use clap::Args;
 use zeroize::Zeroizing;
 
 /// Maximum size of a key file, which is enough for hundreds of keys.
-const MAX_KEY_FILE_BYTES: u64 = 64 << 10;
+const MAX_KEY_FILE_BYTES: usize = 64 << 10;
 
 /// The encryption flag shared by the commands that open a store.
 #[derive(Clone, Debug, Default, Args)]
@@ -41,11 +41,9 @@ impl EncryptionFlags {
 pub(crate) fn read_key_file(path: &Path) -> Result<(Zeroizing<String>, Keyring), Failure> {
     let invalid =
         |cause: String| Failure::new(Code::Failed, format!("cannot use the key file {}: {cause}", path.display()));
-    let mut text = Zeroizing::new(String::new());
-    let read = File::open(path).and_then(|file| file.take(MAX_KEY_FILE_BYTES + 1).read_to_string(&mut text));
-    if read.map_err(|error| invalid(error.to_string()))? as u64 > MAX_KEY_FILE_BYTES {
-        return Err(invalid(format!("it is larger than {MAX_KEY_FILE_BYTES} bytes")));
-    }
+    let bytes = File::open(path).and_then(|file| read_limited(file, MAX_KEY_FILE_BYTES));
+    let bytes = Zeroizing::new(bytes.map_err(|error| invalid(error.to_string()))?);
+    let text = Zeroizing::new(str::from_utf8(&bytes).map_err(|error| invalid(error.to_string()))?.to_owned());
     let keyring = Keyring::parse(&text).map_err(|error| invalid(error.to_string()))?;
     Ok((text, keyring))
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use allotment_apiserver::auth::{OidcAuthenticator, OidcConfig};
+use allotment_pki::input::read_file;
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
 use clap::Args;
@@ -46,7 +47,7 @@ impl OidcFlags {
         let (Some(issuer), Some(client)) = (&self.oidc_issuer_url, &self.oidc_client_id) else { return Ok(None) };
         let mut config = OidcConfig::new(issuer, client);
         if let Some(path) = &self.oidc_ca_file {
-            let pem = std::fs::read(path).with_context(|| format!("--oidc-ca-file: cannot read {}", path.display()))?;
+            let pem = read_file(path).with_context(|| format!("--oidc-ca-file: cannot read {}", path.display()))?;
             config.ca_pem = Some(pem);
         }
         if let Some(claim) = &self.oidc_username_claim {

@@ -5,13 +5,13 @@ mod select;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use allotment_core::releases::has_manifest_extension;
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use allotment_pki::input::read_limited;
+use anyhow::{Context as _, Result, anyhow, ensure};
 
 use self::select::Selection;
 use crate::output;
@@ -25,6 +25,10 @@ const MAX_PROBLEMS: usize = 100;
 /// `providerConfig`, takes about two kilobytes, so the parser's limit on nodes would allow several gigabytes.
 const MAX_MAPPINGS: usize = 350_000;
 
+/// Limits on the sum of all files, for a command that decodes every object and holds several copies of it.
+const MAX_TOTAL_VALUES: usize = 1_000_000;
+const MAX_TOTAL_BYTES: usize = 64 << 20;
+
 /// The objects that a command needs from its files.
 #[derive(Debug, Default)]
 pub(super) struct Input {
@@ -33,6 +37,8 @@ pub(super) struct Input {
     problems: Vec<String>,
     /// The number of skipped objects of each other kind.
     others: BTreeMap<String, usize>,
+    /// The values and bytes that further files may have, if the total is limited.
+    budget: Option<(usize, usize)>,
 }
 
 impl Input {
@@ -42,7 +48,16 @@ impl Input {
     /// # Errors
     /// Fails if a file is unreadable, exceeds a limit, or is neither YAML nor JSON.
     pub(super) fn read(paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
-        let mut input = Input::default();
+        Input::default().read_all(paths, wanted)
+    }
+
+    /// Like [`Input::read`], but also limits the sum of all files.
+    pub(super) fn read_bounded(paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
+        Input { budget: Some((MAX_TOTAL_VALUES, MAX_TOTAL_BYTES)), ..Input::default() }.read_all(paths, wanted)
+    }
+
+    fn read_all(self, paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
+        let mut input = self;
         for path in paths.iter().map(AsRef::as_ref) {
             let is_directory = path != Path::new("-") && path.is_dir();
             let files = if is_directory { list(path) } else { Ok(vec![path.to_owned()]) };
@@ -64,7 +79,7 @@ impl Input {
 
     /// Adds the objects in the text of one file, and returns their number.
     pub(super) fn add(&mut self, file: &str, text: String, wanted: &[GroupKind]) -> Result<usize> {
-        let (mut count, first) = (0, self.manifests.len());
+        let (mut count, first, len) = (0, self.manifests.len(), text.len());
         let on_manifest = |manifest: Manifest| {
             count += 1;
             match select::select(&manifest.value, wanted) {
@@ -82,6 +97,15 @@ impl Input {
             specs.map(count_mappings).sum::<usize>() <= MAX_MAPPINGS,
             "cannot read {file}: its specs have more than {MAX_MAPPINGS} mappings; split it into several files"
         );
+        if let Some((values, bytes)) = self.budget {
+            let added = self.manifests[first..].iter().map(|manifest| count_values(&manifest.value)).sum();
+            self.budget = values.checked_sub(added).zip(bytes.checked_sub(len));
+            ensure!(
+                self.budget.is_some(),
+                "cannot read {file}: together, the files exceed {MAX_TOTAL_VALUES} values or {MAX_TOTAL_BYTES} bytes; \
+                 leave some objects out, and apply them later with kubectl"
+            );
+        }
         Ok(count)
     }
 
@@ -114,6 +138,14 @@ fn count_mappings(value: &Value) -> usize {
     match value {
         Value::Object(fields) => 1 + fields.iter().map(|(_, value)| count_mappings(value)).sum::<usize>(),
         Value::Array(items) => items.iter().map(count_mappings).sum(),
+        _ => 0,
+    }
+}
+
+fn count_values(value: &Value) -> usize {
+    1 + match value {
+        Value::Object(fields) => fields.iter().map(|(_, value)| count_values(value)).sum(),
+        Value::Array(items) => items.iter().map(count_values).sum(),
         _ => 0,
     }
 }
@@ -157,30 +189,4 @@ fn text(path: &Path) -> Result<String> {
         warn(&format!("{}: {error}; like kubectl, using U+FFFD for the invalid characters", display_name(path)));
     }
     Ok(text.into_owned())
-}
-
-fn read_limited(source: impl Read, max_bytes: usize) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    // Read one extra byte to detect input that exceeds the limit.
-    source.take(max_bytes as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > max_bytes {
-        bail!("the input exceeds {max_bytes} bytes");
-    }
-    Ok(bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rejects_input_over_the_limit() {
-        let check = |max_bytes: usize, expect: Result<&str, &str>| {
-            let read = read_limited("a: b\n".as_bytes(), max_bytes).map_err(|error| error.to_string());
-            assert_eq!(read, expect.map(Vec::from).map_err(str::to_owned), "{max_bytes}");
-        };
-        check(6, Ok("a: b\n"));
-        check(5, Ok("a: b\n"));
-        check(4, Err("the input exceeds 4 bytes"));
-    }
 }

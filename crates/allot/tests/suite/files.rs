@@ -191,6 +191,28 @@ fn a_field_without_a_value_counts_as_absent() {
 }
 
 #[test]
+fn rejects_endless_configuration_files() {
+    embedded_only!("starts no server");
+    for arguments in [
+        "get clusters --kubeconfig /dev/zero",
+        "up --listen 127.0.0.1:0 --data-dir data --audit-log-path - --audit-policy-file /dev/zero",
+    ] {
+        check(&run(arguments, ""), 1, "the input exceeds 33554432 bytes");
+    }
+}
+
+#[test]
+fn bootstrap_limits_the_sum_of_its_files() {
+    embedded_only!("starts no server");
+    let list = format!(r#"{{"apiVersion":"v1","kind":"A","metadata":{{"name":"a"}},"x":[{}1]}}"#, "1,".repeat(600_000));
+    check(
+        &run("bootstrap --data-dir data -f in.yaml -f in.yaml", list),
+        1,
+        "together, the files exceed 1000000 values",
+    );
+}
+
+#[test]
 fn rejects_input_past_the_limits() {
     embedded_only!("uses no server");
     let large = format!("{}{PROFILE}", " ".repeat(yaml::MAX_LENGTH));

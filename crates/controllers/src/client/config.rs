@@ -228,7 +228,7 @@ impl Source {
 
 pub(super) fn read_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, ConfigError> {
     let unreadable = |error| invalid(format!("needs the file {}, which cannot be read: {error}", path.display()));
-    std::fs::read(path).map(Zeroizing::new).map_err(unreadable)
+    allotment_pki::input::read_file(path).map(Zeroizing::new).map_err(unreadable)
 }
 
 /// Returns whether the text can be a bearer token in a header (RFC 6750).

@@ -77,7 +77,7 @@ impl Kubeconfig {
         let read = |path: &PathBuf| {
             let failed = |cause: String| ConfigError::File { path: path.clone(), cause };
             let unreadable = |error: io::Error| failed(format!("{error}; select another file with --kubeconfig"));
-            let bytes = std::fs::read(path).map_err(unreadable)?;
+            let bytes = allotment_pki::input::read_file(path).map_err(unreadable)?;
             let content = parse_document(&bytes).map_err(|error| failed(error.to_string()))?;
             Ok(Document { path: Some(path.clone()), content })
         };

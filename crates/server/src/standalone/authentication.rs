@@ -72,7 +72,8 @@ pub(super) fn access(flags: &Authentication) -> Result<AccessConfig> {
 }
 
 fn load<T, E: Into<anyhow::Error>>(flag: &str, path: &Path, parse: impl FnOnce(&str) -> Result<T, E>) -> Result<T> {
-    let text = std::fs::read_to_string(path).with_context(|| format!("{flag}: cannot read {}", path.display()))?;
+    let text =
+        allotment_pki::input::read_text(path).with_context(|| format!("{flag}: cannot read {}", path.display()))?;
     parse(&Zeroizing::new(text)).map_err(Into::into).with_context(|| format!("{flag}: cannot use {}", path.display()))
 }
 

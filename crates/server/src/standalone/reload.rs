@@ -51,5 +51,5 @@ impl CertificateFiles {
 }
 
 fn contents(paths: &[PathBuf]) -> Vec<Option<Vec<u8>>> {
-    paths.iter().map(|path| std::fs::read(path).ok()).collect()
+    paths.iter().map(|path| allotment_pki::input::read_file(path).ok()).collect()
 }

@@ -90,8 +90,8 @@ fn tls_config(options: &EtcdOptions) -> Result<Option<ClientConfig>, EtcdError> 
 /// Returns at least one item. Errors do not quote the file.
 fn read_pem<T: PemObject>(flag: &str, path: &Path, kind: &str) -> Result<Vec<T>, EtcdError> {
     let file = path.display();
-    let text =
-        std::fs::read(path).map_err(|error| EtcdError::Options(format!("{flag}: cannot read {file}: {error}")))?;
+    let text = allotment_pki::input::read_file(path)
+        .map_err(|error| EtcdError::Options(format!("{flag}: cannot read {file}: {error}")))?;
     let items = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>().ok().filter(|items| !items.is_empty());
     items.ok_or_else(|| EtcdError::Options(format!("{flag}: {file} contains no {kind} in PEM format")))
 }

@@ -28,7 +28,7 @@ pub(super) struct Landscape {
 
 impl Landscape {
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self> {
-        Landscape::of(decode(Input::read(paths, ALL_KINDS)?)?)
+        Landscape::of(decode(Input::read_bounded(paths, ALL_KINDS)?)?)
     }
 
     pub(super) fn of(mut objects: Vec<DynamicObject>) -> Result<Self> {

@@ -117,7 +117,8 @@ async fn resume(location: &Location, ncp: &NestedControlPlane) -> Result<(), Run
 fn read_manifest(dir: &Path) -> Result<Manifest> {
     let path = dir.join(MANIFEST);
     let invalid = || format!("cannot read {}; pass a directory from `allot cp backup`", path.display());
-    let value: Value = serde_json::from_slice(&std::fs::read(&path).with_context(invalid)?).with_context(invalid)?;
+    let value: Value =
+        serde_json::from_slice(&allotment_pki::input::read_file(&path).with_context(invalid)?).with_context(invalid)?;
     ensure!(value["format"] == FORMAT, "{} has the format {}; use a newer allot", path.display(), value["format"]);
     serde_json::from_value(value).with_context(invalid)
 }

@@ -37,7 +37,7 @@ fn resolve_symlinks(path: &Path) -> PathBuf {
 /// Reads a file in any encoding that kubectl reads, or returns `None` if it does not exist.
 pub(crate) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
     let context = || format!("cannot read the kubeconfig {}", path.display());
-    match fs::read(path) {
+    match allotment_pki::input::read_file(path) {
         Ok(bytes) => Ok(Some(yaml::decode(&bytes).with_context(context)?.into_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error).with_context(context),
