@@ -28,6 +28,7 @@ const END_TO_END: &[&str] = &[
     "etcd",
     "failover",
     "sizing",
+    "backup",
     "create",
     "process",
     "pods",

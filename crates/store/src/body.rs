@@ -22,6 +22,12 @@ pub(crate) const MAX_COMPRESS_BYTES: usize = 64 << 20;
 /// Maximum number of bytes that one byte of an LZ4 block can expand to.
 const MAX_COMPRESSION_RATIO: usize = 255;
 
+/// Size of the bodies that a backup or restore keeps in memory. It replaces all further ones with references.
+pub(crate) const MAX_RESIDENT_BYTES: u64 = 16 << 20;
+
+/// The first byte of a reference. No JSON starts with it.
+const REFERENCE: u8 = 0;
+
 /// An object's stored JSON, possibly compressed.
 #[derive(Clone)]
 pub(crate) struct Body {
@@ -87,6 +93,16 @@ impl Body {
     /// Wraps uncompressed JSON.
     pub(crate) fn plain(json: Bytes, splice: u32) -> Self {
         Body { raw: json, splice, uncompressed_len: 0 }
+    }
+
+    /// Returns a placeholder for a body that stays in the store's files or in etcd. A server never holds one.
+    pub(crate) fn reference(location: &[u8]) -> Self {
+        Body::plain([&[REFERENCE], location].concat().into(), 0)
+    }
+
+    /// Returns the location if this is a [`Body::reference`].
+    pub(crate) fn location(&self) -> Option<&[u8]> {
+        self.raw.strip_prefix(&[REFERENCE]).filter(|_| self.uncompressed_len == 0)
     }
 
     /// Loads uncompressed JSON from disk and compresses it if it qualifies. Format 1 had no compression.

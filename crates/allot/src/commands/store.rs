@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use allotment_server::store_errors::offline_store_failure;
 use allotment_server::transfer::{DirectoryLocation, EtcdLocation, Location, Side};
-use allotment_store::{Keyring, Repair, Report};
+use allotment_store::{DamagedTail, Keyring, Repair, Report};
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::paths;
@@ -24,33 +24,40 @@ const RETURNING_ACCESS_WARNING: &str = "\
 warning: access that was revoked after this copy was made comes back, and its unexpired tokens work again; review \
 `kubectl get accessrequests,accesspolicies -A`, or use `allot backup` and `allot restore --invalidate-access`";
 
+const LAST_WRITE_DAMAGED: &str = "Only the last write is damaged";
+
 /// Verifies the store. Prints a summary, or fails with the location of the damage.
 pub(crate) async fn check(arguments: StoreCheck) -> Outcome {
     let (dir, keyring) = store_dir(arguments.data_dir, &arguments.encryption)?;
-    let report = allotment_store::check_with(&dir, keyring).await.map_err(offline_store_failure)?;
-    for segment in report.segments.iter().filter(|segment| segment.torn > 0) {
-        note(&format!(
-            "{} ends with an incomplete write of {} bytes at offset {}; the next start discards it",
-            segment.name, segment.torn, segment.bytes
-        ));
-    }
+    let (report, tail) = allotment_store::check_with_tail(&dir, keyring).await.map_err(offline_store_failure)?;
+    tail.iter().for_each(note_tail);
     let segments: Vec<_> = report
         .segments
         .iter()
         .map(|segment| json!({"name": segment.name, "writes": segment.records, "bytes": segment.bytes, "torn": segment.torn}))
         .collect();
-    let value = json!({
+    let mut value = json!({
         "folder": dir, "revision": report.revision, "objects": report.objects, "tenants": report.tenants,
         "historyAfter": report.history_after, "snapshot": report.snapshot.as_ref().map(|(name, _)| name),
         "segments": segments,
     });
+    let damaged = tail.filter(|tail| tail.has_full_length);
+    if let Some(DamagedTail { segment, offset, bytes, keys, .. }) = &damaged {
+        value["damagedWrite"] = json!({"segment": segment, "offset": offset, "bytes": bytes, "keys": keys});
+    }
+    let verdict = if damaged.is_some() { LAST_WRITE_DAMAGED } else { "No damage found" };
     let wide = arguments.output == Some(Format::Wide);
-    output::object(&value, arguments.output, &dir.display().to_string(), || describe(&report, wide))
+    output::object(&value, arguments.output, &dir.display().to_string(), || describe(verdict, &report, wide))
 }
 
-fn describe(report: &Report, wide: bool) -> String {
+fn note_tail(tail: &DamagedTail) {
+    let prefix = if tail.has_full_length { "warning: " } else { "" };
+    note(&format!("{prefix}{tail}; the next start discards it, and saves it as {}", tail.copy));
+}
+
+fn describe(verdict: &str, report: &Report, wide: bool) -> String {
     let Report { revision, objects, tenants, .. } = report;
-    let mut text = format!("No damage found: revision {revision}, {objects} objects in {tenants} storage tenants.");
+    let mut text = format!("{verdict}: revision {revision}, {objects} objects in {tenants} storage tenants.");
     if wide {
         if let Some((name, bytes)) = &report.snapshot {
             text.push_str(&format!("\n{name}: {bytes} bytes"));
@@ -68,7 +75,12 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
     let planned = allotment_store::plan_repair_with(&dir, arguments.restored, keyring.clone()).await;
     let planned = planned.map_err(offline_store_failure)?;
     if planned.jumps_to.is_none() {
-        return output::data("No damage found. There is nothing to repair.");
+        let (_, tail) = allotment_store::check_with_tail(&dir, keyring).await.map_err(offline_store_failure)?;
+        tail.iter().for_each(note_tail);
+        return output::data(&match tail.is_some_and(|tail| tail.has_full_length) {
+            true => format!("{LAST_WRITE_DAMAGED}. A repair cannot recover it, and the server starts without one."),
+            false => "No damage found. There is nothing to repair.".to_owned(),
+        });
     }
     if arguments.restored {
         note(RETURNING_ACCESS_WARNING);

@@ -3,6 +3,7 @@
 
 mod api;
 mod apply;
+mod backup;
 mod catalog;
 mod console;
 mod create;
@@ -66,6 +67,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "failover" => failover::run(binary).await,
         "sizing" => sizing::run(binary).await,
         "apply" => apply::run(binary).await,
+        "backup" => backup::run(binary).await,
         "console" => console::run(binary).await,
         "create" => create::create(binary).await,
         "files" => files::run(binary),

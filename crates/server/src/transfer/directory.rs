@@ -9,7 +9,9 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::Path;
 
-use allotment_store::{Embedded, OpenError, Options, Store as _};
+use allotment_store::{
+    Embedded, OpenError, Options, Records, Revision, Store as _, TransferError, read_directory, write_directory,
+};
 use allotment_system::data_dir::marker::{MARKER_FILE, Marker};
 use allotment_system::data_dir::{DataDir, unusable};
 use allotment_system::exit::Failure;
@@ -62,12 +64,12 @@ impl DirectoryLocation {
         Ok(())
     }
 
-    /// Opens a copy of the store in `copy`. Like a crash, a running writer leaves at most a torn write at its end.
-    async fn open_copy(&self, copy: &Path) -> Result<Embedded, OpenError> {
+    /// Reads a copy of the store in `copy`. Like a crash, a running writer leaves at most a torn write at its end.
+    async fn read_copy(&self, copy: &Path) -> Result<(Revision, Records), OpenError> {
         let store = self.dir.store();
         let copied = copy_store(&store, copy);
         copied.map_err(|source| OpenError::Io { action: "copy", path: store.display().to_string(), source })?;
-        Embedded::open_with(copy, Options::default(), self.dir.keyring().cloned()).await
+        read_directory(copy, self.dir.keyring().cloned()).await
     }
 }
 
@@ -89,10 +91,9 @@ impl Location for DirectoryLocation {
         let mut attempts = 1;
         loop {
             let copy = private_temp_dir("allot-backup-").context("cannot create a temporary directory")?;
-            match self.open_copy(copy.path()).await {
-                Ok(store) => {
-                    store.close().await;
-                    return Ok(PlatformData { objects: store.export().await?, identity });
+            match self.read_copy(copy.path()).await {
+                Ok((revision, objects)) => {
+                    return Ok(PlatformData { objects: objects.holding(copy), revision, identity });
                 }
                 Err(_) if attempts < MAX_COPY_ATTEMPTS => attempts += 1,
                 Err(error) => return Err(store_failure(error)),
@@ -114,22 +115,24 @@ impl Location for DirectoryLocation {
             opened => opened,
         };
         let store = self.source.insert(opened.map_err(offline_store_failure)?);
-        Ok(PlatformData { objects: store.export().await?, identity })
+        let export = store.export().await?;
+        Ok(PlatformData { revision: export.revision(), objects: export.into(), identity })
     }
 
-    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure> {
+    async fn import(&mut self, data: PlatformData, marker: &Marker) -> Result<(), Failure> {
         self.lock_for_import()?;
         self.dir.set_marker(marker)?;
         let incoming = self.dir.root().join(INCOMING);
         for dir in [&incoming, &self.dir.store(), &self.dir.pki()] {
             ignore_missing(fs::remove_dir_all(dir)).map_err(|error| unusable("remove", dir, &error))?;
         }
-        let (keyring, revision) = (self.dir.keyring().cloned(), data.objects.import_revision());
-        let store = Embedded::open_above(&incoming, Options::default(), keyring, revision).await;
-        let store = store.map_err(store_failure)?;
-        let imported = data.objects.import_into(&store).await;
-        store.close().await;
-        imported.with_context(|| cannot_write(self))?;
+        let (keyring, revision) = (self.dir.keyring().cloned(), data.import_revision());
+        match write_directory(&incoming, keyring, revision, data.objects).await {
+            Err(TransferError::Directory(error)) if !matches!(error, OpenError::Io { action: "write", .. }) => {
+                return Err(store_failure(error));
+            }
+            written => written.with_context(|| cannot_write(self))?,
+        }
 
         let SharedIdentity { identity, url, listen, platform } = &data.identity;
         self.dir.save_identity(identity)?;

@@ -66,6 +66,7 @@ impl EtcdLocation {
             options.create = side == Side::Target;
             // Maintenance is the servers' job. They may not have this key file yet.
             (options.reencrypt, options.compaction_interval) = (false, None);
+            options.resident_tenants = Some(is_internal);
             Ok(EtcdLocation { store: open_etcd(options.clone()).await?, options, lock: None })
         })
     }
@@ -95,7 +96,7 @@ impl EtcdLocation {
         Ok(())
     }
 
-    async fn replace_data(&self, data: &PlatformData) -> anyhow::Result<()> {
+    async fn replace_data(&self, data: PlatformData) -> anyhow::Result<()> {
         for tenant in self.store.tenants().await?.into_iter().filter(|tenant| tenant.as_str() != TENANT) {
             self.store.commit(Write::DropTenant { tenant }).await?;
         }
@@ -122,9 +123,12 @@ impl Location for EtcdLocation {
     }
 
     async fn read(&self) -> Result<PlatformData, Failure> {
-        let export = self.store.export().await?;
+        let (revision, objects) = self.store.records().await?;
         match self.content().await? {
-            Content::Platform => Ok(PlatformData::from_export(export)?),
+            Content::Platform => {
+                let identity = SharedIdentity::load(&self.store).await?.context("the platform's keys are missing")?;
+                Ok(PlatformData { objects: objects.without_tenants(is_internal), revision, identity })
+            }
             Content::Marked(marker) => Err(marker.failure(self)),
             Content::Empty => Err(no_platform(self)),
         }
@@ -135,7 +139,7 @@ impl Location for EtcdLocation {
         self.read().await
     }
 
-    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure> {
+    async fn import(&mut self, data: PlatformData, marker: &Marker) -> Result<(), Failure> {
         self.exclude_others().await?;
         // A server may have created a platform since the caller looked.
         if self.content().await? == Content::Platform {
@@ -144,7 +148,7 @@ impl Location for EtcdLocation {
         self.set_marker(marker).await.with_context(|| cannot_write(self))?;
         // Only opening a store can raise its revisions.
         self.close().await;
-        self.options.start_after = data.objects.import_revision();
+        self.options.start_after = data.import_revision();
         self.store = open_etcd(self.options.clone()).await?;
         self.exclude_others().await?;
         if read_marker(&self.store).await?.as_ref() != Some(marker) {

@@ -8,9 +8,12 @@ mod directory;
 mod etcd;
 
 use std::fmt;
+use std::fs::File;
+use std::io::{Seek as _, Write};
+use std::sync::Arc;
 
 use allotment_machinery::object::Encoded;
-use allotment_store::{Export, Key, Tenant};
+use allotment_store::{Entry, Export, Key, Keyring, Records, Revision, Summary, Tenant};
 use allotment_system::data_dir::marker::Marker;
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
@@ -26,7 +29,9 @@ pub(crate) use etcd::{check_servable, wait_until_marked};
 /// Everything that a backup holds.
 pub struct PlatformData {
     /// The objects of the platform and its logical clusters.
-    pub objects: Export,
+    pub objects: Records,
+    /// The revision at which the objects were read.
+    pub revision: Revision,
     pub identity: SharedIdentity,
 }
 
@@ -51,14 +56,14 @@ pub enum Side {
 pub trait Location: fmt::Display {
     async fn content(&self) -> Result<Content, Failure>;
 
-    /// Reads the data while servers may be running.
+    /// Reads the data while servers may be running. The location must stay open until the objects have been read.
     async fn read(&self) -> Result<PlatformData, Failure>;
 
     /// Reads the data and keeps servers out until the location is closed. Fails if a server is running.
     async fn read_exclusively(&mut self) -> Result<PlatformData, Failure>;
 
     /// Sets `marker`, then replaces any data with `data`, at higher revisions.
-    async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Result<(), Failure>;
+    async fn import(&mut self, data: PlatformData, marker: &Marker) -> Result<(), Failure>;
 
     /// Makes imported data servable. It can be repeated.
     async fn activate(&mut self) -> Result<(), Failure>;
@@ -71,22 +76,37 @@ pub trait Location: fmt::Display {
 }
 
 impl PlatformData {
-    /// Separates the identity from the objects, and discards the state that replicas rebuild.
-    pub fn from_export(mut objects: Export) -> anyhow::Result<Self> {
-        let key = shared_identity::key();
-        let identity = SharedIdentity::decode(objects.get(&key).context("the platform's keys are missing")?)?;
-        let internal: Vec<Tenant> = objects.tenants().filter(|tenant| is_internal(tenant)).cloned().collect();
-        for tenant in &internal {
-            objects.remove_tenant(tenant);
-        }
-        Ok(PlatformData { objects, identity })
+    /// Verifies a whole backup, and passes each of its objects to `visit`. The result reads the file again.
+    ///
+    /// The state that replicas rebuild is left out.
+    pub async fn from_backup(
+        mut file: File,
+        keyring: Option<Keyring>,
+        visit: &mut dyn FnMut(&Tenant, &Entry),
+    ) -> anyhow::Result<(Self, Summary)> {
+        let (key, mut identity) = (shared_identity::key(), None);
+        let records = Records::from_archive(file.try_clone()?, keyring.clone());
+        let mut sort = |tenant: &Tenant, entry: &Arc<Entry>| match is_internal(tenant) {
+            true if entry.key(tenant) == key => identity = Some(entry.clone()),
+            true => {}
+            false => visit(tenant, entry),
+        };
+        let summary = records.scan(|tenant| !is_internal(tenant), &mut sort).await?;
+        let identity = SharedIdentity::decode(identity.as_deref().context("the platform's keys are missing")?)?;
+        file.rewind()?;
+        let objects = Records::from_archive(file, keyring).without_tenants(is_internal);
+        Ok((PlatformData { objects, revision: summary.revision, identity }, summary))
     }
 
-    /// Returns the objects together with the identity.
-    pub fn into_export(mut self) -> anyhow::Result<Export> {
+    /// Writes the objects and the identity as a backup, which is encrypted if there is a keyring.
+    pub async fn write_backup(self, keyring: Option<Keyring>, out: &mut dyn Write) -> anyhow::Result<()> {
         let (key, body) = identity_object(&self.identity)?;
-        self.objects.put(key, body);
-        Ok(self.objects)
+        Ok(self.objects.without_tenants(is_internal).with_tenant(key, body).write_archive(keyring, out).await?)
+    }
+
+    /// Returns the revision above which a target stores the objects.
+    fn import_revision(&self) -> Revision {
+        Export::import_revision_after(self.revision)
     }
 
     /// Returns how to start the server, so that issued kubeconfigs keep working.

@@ -25,6 +25,9 @@ pub(super) const HEADER_LEN: usize = 24;
 /// Read size: large enough to amortize system calls, and small compared to the loaded objects.
 const READ_CHUNK_BYTES: usize = 1 << 20;
 
+/// Number of zeros that a complete frame can plausibly end in.
+const MAX_TRAILING_ZEROS: usize = 4;
+
 /// Returns a frame buffer with space reserved for the header.
 pub(super) fn new_buffer() -> Vec<u8> {
     vec![0; HEADER_LEN]
@@ -100,6 +103,23 @@ fn is_frame(bytes: &[u8]) -> bool {
         .is_some_and(|(header, covered)| crc32c::crc32c(covered) == header.crc)
 }
 
+/// Returns whether `bytes` starts with an invalid frame that seems to have been written to its end. `used` is the length
+/// without trailing zeros.
+pub(super) fn has_full_length(bytes: &[u8], used: usize) -> bool {
+    // A compressed or encrypted payload can end in zeros.
+    let ends = used..=bytes.len().min(used + MAX_TRAILING_ZEROS);
+    if used <= HEADER_LEN || is_frame(bytes) {
+        return false;
+    }
+    let field = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
+    // If the length itself is damaged, the checksum matches with the actual one.
+    let matches = |end: usize| {
+        let length = crc32c::crc32c(&((end - HEADER_LEN) as u32).to_le_bytes());
+        crc32c::crc32c_append(length, &bytes[12..end]) == field(4)
+    };
+    HEADER_LEN + field(8) as usize <= *ends.end() || ends.into_iter().any(matches)
+}
+
 /// Returns the headers of all valid frames in `bytes`, at any offset.
 pub(super) fn frames_in(bytes: &[u8]) -> Vec<Header> {
     let mut found = Vec::new();
@@ -129,11 +149,19 @@ pub(super) struct Frames<'a> {
     /// The decrypted payload of the latest frame.
     plaintext: Vec<u8>,
     has_stale_frame: bool,
+    /// Minimum size of a read.
+    read_ahead: usize,
 }
 
 impl<'a> Frames<'a> {
     pub(super) fn new(files: &'a dyn Files, name: &'a str) -> Self {
-        Frames { files, name, read: 0, buffer: Vec::new(), start: 0, plaintext: Vec::new(), has_stale_frame: false }
+        Frames { read_ahead: READ_CHUNK_BYTES, ..Frames::at(files, name, 0) }
+    }
+
+    /// Returns a reader for a single frame.
+    pub(super) fn at(files: &'a dyn Files, name: &'a str, offset: u64) -> Self {
+        let (buffer, plaintext) = (Vec::new(), Vec::new());
+        Frames { files, name, read: offset, buffer, start: 0, plaintext, has_stale_frame: false, read_ahead: 0 }
     }
 
     /// Returns whether there is a keyring, and a frame that was read is plain or is encrypted with an earlier key.
@@ -151,7 +179,7 @@ impl<'a> Frames<'a> {
         while self.buffer.len() - self.start < len {
             self.buffer.drain(..self.start);
             self.start = 0;
-            let more = self.files.read(self.name, self.read, (len - self.buffer.len()).max(READ_CHUNK_BYTES)).await?;
+            let more = self.files.read(self.name, self.read, (len - self.buffer.len()).max(self.read_ahead)).await?;
             if more.is_empty() {
                 return Ok(false);
             }

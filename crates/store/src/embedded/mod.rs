@@ -6,6 +6,7 @@
 //! - `lock`: the lock that excludes other processes.
 //! - `log-<revision>`: log segments, named by their first revision.
 //! - `snapshot-<revision>`: the full state at that revision.
+//! - `damaged-<name>`: copies of discarded data, which the store never reads.
 
 mod directory;
 mod files;
@@ -17,6 +18,8 @@ mod rescue;
 #[cfg(any(test, feature = "conformance"))]
 pub(crate) mod simulated;
 mod snapshot;
+mod tail;
+pub(crate) mod transfer;
 mod writer;
 
 use std::future::Future;
@@ -34,6 +37,8 @@ pub use files::{Capacity, FileWriter, Files};
 pub use recover::Losses;
 pub(crate) use repair::REVISION_BUMP;
 pub use repair::Repair;
+pub use tail::DamagedTail;
+pub use transfer::{read_directory, write_directory};
 
 use crate::cursor::Cursor;
 use crate::history::HistoryLimits;
@@ -205,7 +210,7 @@ pub struct SegmentReport {
     pub records: u64,
     /// Length of the valid prefix.
     pub bytes: u64,
-    /// Bytes after the valid prefix, excluding trailing zeros. They belong to a torn, unacknowledged write.
+    /// Bytes after the valid prefix, excluding trailing zeros. [`check_with_tail`] describes them.
     pub torn: u64,
 }
 
@@ -233,14 +238,23 @@ pub async fn check(dir: &Path) -> Result<Report, OpenError> {
 /// # Errors
 /// See [`check`].
 pub async fn check_with(dir: &Path, keyring: Option<Keyring>) -> Result<Report, OpenError> {
+    Ok(check_with_tail(dir, keyring).await?.0)
+}
+
+/// Like [`check_with`], but also describes the write that the next start would discard.
+///
+/// # Errors
+/// See [`check`].
+pub async fn check_with_tail(dir: &Path, keyring: Option<Keyring>) -> Result<(Report, Option<DamagedTail>), OpenError> {
     let files = open_existing(dir, keyring)?;
     let checked = files.clone();
     run_io(&files, async move {
         if recover::detect_format(&*checked).await?.is_none() {
-            return Ok(Report::default());
+            return Ok((Report::default(), None));
         }
         lock(&*checked).await?;
-        Ok(recover::load(&*checked, HistoryLimits::default()).await?.report)
+        let recovered = recover::load(&*checked, HistoryLimits::default()).await?;
+        Ok((recovered.report, recovered.tail))
     })
     .await
 }
@@ -367,14 +381,6 @@ impl Embedded {
     async fn start(files: Arc<dyn Files>, options: Options) -> Result<Self, OpenError> {
         let opened = files.clone();
         let (writer, state, report) = run_io(&files, async move { writer::open(opened, options).await }).await?;
-        for segment in report.segments.iter().filter(|segment| segment.torn > 0) {
-            tracing::warn!(
-                file = segment.name,
-                offset = segment.bytes,
-                bytes = segment.torn,
-                "truncated a torn write at the end of the log"
-            );
-        }
         let (commands, queue) = mpsc::channel(QUEUE_CAPACITY);
         let shared = Arc::new(Shared::new(state));
         let read_only_reason = Arc::new(OnceLock::new());

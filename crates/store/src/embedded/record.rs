@@ -107,7 +107,34 @@ pub(super) fn put_change(out: &mut Vec<u8>, change: &Change) {
 
 /// A decoder over the unread part of a payload.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
+pub(crate) struct Input<'a> {
+    rest: &'a [u8],
+    /// If set, objects get a reference into this frame instead of their body. Templates keep their bodies.
+    frame: Option<FramePosition>,
+}
+
+/// The position of a frame in a store directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FramePosition {
+    /// The revision in the file's name. The snapshot's is lower than that of every segment that follows it.
+    pub(super) file: u64,
+    pub(super) offset: u64,
+}
+
+impl FramePosition {
+    /// Returns a reference to the entry that starts `remaining` bytes before the end of the payload. References sort by
+    /// file and frame.
+    fn reference(self, remaining: usize) -> Body {
+        Body::reference([self.file, self.offset, remaining as u64].map(u64::to_be_bytes).as_flattened())
+    }
+
+    /// Decodes the location of a reference.
+    pub(super) fn parse(location: &[u8]) -> Option<(Self, usize)> {
+        let ([file, offset, remaining], []) = location.as_chunks::<8>() else { return None };
+        let position = FramePosition { file: u64::from_be_bytes(*file), offset: u64::from_be_bytes(*offset) };
+        Some((position, usize::try_from(u64::from_be_bytes(*remaining)).ok()?))
+    }
+}
 
 /// A decoded entry, as written by [`put_entry`].
 #[derive(Clone)]
@@ -121,7 +148,8 @@ pub(crate) struct RawEntry<'a> {
 enum RawBody<'a> {
     /// Uncompressed JSON and its splice offset.
     Plain(&'a [u8], u32),
-    Compressed(Body),
+    /// A compressed body, or a reference.
+    Ready(Body),
 }
 
 impl RawEntry<'_> {
@@ -142,20 +170,34 @@ impl RawEntry<'_> {
         let revision = Revision(revision);
         let body = match self.body {
             RawBody::Plain(json, splice) => Body::read(json, splice, revision),
-            RawBody::Compressed(body) => body,
+            RawBody::Ready(body) => body,
         };
         Arc::new(Entry { resource, namespace, name, revision, body })
     }
 }
 
 impl<'a> Input<'a> {
+    pub(crate) fn new(payload: &'a [u8]) -> Self {
+        Input { rest: payload, frame: None }
+    }
+
+    /// Makes the decoder return references into `frame`, if there is one, instead of the bodies of objects.
+    pub(super) fn referring_to(self, frame: Option<FramePosition>) -> Self {
+        Input { frame, ..self }
+    }
+
+    /// Returns the number of unread bytes.
+    pub(crate) fn remaining(&self) -> usize {
+        self.rest.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.rest.is_empty()
     }
 
     pub(crate) fn byte(&mut self) -> Option<u8> {
-        let (first, rest) = self.0.split_first()?;
-        self.0 = rest;
+        let (first, rest) = self.rest.split_first()?;
+        self.rest = rest;
         Some(*first)
     }
 
@@ -173,8 +215,8 @@ impl<'a> Input<'a> {
 
     pub(super) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = usize::try_from(self.number()?).ok()?;
-        let (bytes, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
+        let (bytes, rest) = self.rest.split_at_checked(len)?;
+        self.rest = rest;
         Some(bytes)
     }
 
@@ -183,12 +225,21 @@ impl<'a> Input<'a> {
     }
 
     pub(crate) fn entry(&mut self) -> Option<RawEntry<'a>> {
+        let remaining = self.remaining();
+        let mut entry = self.entry_with_body()?;
+        if let Some(frame) = self.frame {
+            entry.body = RawBody::Ready(frame.reference(remaining));
+        }
+        Some(entry)
+    }
+
+    fn entry_with_body(&mut self) -> Option<RawEntry<'a>> {
         let (namespace, name) = (self.text()?, self.text()?);
         let number = self.number()?;
         let splice = u32::try_from(number & !COMPRESSED_FLAG).ok()?;
         let body = if number & COMPRESSED_FLAG > 0 {
             let len = self.number()?;
-            RawBody::Compressed(Body::read_compressed(self.bytes()?, len, splice)?)
+            RawBody::Ready(Body::read_compressed(self.bytes()?, len, splice)?)
         } else {
             let json = self.bytes()?;
             ((splice as usize) < json.len()).then_some(RawBody::Plain(json, splice))?
@@ -205,7 +256,8 @@ impl<'a> Input<'a> {
             let resource = self.text()?;
             let known = entries.last().map(|entry| &entry.resource).filter(|known| known.as_str() == resource);
             let resource = known.cloned().unwrap_or_else(|| Resource::stored(resource));
-            let entry = self.entry()?.entry(resource, revision, None, entries.last().map(|last| &last.namespace));
+            let entry =
+                self.entry_with_body()?.entry(resource, revision, None, entries.last().map(|last| &last.namespace));
             entries.push(entry);
         }
         Some(SharedTemplate::from_entries(id, entries))

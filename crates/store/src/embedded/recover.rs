@@ -2,7 +2,8 @@
 //! cleanup that the caller must perform.
 //!
 //! A power failure can leave a torn, unacknowledged write at the end of the last segment, which is safe to truncate.
-//! Any other corruption prevents the store from opening.
+//! Damage to the last write before a crash looks similar, and both become a [`DamagedTail`]. Any other corruption prevents
+//! the store from opening.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,6 +14,7 @@ use super::frame::{Frames, HEADER_LEN};
 use super::record::*;
 use super::rescue::{MAX_REPORTED_GAPS, rescue};
 use super::snapshot::Loader;
+use super::tail::DamagedTail;
 use super::{ENCRYPTED_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, LOCK};
 use super::{OpenError, Report, SegmentReport, log_name, log_revision, snapshot_revision};
 use crate::history::{Change, HistoryLimits};
@@ -35,6 +37,8 @@ pub(super) struct Recovered {
     /// Whether some data is not encrypted with the current key. Always `false` without a keyring.
     pub(super) is_stale: bool,
     pub(super) report: Report,
+    /// The invalid end of the last segment.
+    pub(super) tail: Option<DamagedTail>,
 }
 
 fn io(files: &dyn Files, action: &'static str, name: &str) -> impl FnOnce(io::Error) -> OpenError {
@@ -98,7 +102,16 @@ pub struct Losses {
 
 /// Loads the store, failing on any corruption.
 pub(super) async fn load(files: &dyn Files, limits: HistoryLimits) -> Result<Recovered, OpenError> {
-    match load_with(files, limits, false).await? {
+    load_within(files, limits, u64::MAX).await
+}
+
+/// Like [`load`], but objects get references instead of their bodies once `max_bytes` of the files have been read.
+pub(super) async fn load_within(
+    files: &dyn Files,
+    limits: HistoryLimits,
+    max_bytes: u64,
+) -> Result<Recovered, OpenError> {
+    match load_with(files, limits, false, BodyBudget(max_bytes)).await? {
         (recovered, None) => Ok(recovered),
         (_, Some(damage)) => Err(damage.error),
     }
@@ -109,13 +122,25 @@ pub(super) async fn load_valid_data(
     files: &dyn Files,
     limits: HistoryLimits,
 ) -> Result<(Recovered, Option<Damage>), OpenError> {
-    load_with(files, limits, true).await
+    load_with(files, limits, true, BodyBudget(u64::MAX)).await
+}
+
+/// The number of payload bytes whose bodies may still be loaded.
+struct BodyBudget(u64);
+
+impl BodyBudget {
+    /// Returns the decoder for a frame's payload.
+    fn input<'a>(&mut self, payload: &'a [u8], position: FramePosition) -> Input<'a> {
+        self.0 = self.0.saturating_sub(payload.len() as u64);
+        Input::new(payload).referring_to((self.0 == 0).then_some(position))
+    }
 }
 
 async fn load_with(
     files: &dyn Files,
     limits: HistoryLimits,
     rescue_snapshot: bool,
+    mut budget: BodyBudget,
 ) -> Result<(Recovered, Option<Damage>), OpenError> {
     let names = files.names().await.map_err(io(files, "list", ""))?;
     let mut snapshots: Vec<_> = names.iter().filter_map(|name| Some((snapshot_revision(name)?, name))).collect();
@@ -131,7 +156,7 @@ async fn load_with(
     if let Some((revision, name)) = snapshots.pop() {
         snapshot_len = files.len(name).await.map_err(io(files, "stat", name))?;
         let mut frames = Frames::new(files, name);
-        state = match load_snapshot(&mut frames, revision, limits).await {
+        state = match load_snapshot(&mut frames, revision, limits, &mut budget).await {
             Err(error @ OpenError::Damaged { .. }) if rescue_snapshot => {
                 let rescued = rescue(files, name, revision, limits).await.map_err(io(files, "read", name))?;
                 let losses = Losses { objects: rescued.lost_objects, bytes: rescued.lost_bytes, gaps: rescued.gaps };
@@ -162,7 +187,7 @@ async fn load_with(
     let last = segments.len().saturating_sub(1);
     for (index, (first, name)) in segments.iter().enumerate() {
         let mut frames = Frames::new(files, name);
-        match load_segment(&mut frames, *first, &mut state, index == last, orphans.as_mut()).await {
+        match load_segment(&mut frames, *first, &mut state, index == last, orphans.as_mut(), &mut budget).await {
             Ok(segment) => {
                 is_stale |= frames.has_stale_frame();
                 (log, log_len) = (name.clone(), segment.bytes);
@@ -188,7 +213,11 @@ async fn load_with(
         losses.gaps.extend(orphans.gaps());
     }
     report.describe(&state);
-    Ok((Recovered { state, log, log_len, snapshot_len, obsolete, is_stale, report }, damage))
+    let tail = match report.segments.last() {
+        Some(last) => DamagedTail::inspect(files, last).await.map_err(io(files, "read", &last.name))?,
+        None => None,
+    };
+    Ok((Recovered { state, log, log_len, snapshot_len, obsolete, is_stale, report, tail }, damage))
 }
 
 impl Damage {
@@ -206,7 +235,12 @@ impl Damage {
     }
 }
 
-async fn load_snapshot(frames: &mut Frames<'_>, revision: u64, limits: HistoryLimits) -> Result<State, OpenError> {
+async fn load_snapshot(
+    frames: &mut Frames<'_>,
+    revision: u64,
+    limits: HistoryLimits,
+    budget: &mut BodyBudget,
+) -> Result<State, OpenError> {
     let (files, name) = (frames.files, frames.name);
     let damaged =
         |offset, reason: &str| OpenError::Damaged { file: files.path(name), offset, reason: reason.to_owned() };
@@ -214,7 +248,8 @@ async fn load_snapshot(frames: &mut Frames<'_>, revision: u64, limits: HistoryLi
     loop {
         let offset = frames.offset();
         let Some((header, payload)) = frames.next().await.map_err(io(files, "read", name))? else { break };
-        let valid = header.first == revision && loader.load(Input(payload), header.records).is_some();
+        let input = budget.input(payload, FramePosition { file: revision, offset });
+        let valid = header.first == revision && loader.load(input, header.records).is_some();
         if !valid {
             return Err(damaged(offset, "invalid records"));
         }
@@ -232,6 +267,7 @@ async fn load_segment(
     state: &mut State,
     last: bool,
     mut orphans: Option<&mut OrphanedTenants>,
+    budget: &mut BodyBudget,
 ) -> Result<SegmentReport, OpenError> {
     let (files, name) = (frames.files, frames.name);
     let damaged = |offset, reason: String| OpenError::Damaged { file: files.path(name), offset, reason };
@@ -254,7 +290,8 @@ async fn load_segment(
             break;
         }
         has_header = true;
-        let replayed = replay(state, Input(payload), header.records, orphans.as_deref_mut());
+        let input = budget.input(payload, FramePosition { file: first, offset });
+        let replayed = replay(state, input, header.records, orphans.as_deref_mut());
         replayed.ok_or_else(|| damaged(offset, "invalid records".to_owned()))?;
         report.frames += u64::from(header.records > 0);
         report.records += u64::from(header.records);

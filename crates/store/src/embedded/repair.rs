@@ -90,6 +90,7 @@ async fn inspect(files: &dyn Files, restored: bool) -> Result<(Repair, Recovered
             repair.aside.push(files.path(&format!("{QUARANTINE_PREFIX}{name}")));
         }
     }
+    repair.aside.extend(recovered.tail.iter().map(|tail| files.path(&tail.copy)));
     repair.jumps_to = (restored || damage.is_some()).then(|| latest + REVISION_BUMP);
     Ok((repair, recovered, damage))
 }
@@ -108,6 +109,9 @@ async fn quarantine_and_bump(
     let snapshot = damage.and_then(|damage| damage.snapshot.as_ref()).map(|(name, _)| name);
     for name in lost.iter().map(|(name, _)| name).chain(snapshot) {
         copy(files, name, &format!("{QUARANTINE_PREFIX}{name}")).await?;
+    }
+    if let Some(tail) = &recovered.tail {
+        tail.save(files).await?;
     }
     files.sync_folder().await?;
     if snapshot.is_some() {

@@ -40,7 +40,7 @@ pub(super) async fn rescue(files: &dyn Files, name: &str, revision: u64, limits:
         let offset = frames.offset();
         if let Some((header, payload)) = frames.next().await? {
             let shared_len = salvage.shared.len();
-            if header.first == revision && salvage.load(Input(payload), header.records).is_some() {
+            if header.first == revision && salvage.load(Input::new(payload), header.records).is_some() {
                 continue;
             }
             // The checksum matches, so the frame was written incorrectly. Discard the rest of it and the shared entries

@@ -131,6 +131,10 @@ async fn prepare_log(files: &dyn Files, recovered: &Recovered, new: bool) -> io:
     if new {
         return Ok((log, len));
     }
+    if let Some(tail) = &recovered.tail {
+        tail.save(files).await?;
+        tracing::warn!(copy = files.path(&tail.copy), "{tail}; discarding it");
+    }
     if recovered.report.segments.last().is_some_and(|segment| segment.torn > 0) {
         log.truncate(len).await?;
     }

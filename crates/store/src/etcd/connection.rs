@@ -35,6 +35,10 @@ const RESTORE_STEP: u64 = 1_000_000_000;
 const MIN_PAGE_KEYS: i64 = 100;
 const MAX_PAGE_KEYS: i64 = 10_000;
 const LARGE_PAGE_BYTES: usize = 4 << 20;
+/// Keys per page for a transfer, whose memory a page of large objects must not exhaust. Pages grow only to stay below
+/// [`MAX_TRANSFER_PAGES`].
+const TRANSFER_PAGE_KEYS: i64 = 32;
+const MAX_TRANSFER_PAGES: i64 = 2_000;
 
 /// A member that responds and has a supported version.
 struct Member<'a> {
@@ -204,12 +208,15 @@ impl Engine {
         let mut state = State::new(meta.revision(revision).0, self.options.history);
         let mut unsealed = Vec::new();
         let (key, range_end) = self.layout.all();
-        let mut request = RangeRequest { key, range_end, limit: MIN_PAGE_KEYS, revision, count_only: false };
+        mirror.resident_tenants = self.options.resident_tenants;
+        let is_transfer = mirror.resident_tenants.is_some();
+        let limit = if is_transfer { TRANSFER_PAGE_KEYS } else { MIN_PAGE_KEYS };
+        let mut request = RangeRequest { key, range_end, limit, revision, count_only: false };
         loop {
             let page = member.call(request.clone()).await?;
             for kv in &page.kvs {
                 mirror.load(&mut state, &self.layout, kv)?;
-                if self.layout.needs_sealing(kv) {
+                if self.options.reencrypt && self.layout.needs_sealing(kv) {
                     // The copies do not retain the page's buffer.
                     let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
                     unsealed.push(KeyValue { key, value, ..*kv });
@@ -219,7 +226,10 @@ impl Engine {
             request.key = [&last.key[..], &[0]].concat().into();
             let is_large = page.kvs.iter().map(|kv| kv.value.len()).sum::<usize>() > LARGE_PAGE_BYTES;
             let limit = if is_large { request.limit / 2 } else { request.limit * 2 };
-            request.limit = limit.clamp(MIN_PAGE_KEYS, MAX_PAGE_KEYS);
+            request.limit = match is_transfer {
+                true => request.limit.max(page.count / MAX_TRANSFER_PAGES),
+                false => limit.clamp(MIN_PAGE_KEYS, MAX_PAGE_KEYS),
+            };
         }
         let mut current = self.mirror();
         let previous = self.shared.write().replace(state);

@@ -10,7 +10,7 @@ use super::EtcdError;
 use super::layout::{Layout, Meta, Record, TOMBSTONE, damaged};
 use super::locks::Queues;
 use super::proto::{KeyValue, WatchEvent};
-use crate::body::Content;
+use crate::body::{Body, Content, MAX_RESIDENT_BYTES};
 use crate::history::{Change, SharedTemplate};
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
@@ -28,6 +28,10 @@ pub(super) struct Mirror {
     pub(super) tenants: BTreeMap<Tenant, TenantRecord>,
     pub(super) templates: BTreeMap<String, Arc<SharedTemplate>>,
     pub(super) queues: Queues,
+    /// See [`super::EtcdOptions::resident_tenants`].
+    pub(super) resident_tenants: Option<fn(&Tenant) -> bool>,
+    /// The size of the values that were decoded for a transfer.
+    decoded_bytes: u64,
 }
 
 pub(super) struct TenantRecord {
@@ -97,7 +101,7 @@ impl Mirror {
                     state.get(&key).cloned().iter().for_each(|hidden| state.remove(&key.tenant, hidden));
                 } else if state.has_tenant(&key.tenant) {
                     let revision = self.meta.revision(kv.mod_revision);
-                    let body = layout.decode_object(kv)?.at(revision);
+                    let body = self.decode_object(layout, &path[0], kv)?.at(revision);
                     let Key { tenant, resource, namespace, name } = key;
                     state.insert(&tenant, Arc::new(Entry { resource, namespace, name, revision, body }));
                 }
@@ -153,7 +157,7 @@ impl Mirror {
                 // The deletion of a tenant precedes those of its objects, which therefore produce no changes.
                 (Record::Object(path), _) if self.tenants.contains_key(&*path[0]) => {
                     let is_removal = *deleted || kv.value == TOMBSTONE;
-                    let body = if is_removal { None } else { Some(layout.decode_object(kv)?) };
+                    let body = if is_removal { None } else { Some(self.decode_object(layout, &path[0], kv)?) };
                     Some(object_change(shared, &path, body, final_state.take())?)
                 }
                 (record, deleted) => {
@@ -172,6 +176,16 @@ impl Mirror {
             }
         }
         Ok(change)
+    }
+
+    /// Returns an object's content, or a reference if a transfer has no room for it.
+    fn decode_object(&mut self, layout: &Layout, tenant: &str, kv: &KeyValue) -> Result<Content, EtcdError> {
+        let content = layout.decode_object(kv)?;
+        if self.resident_tenants.is_none_or(|is_resident| is_resident(&Tenant::logical(tenant))) {
+            return Ok(content);
+        }
+        self.decoded_bytes += kv.value.len() as u64;
+        Ok(if self.decoded_bytes > MAX_RESIDENT_BYTES { Content::Compressed(Body::reference(&[])) } else { content })
     }
 
     fn add_template(&mut self, layout: &Layout, id: &str, kv: &KeyValue) -> Result<(), EtcdError> {

@@ -16,6 +16,7 @@ mod options;
 mod presence;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 use std::fmt;
 use std::sync::Arc;

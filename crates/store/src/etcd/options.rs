@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::{DecryptError, HistoryLimits, Keyring, Revision};
+use crate::{DecryptError, HistoryLimits, Keyring, Revision, Tenant};
 
 /// Options for [`crate::Etcd::open`].
 #[derive(Clone, Debug)]
@@ -36,6 +36,10 @@ pub struct EtcdOptions {
     pub request_timeout: Duration,
     /// How long the locks of an unresponsive server remain held. etcd rounds it up to about two seconds.
     pub lock_ttl: Duration,
+    /// If set, the store is opened for a transfer, and keeps few bodies in memory beyond those of the tenants that this
+    /// function selects. The other objects can be written, but only [`crate::Etcd::records`] can read them.
+    #[doc(hidden)]
+    pub resident_tenants: Option<fn(&Tenant) -> bool>,
 }
 
 impl EtcdOptions {
@@ -63,6 +67,7 @@ impl EtcdOptions {
             // Longer than an election, and than etcd's own timeout of 7 seconds.
             request_timeout: Duration::from_secs(10),
             lock_ttl: Duration::from_secs(10),
+            resident_tenants: None,
         }
     }
 }

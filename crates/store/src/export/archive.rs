@@ -1,20 +1,21 @@
-//! The backup file: an [`Export`] as a sequence of bytes.
+//! The backup file: a store's content as a sequence of bytes.
 //!
 //! A file consists of [`HEADER`], chunks, an empty chunk, and the SHA-256 of all of these. A chunk is a little-endian
 //! length of 4 bytes and a payload of records. In an encrypted file, each payload is a [`Keyring`] envelope that is
 //! bound to its position. The checksum covers the ciphertext, so verifying a file needs no key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read};
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use bytes::Bytes;
 
-use super::{Collections, Export};
+use super::{Collections, Export, Record};
 use crate::embedded::record::{Input, TEMPLATE, put_bytes, put_entry, put_number, put_template};
 use crate::history::SharedTemplate;
-use crate::{DecryptError, Entry, Keyring, Resource, Revision, Tenant};
+use crate::objects::name_of;
+use crate::{DecryptError, Keyring, Resource, Revision, Tenant};
 
 const HEADER: &[u8] = b"allotment-backup 1\n";
 /// The part of the header that is the same in every version.
@@ -22,6 +23,8 @@ const MAGIC: &[u8] = b"allotment-backup ";
 
 /// Target payload size of a chunk, which limits the memory for writing a file.
 const CHUNK_BYTES: usize = 256 << 10;
+/// Maximum payload size of a chunk. It is far above the largest object, so a greater length is damage.
+const MAX_CHUNK_BYTES: usize = 32 << 20;
 
 /// Record: a tenant and the ID of its template, which may be empty. Precedes the tenant's objects.
 const TENANT: u8 = 32;
@@ -61,37 +64,21 @@ pub enum ArchiveError {
 /// # Errors
 /// Fails if the file is incomplete or damaged.
 pub fn verify_archive(file: impl Read) -> Result<bool, ArchiveError> {
-    let mut is_encrypted = false;
-    read_chunks(file, |_, payload| {
-        is_encrypted |= Keyring::is_sealed(payload);
-        Ok(())
-    })?;
+    let (mut chunks, mut is_encrypted) = (Chunks::new(file), false);
+    while let Some(payload) = chunks.next()? {
+        is_encrypted |= Keyring::is_sealed(&payload);
+    }
     Ok(is_encrypted)
 }
 
 impl Export {
     /// Returns the pieces of a backup file. Each is encoded on demand, and encrypted if there is a keyring.
     pub fn into_archive(self, keyring: Option<Keyring>) -> impl Iterator<Item = Bytes> + Send + 'static {
-        let mut payloads = payloads(self).zip(0..).map(move |(payload, index)| match &keyring {
-            Some(keyring) => keyring.seal(&encryption_context(index), &payload),
-            None => payload,
-        });
-        let mut checksum = digest::Context::new(&SHA256);
-        checksum.update(HEADER);
-        let mut pending = Some(checksum);
-        let chunks = std::iter::from_fn(move || {
-            let mut checksum = pending.take()?;
-            let payload = payloads.next().unwrap_or_default();
-            let mut chunk = [(payload.len() as u32).to_le_bytes().as_slice(), payload.as_slice()].concat();
-            checksum.update(&chunk);
-            if payload.is_empty() {
-                chunk.extend_from_slice(checksum.finish().as_ref());
-            } else {
-                pending = Some(checksum);
-            }
-            Some(Bytes::from(chunk))
-        });
-        std::iter::once(Bytes::from_static(HEADER)).chain(chunks)
+        let (mut records, mut writer) = (self.records(), Some(ArchiveWriter::new(keyring)));
+        std::iter::from_fn(move || {
+            let active = writer.as_mut()?;
+            records.find_map(|record| active.push(&record)).or_else(|| Some(writer.take()?.finish()))
+        })
     }
 
     /// Reads a backup file.
@@ -99,16 +86,25 @@ impl Export {
     /// # Errors
     /// Fails if the file is incomplete or damaged, or its key is missing.
     pub fn from_archive(file: impl Read, keyring: Option<&Keyring>) -> Result<Self, ArchiveError> {
-        let mut decoder = Decoder::default();
-        read_chunks(file, |index, payload| {
-            let decoded = if Keyring::is_sealed(payload) {
-                decoder.decode(Input(&Keyring::open_with(keyring, &encryption_context(index), payload)?))
-            } else {
-                decoder.decode(Input(payload))
-            };
-            decoded.ok_or(ArchiveError::Damaged)
-        })?;
-        decoder.finish().ok_or(ArchiveError::Damaged)
+        let mut export = Export { revision: Revision(0), templates: Vec::new(), tenants: BTreeMap::new() };
+        for record in ArchiveReader::new(file, keyring.cloned()) {
+            match record? {
+                Record::Template(template) => export.templates.push(template),
+                Record::Tenant(tenant, template) => {
+                    export.tenants.insert(tenant, template.map(|base| base.collections.clone()).unwrap_or_default());
+                }
+                Record::Object(tenant, entry) => {
+                    export.tenants.entry(tenant).or_default().entry(entry.resource.clone()).or_default().put(entry);
+                }
+                Record::Deleted(tenant, entry) => {
+                    let objects = export.tenants.entry(tenant).or_default().entry(entry.resource.clone());
+                    objects.or_default().remove(name_of(&entry));
+                }
+                Record::Revision(revision) => export.revision = revision,
+                Record::Inherited(..) => {}
+            }
+        }
+        Ok(export)
     }
 }
 
@@ -116,160 +112,248 @@ fn encryption_context(index: u64) -> Vec<u8> {
     [HEADER, index.to_le_bytes().as_slice()].concat()
 }
 
-/// A record that is not encoded yet.
-enum Record {
-    Template(Arc<SharedTemplate>),
-    Tenant(Tenant, String),
-    Object(Arc<Entry>),
-    Deleted(Arc<Entry>),
-    End(Revision, usize),
+/// An encoder of a backup file.
+pub(super) struct ArchiveWriter {
+    keyring: Option<Keyring>,
+    checksum: digest::Context,
+    /// The index and the payload of the next chunk.
+    index: u64,
+    payload: Vec<u8>,
+    revision: Revision,
+    objects: u64,
 }
 
-/// Returns the non-empty payloads of the chunks.
-fn payloads(export: Export) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
-    let end = Record::End(export.revision, export.object_count());
-    let templates = export.templates.clone().into_iter().map(Record::Template);
-    let tenants: Vec<Tenant> = export.tenants().cloned().collect();
-    let tenants = tenants.into_iter().flat_map(move |tenant| {
-        let delta = export.delta(&export.tenants[&tenant]);
-        let template = delta.template.map(|template| template.id.clone()).unwrap_or_default();
-        let mut records = vec![Record::Tenant(tenant, template)];
-        records.extend(delta.written.into_iter().cloned().map(Record::Object));
-        records.extend(delta.deleted.into_iter().cloned().map(Record::Deleted));
-        records
-    });
-    let mut records = templates.chain(tenants).chain([end]);
-    std::iter::from_fn(move || {
-        let mut payload = Vec::new();
-        while payload.len() < CHUNK_BYTES
-            && let Some(record) = records.next()
-        {
-            record.encode(&mut payload);
-        }
-        (!payload.is_empty()).then_some(payload)
-    })
-}
+impl ArchiveWriter {
+    pub(super) fn new(keyring: Option<Keyring>) -> Self {
+        let checksum = digest::Context::new(&SHA256);
+        ArchiveWriter { keyring, checksum, index: 0, payload: Vec::new(), revision: Revision(0), objects: 0 }
+    }
 
-impl Record {
-    fn encode(&self, out: &mut Vec<u8>) {
-        match self {
+    /// Adds a record, and returns the next piece of the file if a chunk is full.
+    pub(super) fn push(&mut self, record: &Record) -> Option<Bytes> {
+        let out = &mut self.payload;
+        match record {
             Record::Template(template) => put_template(out, template),
             Record::Tenant(tenant, template) => {
                 out.push(TENANT);
                 put_bytes(out, tenant.as_str().as_bytes());
-                put_bytes(out, template.as_bytes());
+                put_bytes(out, template.as_ref().map_or("", |template| &template.id).as_bytes());
             }
-            Record::Object(entry) => {
+            Record::Object(_, entry) => {
+                self.objects += 1;
                 out.push(OBJECT);
                 put_bytes(out, entry.resource.as_str().as_bytes());
                 put_number(out, entry.revision.0);
                 put_entry(out, entry);
             }
-            Record::Deleted(entry) => {
+            Record::Inherited(..) => self.objects += 1,
+            Record::Deleted(_, entry) => {
                 out.push(DELETED);
                 for text in [entry.resource.as_str(), &*entry.namespace, &*entry.name] {
                     put_bytes(out, text.as_bytes());
                 }
             }
-            Record::End(revision, objects) => {
-                out.push(END);
-                put_number(out, revision.0);
-                put_number(out, *objects as u64);
+            Record::Revision(revision) => self.revision = *revision,
+        }
+        (self.payload.len() >= CHUNK_BYTES).then(|| self.take_chunk().into())
+    }
+
+    /// Returns the last piece of the file.
+    pub(super) fn finish(mut self) -> Bytes {
+        self.payload.push(END);
+        put_number(&mut self.payload, self.revision.0);
+        put_number(&mut self.payload, self.objects);
+        let (last, empty) = (self.take_chunk(), 0_u32.to_le_bytes());
+        self.checksum.update(&empty);
+        [last.as_slice(), &empty, self.checksum.finish().as_ref()].concat().into()
+    }
+
+    fn take_chunk(&mut self) -> Vec<u8> {
+        let mut payload = std::mem::take(&mut self.payload);
+        if let Some(keyring) = &self.keyring {
+            payload = keyring.seal(&encryption_context(self.index), &payload);
+        }
+        let header = if self.index == 0 { HEADER } else { &[] };
+        let chunk = [header, &(payload.len() as u32).to_le_bytes(), &payload].concat();
+        self.checksum.update(&chunk);
+        self.index += 1;
+        chunk
+    }
+}
+
+/// A reader of a file's chunks.
+struct Chunks<R> {
+    file: R,
+    checksum: digest::Context,
+    /// The number of chunks that were returned.
+    count: u64,
+}
+
+impl<R: Read> Chunks<R> {
+    fn new(file: R) -> Self {
+        Chunks { file, checksum: digest::Context::new(&SHA256), count: 0 }
+    }
+
+    /// Returns the next payload, or `None` once the checksum has been verified. Do not call it again after that.
+    fn next(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
+        if self.count == 0 {
+            match self.read(HEADER.len())?.as_slice() {
+                HEADER => self.checksum.update(HEADER),
+                start if HEADER.starts_with(start) => return Err(ArchiveError::Truncated),
+                other if other.starts_with(MAGIC) => return Err(ArchiveError::Newer),
+                _ => return Err(ArchiveError::Foreign),
             }
         }
-    }
-}
-
-/// Passes each payload and its index to `visit`, until that fails. A wrong checksum takes precedence over an error of
-/// `visit`, so that a damaged file is never reported as a wrong key.
-fn read_chunks(
-    mut file: impl Read,
-    mut visit: impl FnMut(u64, &[u8]) -> Result<(), ArchiveError>,
-) -> Result<(), ArchiveError> {
-    // A damaged length allocates no more than the file holds.
-    let mut read = |len: usize| {
-        let mut bytes = Vec::new();
-        file.by_ref().take(len as u64).read_to_end(&mut bytes).map(|_| bytes)
-    };
-    let header = read(HEADER.len())?;
-    match header.as_slice() {
-        HEADER => {}
-        start if HEADER.starts_with(start) => return Err(ArchiveError::Truncated),
-        other if other.starts_with(MAGIC) => return Err(ArchiveError::Newer),
-        _ => return Err(ArchiveError::Foreign),
-    }
-    let mut checksum = digest::Context::new(&SHA256);
-    checksum.update(HEADER);
-    let mut visited = Ok(());
-    for index in 0.. {
-        let prefix: [u8; 4] = read(4)?.try_into().map_err(|_| ArchiveError::Truncated)?;
-        let len = u32::from_le_bytes(prefix) as usize;
-        let payload = Some(read(len)?).filter(|payload| payload.len() == len).ok_or(ArchiveError::Truncated)?;
-        checksum.update(&prefix);
-        checksum.update(&payload);
-        if payload.is_empty() {
-            break;
+        let prefix: [u8; 4] = self.read(4)?.try_into().map_err(|_| ArchiveError::Truncated)?;
+        let len = Some(u32::from_le_bytes(prefix) as usize).filter(|len| *len <= MAX_CHUNK_BYTES);
+        let len = len.ok_or(ArchiveError::Damaged)?;
+        let payload = Some(self.read(len)?).filter(|payload| payload.len() == len).ok_or(ArchiveError::Truncated)?;
+        self.checksum.update(&prefix);
+        self.checksum.update(&payload);
+        if !payload.is_empty() {
+            self.count += 1;
+            return Ok(Some(payload));
         }
-        visited = visited.and_then(|()| visit(index, &payload));
+        match self.read(SHA256_OUTPUT_LEN + 1)? {
+            stored if stored.len() < SHA256_OUTPUT_LEN => Err(ArchiveError::Truncated),
+            stored if stored.as_slice() != self.checksum.clone().finish().as_ref() => Err(ArchiveError::Damaged),
+            _ => Ok(None),
+        }
     }
-    match read(SHA256_OUTPUT_LEN + 1)? {
-        stored if stored.len() < SHA256_OUTPUT_LEN => Err(ArchiveError::Truncated),
-        stored if stored.as_slice() != checksum.finish().as_ref() => Err(ArchiveError::Damaged),
-        _ => visited,
+
+    /// Reads `len` bytes, or fewer at the end of the file.
+    fn read(&mut self, len: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::with_capacity(len);
+        self.file.by_ref().take(len as u64).read_to_end(&mut bytes).map(|_| bytes)
     }
 }
 
-/// A builder that reconstructs an [`Export`] from records.
+/// An iterator over the records of a backup file. It ends with an error unless the whole file is intact.
+pub(super) struct ArchiveReader<R> {
+    /// `None` after the end of the file, or an error.
+    chunks: Option<Chunks<R>>,
+    keyring: Option<Keyring>,
+    /// The plain payload of the current chunk, and the offset of its next record.
+    payload: Vec<u8>,
+    offset: usize,
+    decoder: Decoder,
+}
+
+impl<R: Read> ArchiveReader<R> {
+    pub(super) fn new(file: R, keyring: Option<Keyring>) -> Self {
+        let (chunks, decoder) = (Some(Chunks::new(file)), Decoder::default());
+        ArchiveReader { chunks, keyring, payload: Vec::new(), offset: 0, decoder }
+    }
+
+    /// Decodes a record or reads a chunk. Returns `false` at the end of the file.
+    fn advance(&mut self, chunks: &mut Chunks<R>) -> Result<bool, ArchiveError> {
+        let result = if self.offset < self.payload.len() {
+            let mut input = Input::new(&self.payload[self.offset..]);
+            let decoded = self.decoder.decode(&mut input);
+            self.offset = self.payload.len() - input.remaining();
+            decoded.ok_or(ArchiveError::Damaged)
+        } else {
+            let Some(payload) = chunks.next()? else {
+                return if self.decoder.has_ended { Ok(false) } else { Err(ArchiveError::Damaged) };
+            };
+            let plain = match Keyring::is_sealed(&payload) {
+                true => Keyring::open_with(self.keyring.as_ref(), &encryption_context(chunks.count - 1), &payload),
+                false => Ok(payload),
+            };
+            plain.map(|plain| (self.payload, self.offset) = (plain, 0)).map_err(ArchiveError::from)
+        };
+        if result.is_err() {
+            // A wrong checksum takes precedence, so that a damaged file is never reported as a wrong key.
+            while chunks.next()?.is_some() {}
+        }
+        result.map(|()| true)
+    }
+}
+
+impl<R: Read> Iterator for ArchiveReader<R> {
+    type Item = Result<Record, ArchiveError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.decoder.decoded.is_empty() {
+            let mut chunks = self.chunks.take()?;
+            match self.advance(&mut chunks) {
+                Ok(true) => self.chunks = Some(chunks),
+                Ok(false) => return None,
+                Err(error) => {
+                    self.decoder.decoded.clear();
+                    return Some(Err(error));
+                }
+            }
+        }
+        self.decoder.decoded.pop_front().map(Ok)
+    }
+}
+
+/// A decoder of the records in a file's payloads.
 #[derive(Default)]
 struct Decoder {
+    /// The records that have not been returned yet.
+    decoded: VecDeque<Record>,
     templates: Vec<Arc<SharedTemplate>>,
-    tenants: BTreeMap<Tenant, Collections>,
-    /// The tenant of the objects that follow.
-    tenant: Option<Tenant>,
-    /// The revision and the number of objects.
-    end: Option<(u64, u64)>,
+    /// The tenant of the objects that follow, and the objects of its template that no record has replaced or deleted.
+    tenant: Option<(Tenant, Collections)>,
+    objects: u64,
+    has_ended: bool,
 }
 
 impl Decoder {
-    /// Decodes one payload. Returns `None` if it is invalid.
-    fn decode(&mut self, mut input: Input<'_>) -> Option<()> {
-        while let Some(kind) = input.byte() {
-            match kind {
-                _ if self.end.is_some() => return None,
-                TEMPLATE => self.templates.push(Arc::new(input.template()?)),
-                TENANT => {
-                    let tenant = Tenant::logical(input.text()?);
-                    let collections = match input.text()? {
-                        "" => Collections::new(),
-                        id => self.templates.iter().find(|template| template.id == id)?.collections.clone(),
-                    };
-                    self.tenants.insert(tenant.clone(), collections);
-                    self.tenant = Some(tenant);
-                }
-                OBJECT => {
-                    let (resource, revision) = (Resource::stored(input.text()?), input.number()?);
-                    let entry = input.entry()?.entry(resource.clone(), revision, None, None);
-                    self.collections()?.entry(resource).or_default().put(entry);
-                }
-                DELETED => {
-                    let (resource, namespace, name) = (input.text()?, input.text()?, input.text()?);
-                    self.collections()?.get_mut(resource)?.remove((namespace, name))?;
-                }
-                END => self.end = Some((input.number()?, input.number()?)),
-                _ => return None,
+    /// Decodes one record. Returns `None` if it is invalid.
+    fn decode(&mut self, input: &mut Input<'_>) -> Option<()> {
+        let record = match input.byte()? {
+            _ if self.has_ended => return None,
+            TEMPLATE => {
+                let template = Arc::new(input.template()?);
+                self.templates.push(template.clone());
+                Record::Template(template)
             }
-        }
+            TENANT => {
+                self.end_tenant();
+                let tenant = Tenant::logical(input.text()?);
+                let template = match input.text()? {
+                    "" => None,
+                    id => Some(self.templates.iter().find(|template| template.id == id)?.clone()),
+                };
+                let inherited = template.as_ref().map(|template| template.collections.clone()).unwrap_or_default();
+                self.tenant = Some((tenant.clone(), inherited));
+                Record::Tenant(tenant, template)
+            }
+            OBJECT => {
+                let (resource, revision) = (Resource::stored(input.text()?), input.number()?);
+                let entry = input.entry()?.entry(resource, revision, None, None);
+                let (tenant, inherited) = self.tenant.as_mut()?;
+                if let Some(objects) = inherited.get_mut(&entry.resource) {
+                    objects.remove(name_of(&entry));
+                }
+                self.objects += 1;
+                Record::Object(tenant.clone(), entry)
+            }
+            DELETED => {
+                let (resource, namespace, name) = (input.text()?, input.text()?, input.text()?);
+                let (tenant, inherited) = self.tenant.as_mut()?;
+                Record::Deleted(tenant.clone(), inherited.get_mut(resource)?.remove((namespace, name))?)
+            }
+            END => {
+                self.end_tenant();
+                self.has_ended = true;
+                let (revision, objects) = (input.number()?, input.number()?);
+                (objects == self.objects).then_some(Record::Revision(Revision(revision)))?
+            }
+            _ => return None,
+        };
+        self.decoded.push_back(record);
         Some(())
     }
 
-    fn collections(&mut self) -> Option<&mut Collections> {
-        self.tenants.get_mut(self.tenant.as_ref()?)
-    }
-
-    /// Returns the export, or `None` if records are missing.
-    fn finish(self) -> Option<Export> {
-        let (revision, objects) = self.end?;
-        let export = Export { revision: Revision(revision), templates: self.templates, tenants: self.tenants };
-        (export.object_count() as u64 == objects).then_some(export)
+    fn end_tenant(&mut self) {
+        let Some((tenant, inherited)) = self.tenant.take() else { return };
+        for entry in inherited.values().flat_map(|objects| objects.iter_from(0)) {
+            self.objects += 1;
+            self.decoded.push_back(Record::Inherited(tenant.clone(), entry.clone()));
+        }
     }
 }

@@ -1,20 +1,22 @@
-//! Writes an [`Export`] to a store through the [`Store`] trait.
+//! Writes [`Records`] to a store through the [`Store`] trait.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_machinery::object::Encoded;
-use futures::stream::{self, TryStreamExt as _};
+use futures::stream::{FuturesUnordered, TryStreamExt as _};
 
-use super::Export;
+use super::{Export, Record, Records, TransferError};
 use crate::history::SharedTemplate;
 use crate::{Entry, Expect, Store, StoreError, Template, TemplateEntry, Tenant, Write};
 
-/// Maximum number of writes in flight. It fills a group commit, and bounds the memory for uncompressed objects.
+/// Maximum number of writes in flight. It fills a group commit.
 const MAX_CONCURRENCY: usize = 64;
+/// Size of the objects in flight at which the next write waits.
+const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
 
 /// The ID of the template for tenants that share no objects.
-const EMPTY_TEMPLATE: &str = "empty";
+pub(crate) const EMPTY_TEMPLATE: &str = "empty";
 
 impl Export {
     /// Creates all tenants and objects in `store`, which must have none of these tenants. The objects keep their
@@ -23,21 +25,54 @@ impl Export {
     /// # Errors
     /// Returns the first failed write. The store then holds only some of the objects.
     pub async fn import_into(&self, store: &dyn Store) -> Result<(), StoreError> {
-        let mut templates = BTreeMap::new();
-        for shared in &self.templates {
-            templates.insert(shared.id.as_str(), Arc::new(template(shared)?));
+        Records::from(self.clone()).import_into(store).await.map_err(|error| match error {
+            TransferError::Store(error) => error,
+            other => StoreError::Unavailable { reason: other.to_string().into() },
+        })
+    }
+}
+
+impl Records {
+    /// Works like [`Export::import_into`].
+    ///
+    /// # Errors
+    /// Fails if a record cannot be read or written. The store then holds only some of the objects.
+    pub async fn import_into(mut self, store: &dyn Store) -> Result<(), TransferError> {
+        let mut templates: BTreeMap<Option<String>, Arc<Template>> = BTreeMap::new();
+        let (mut writes, mut bytes) = (FuturesUnordered::new(), 0);
+        while let Some(record) = self.stream.try_next().await? {
+            let (tenant, entry, is_deleted) = match record {
+                Record::Tenant(tenant, source) => {
+                    // Writes make no progress while this function waits for another one.
+                    while let Some(len) = writes.try_next().await? {
+                        bytes -= len;
+                    }
+                    let id = source.as_ref().map(|source| source.id.clone());
+                    let template = match templates.get(&id) {
+                        Some(known) => known.clone(),
+                        None => Arc::new(template_of(source.as_deref())?),
+                    };
+                    templates.insert(id, template.clone());
+                    store.commit(Write::Instantiate { tenant, template }).await?;
+                    continue;
+                }
+                Record::Object(tenant, entry) => (tenant, entry, false),
+                Record::Deleted(tenant, entry) => (tenant, entry, true),
+                Record::Template(_) | Record::Inherited(..) | Record::Revision(_) => continue,
+            };
+            let len = entry.body_len();
+            bytes += len;
+            writes.push(async move {
+                let object = (tenant, entry);
+                let written = if is_deleted { delete(store, object).await } else { put(store, object).await };
+                written.map(|()| len)
+            });
+            while writes.len() >= MAX_CONCURRENCY || bytes >= MAX_BYTES_IN_FLIGHT {
+                bytes -= writes.try_next().await?.unwrap_or(bytes);
+            }
         }
-        let empty = Arc::new(Template { id: EMPTY_TEMPLATE.to_owned(), entries: Vec::new() });
-        let (mut written, mut deleted) = (Vec::new(), Vec::new());
-        for (tenant, collections) in &self.tenants {
-            let delta = self.delta(collections);
-            let template = delta.template.and_then(|shared| templates.get(shared.id.as_str())).unwrap_or(&empty);
-            store.commit(Write::Instantiate { tenant: tenant.clone(), template: template.clone() }).await?;
-            written.extend(delta.written.into_iter().map(|entry| Ok((tenant.clone(), entry.clone()))));
-            deleted.extend(delta.deleted.into_iter().map(|entry| Ok((tenant.clone(), entry.clone()))));
-        }
-        stream::iter(written).try_for_each_concurrent(MAX_CONCURRENCY, |object| put(store, object)).await?;
-        stream::iter(deleted).try_for_each_concurrent(MAX_CONCURRENCY, |object| delete(store, object)).await
+        while writes.try_next().await?.is_some() {}
+        Ok(())
     }
 }
 
@@ -59,7 +94,9 @@ async fn delete(store: &dyn Store, (tenant, entry): (Tenant, Arc<Entry>)) -> Res
     store.commit(Write::Delete { key, expect: current.revision, last: None }).await.map(drop)
 }
 
-fn template(shared: &SharedTemplate) -> Result<Template, StoreError> {
+/// Returns the template with which to create a tenant.
+pub(crate) fn template_of(shared: Option<&SharedTemplate>) -> Result<Template, StoreError> {
+    let Some(shared) = shared else { return Ok(Template { id: EMPTY_TEMPLATE.to_owned(), entries: Vec::new() }) };
     let entries = shared.entries.iter().map(|entry| {
         let (resource, namespace, name) = (entry.resource.clone(), entry.namespace.clone(), entry.name.clone());
         encoded(entry).map(|body| TemplateEntry { resource, namespace, name, body })

@@ -1,8 +1,9 @@
-//! A copy of a store's objects at one revision. Backup, restore and migration all move data as an [`Export`], whatever
-//! the backend.
+//! A copy of a store's objects at one revision. Backup, restore and migration all move data as [`Records`], whatever
+//! the backend. An [`Export`] holds the same content in memory.
 
 mod archive;
 mod import;
+mod records;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,6 +11,9 @@ use std::sync::Arc;
 use allotment_machinery::object::Encoded;
 
 pub use archive::{ArchiveError, verify_archive};
+pub(crate) use import::{EMPTY_TEMPLATE, template_of};
+pub(crate) use records::Record;
+pub use records::{Records, Summary, TransferError};
 
 use crate::embedded::REVISION_BUMP;
 use crate::history::SharedTemplate;
@@ -27,15 +31,6 @@ pub struct Export {
     revision: Revision,
     templates: Vec<Arc<SharedTemplate>>,
     tenants: BTreeMap<Tenant, Collections>,
-}
-
-/// A tenant, as its differences from a template. This keeps the objects that tenants share from being copied for each.
-struct Delta<'a> {
-    template: Option<&'a SharedTemplate>,
-    /// The objects that are not the template's.
-    written: Vec<&'a Arc<Entry>>,
-    /// The template's objects that the tenant lacks.
-    deleted: Vec<&'a Arc<Entry>>,
 }
 
 impl Export {
@@ -65,7 +60,13 @@ impl Export {
     /// Returns the revision at which a store should start before it imports the objects. It is far ahead, because
     /// clients may have seen later revisions of the original store, and must not see them again.
     pub fn import_revision(&self) -> Revision {
-        Revision(self.revision.0.saturating_add(REVISION_BUMP))
+        Export::import_revision_after(self.revision)
+    }
+
+    /// Like [`Export::import_revision`], for objects that were read at `revision`.
+    #[doc(hidden)]
+    pub fn import_revision_after(revision: Revision) -> Revision {
+        Revision(revision.0.saturating_add(REVISION_BUMP))
     }
 
     /// Returns all tenants, sorted by name.
@@ -106,17 +107,35 @@ impl Export {
         self.tenants.remove(tenant);
     }
 
-    fn delta<'a>(&'a self, collections: &'a Collections) -> Delta<'a> {
-        let mut templates = self.templates.iter().map(|template| &**template);
-        let template = templates.find(|template| template.entries.iter().any(|entry| shares(collections, entry)));
-        let entries = collections.values().flat_map(|objects| objects.iter_from(0));
-        let defaults = template.into_iter().flat_map(|template| &template.entries);
-        Delta {
-            template,
-            written: entries.filter(|entry| !template.is_some_and(|base| shares(&base.collections, entry))).collect(),
-            deleted: defaults.filter(|entry| find(collections, entry).is_none()).collect(),
+    /// Returns the content in order. Each tenant is released once it has been read.
+    pub(crate) fn records(self) -> impl Iterator<Item = Record> + Send + 'static {
+        let Export { revision, templates, tenants } = self;
+        let head = [Record::Revision(revision)].into_iter().chain(templates.clone().into_iter().map(Record::Template));
+        head.chain(tenants.into_iter().flat_map(move |(tenant, all)| tenant_records(&templates, tenant, &all)))
+    }
+}
+
+/// Returns a tenant as its differences from a template, so that the objects that tenants share are not copied for each.
+fn tenant_records(
+    templates: &[Arc<SharedTemplate>],
+    tenant: Tenant,
+    collections: &Collections,
+) -> impl Iterator<Item = Record> + Send + use<> {
+    let template = templates.iter().find(|template| template.entries.iter().any(|entry| shares(collections, entry)));
+    let mut head = vec![Record::Tenant(tenant.clone(), template.cloned())];
+    for entry in template.into_iter().flat_map(|template| &template.entries) {
+        match find(collections, entry) {
+            None => head.push(Record::Deleted(tenant.clone(), entry.clone())),
+            Some(found) if Arc::ptr_eq(found, entry) => head.push(Record::Inherited(tenant.clone(), entry.clone())),
+            Some(_) => {}
         }
     }
+    let entries = collections.values().flat_map(|objects| objects.iter_from(0));
+    let mut written: Vec<_> =
+        entries.filter(|entry| !template.is_some_and(|base| shares(&base.collections, entry))).cloned().collect();
+    // In this order, bodies that are still on disk are read sequentially.
+    written.sort_by(|left, right| left.body.location().cmp(&right.body.location()));
+    head.into_iter().chain(written.into_iter().map(move |entry| Record::Object(tenant.clone(), entry)))
 }
 
 /// Returns the object that has the same key as `entry`.

@@ -4,19 +4,21 @@ use std::sync::Arc;
 
 use super::directory::private_temp_dir;
 use crate::conformance::{body, create_tenant, key, noise, template};
+use crate::embedded::simulated::Disk;
+use crate::embedded::transfer;
 use crate::{
-    ArchiveError, DecryptError, Embedded, Expect, Export, Keyring, Memory, Options, Store, StoreError, Tenant,
-    WatchScope, Write, verify_archive,
+    ArchiveError, DecryptError, Embedded, Expect, Export, Keyring, Memory, Options, Records, Store, StoreError, Tenant,
+    WatchScope, Write, verify_archive, write_directory,
 };
 
-async fn put(store: &dyn Store, tenant: &str, name: &str, data: &str) {
+pub(crate) async fn put(store: &dyn Store, tenant: &str, name: &str, data: &str) {
     let key = key(tenant, "a", name);
     let expect = store.get(&key).await.unwrap().map_or(Expect::Absent, |entry| Expect::Revision(entry.revision));
     store.commit(Write::Put { key, expect, body: body(data) }).await.unwrap();
 }
 
 /// Returns a store with an empty tenant, and tenants that keep, change and delete the objects of their template.
-async fn sample() -> Memory {
+pub(crate) async fn sample() -> Memory {
     let store = Memory::default();
     create_tenant(&store, "empty").await;
     for tenant in ["kept", "changed"] {
@@ -31,7 +33,7 @@ async fn sample() -> Memory {
 }
 
 /// Returns the tenants and objects, without their revisions.
-fn content(export: &Export) -> Vec<String> {
+pub(crate) fn content(export: &Export) -> Vec<String> {
     let mut lines = Vec::new();
     for tenant in export.tenants() {
         lines.push(tenant.as_str().to_owned());
@@ -102,4 +104,74 @@ async fn rejects_every_truncation_and_bit_flip() {
         }
         assert!(matches!(read(&[file.as_slice(), b"x"].concat()), ArchiveError::Damaged));
     }
+}
+
+/// Passes the records through a backup file.
+pub(crate) async fn collect(records: Records) -> Export {
+    let mut file = Vec::new();
+    records.write_archive(None, &mut file).await.unwrap();
+    Export::from_archive(file.as_slice(), None).unwrap()
+}
+
+#[test]
+fn damaged_length_is_rejected_without_reading_on() {
+    let file = std::io::Read::chain(b"allotment-backup 1\n\xff\xff\xff\x7f".as_slice(), std::io::repeat(0));
+    assert!(matches!(verify_archive(file), Err(ArchiveError::Damaged)));
+}
+
+#[tokio::test]
+async fn streams_a_backup_into_a_directory() {
+    let source = sample().await;
+    for name in 0..4 {
+        put(&source, "kept", &format!("large-{name}"), &noise(150_000, name)).await;
+    }
+    let keyring = Keyring::parse(&Keyring::generate_line()).unwrap();
+    let export = source.export().await.unwrap();
+    let (file, revision) = (archive(export.clone(), Some(&keyring)), export.import_revision());
+    let read = || Records::from_archive(std::io::Cursor::new(file.clone()), Some(keyring.clone()));
+    let summary = read().scan(|_| true, &mut |_, _| {}).await.unwrap();
+    assert_eq!((summary.revision, summary.tenants, summary.objects), (export.revision(), 3, export.object_count()));
+
+    // One tenant inherits this object, and the other has replaced it.
+    let edited = read().edit(|_, entry| Ok((&*entry.name == "one").then(|| body("edited"))));
+    let dir = private_temp_dir();
+    write_directory(dir.path(), Some(keyring.clone()), revision, edited).await.unwrap();
+    for tenant in ["kept", "changed"] {
+        put(&source, tenant, "one", "edited").await;
+    }
+    let target = Embedded::open_with(dir.path(), Options::default(), Some(keyring.clone())).await.unwrap();
+    let imported = target.export().await.unwrap();
+    assert!(content(&imported) == content(&source.export().await.unwrap()), "the store must have the same objects");
+    for entry in imported.tenants().flat_map(|tenant| imported.objects(tenant)) {
+        let version = format!("\"resourceVersion\":\"{}\"", entry.revision);
+        assert!(entry.revision > revision && String::from_utf8_lossy(&entry.body()).contains(&version), "{entry:?}");
+    }
+    put(&target, "kept", "later", "x").await;
+    target.close().await;
+}
+
+#[tokio::test]
+async fn reads_bodies_from_the_snapshot_and_the_log_on_demand() {
+    let disk = Disk::default();
+    let options = Options { snapshot_after_bytes: 1, ..Options::default() };
+    let store = Embedded::open_on(Arc::new(disk.clone()), options).await.unwrap();
+    sample().await.export().await.unwrap().import_into(&store).await.unwrap();
+    while !crate::Files::names(&disk).await.unwrap().iter().any(|name| name.starts_with("snapshot-")) {
+        put(&store, "empty", "waiting", "x").await;
+    }
+    store.close().await;
+    let store = Embedded::open_on(Arc::new(disk.clone()), Options::default()).await.unwrap();
+    for (tenant, name) in [("kept", "one"), ("changed", "logged"), ("kept", "logged")] {
+        put(&store, tenant, name, &name.repeat(10_000)).await;
+    }
+    store.close().await;
+    let expected = content(&store.export().await.unwrap());
+    for max_resident_bytes in [0, 1000, u64::MAX] {
+        let (_, records) = transfer::read(Arc::new(disk.after_exit()), max_resident_bytes).await.unwrap();
+        assert!(content(&collect(records).await) == expected, "with {max_resident_bytes} resident bytes");
+    }
+    let copy = disk.after_exit();
+    let (_, records) = transfer::read(Arc::new(copy.clone()), 0).await.unwrap();
+    copy.set_bytes(&store.report().segments.last().unwrap().name, Vec::new());
+    assert!(records.write_archive(None, &mut Vec::new()).await.is_err(), "the bodies were held in memory");
 }

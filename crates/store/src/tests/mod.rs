@@ -3,7 +3,8 @@
 mod directory;
 mod durability;
 mod encryption;
-mod export;
+pub(crate) mod export;
 mod model;
 mod suite;
+mod tail;
 mod versions;

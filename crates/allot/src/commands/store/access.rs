@@ -1,13 +1,13 @@
 //! Lists and invalidates the access that a restore brings back.
 
 use std::collections::BTreeMap;
+use std::io;
 
-use allotment_api::names::{GROUP, LIVE_IN_NAME};
+use allotment_api::names::{ACCESS_NAMESPACE, GROUP, LIVE_IN_NAME};
 use allotment_machinery::env::Entropy;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::{Encoded, stored_metadata};
-use allotment_store::{Entry, Export, Resource, Tenant};
-use anyhow::Context as _;
+use allotment_store::{Entry, Records, Tenant};
 
 use crate::output::table;
 
@@ -15,65 +15,95 @@ const TOKEN_SECRET_TYPE: &str = "kubernetes.io/service-account-token";
 /// The annotation that ties a token Secret to one ServiceAccount.
 const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 
-/// Returns a table of the granted AccessRequests, the AccessPolicies, and the ServiceAccounts that others created.
-pub(super) fn describe(export: &Export) -> String {
-    let (platform, mut rows) = (Tenant::platform(), Vec::new());
-    let mut add = |kind: &str, entry: &Entry, cluster: &str, user: &str| {
-        let name = format!("{}/{}", entry.namespace, entry.name);
-        rows.push(vec![kind.to_owned(), name, cluster.to_owned(), user.to_owned()]);
-    };
-    for entry in export.collection(&platform, &Resource::new("accessrequests", GROUP)) {
-        let request = json::parse(&entry.body()).unwrap_or_default();
-        let text = |path: &[&str]| request.at(path).and_then(Value::as_str);
-        // The annotation is present whenever the request may have an identity in a cluster.
-        if let Some(cluster) = text(&["metadata", "annotations", LIVE_IN_NAME]) {
-            add("AccessRequest", &entry, cluster, text(&["spec", "requestedBy", "username"]).unwrap_or("-"));
-        }
-    }
-    for entry in export.collection(&platform, &Resource::new("accesspolicies", GROUP)) {
-        add("AccessPolicy", &entry, "-", "-");
-    }
-    // In external mode, the AccessRequests are not in the backup, so their ServiceAccounts are listed instead.
-    let has_requests = export.tenants().any(Tenant::is_platform);
-    for tenant in export.tenants() {
-        for entry in export.collection(tenant, &service_accounts()) {
-            let is_listed = has_requests && &*entry.namespace == allotment_api::names::ACCESS_NAMESPACE;
-            if &*entry.name != "default" && !is_listed {
-                add("ServiceAccount", &entry, tenant.as_str(), "-");
-            }
-        }
-    }
-    table(&["KIND", "NAME", "CLUSTER", "REQUESTED BY"], &rows)
+/// The objects in a backup that give access.
+#[derive(Default)]
+pub(super) struct ReturningAccess {
+    /// The rows of the granted AccessRequests and the AccessPolicies.
+    requests: Vec<Vec<String>>,
+    policies: Vec<Vec<String>>,
+    accounts: Vec<Account>,
+    /// Whether the backup has the platform's own objects.
+    has_platform: bool,
 }
 
-/// Gives every ServiceAccount a new UID. A token names its account's UID, so all earlier tokens fail.
-///
-/// References to the accounts follow. Token Secrets lose their token, and the token controller issues a new one.
-pub(super) fn invalidate(export: &mut Export, entropy: &dyn Entropy) -> anyhow::Result<()> {
-    let tenants: Vec<Tenant> = export.tenants().cloned().collect();
-    for tenant in tenants {
-        let mut uids = BTreeMap::new();
-        for account in export.collection(&tenant, &service_accounts()) {
-            let account = json::parse(&account.body()).unwrap_or_default();
-            let uid = account.at(&["metadata", "uid"]).and_then(Value::as_str).unwrap_or_default();
-            uids.insert(uid.to_owned(), entropy.uid());
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Account {
+    tenant: Tenant,
+    namespace: String,
+    name: String,
+    uid: String,
+}
+
+impl ReturningAccess {
+    /// Records one object of the backup.
+    pub(super) fn observe(&mut self, tenant: &Tenant, entry: &Entry) {
+        self.has_platform |= tenant.is_platform();
+        let object = || json::parse(&entry.body()).unwrap_or_default();
+        let name = || format!("{}/{}", entry.namespace, entry.name);
+        match entry.resource.as_str().split_once('.') {
+            Some(("accessrequests", GROUP)) if tenant.is_platform() => {
+                let request = object();
+                let text = |path: &[&str]| request.at(path).and_then(Value::as_str);
+                // The annotation is present whenever the request may have an identity in a cluster.
+                if let Some(cluster) = text(&["metadata", "annotations", LIVE_IN_NAME]) {
+                    let user = text(&["spec", "requestedBy", "username"]).unwrap_or("-");
+                    self.requests.push(row(["AccessRequest", &name(), cluster, user]));
+                }
+            }
+            Some(("accesspolicies", GROUP)) if tenant.is_platform() => {
+                self.policies.push(row(["AccessPolicy", &name(), "-", "-"]));
+            }
+            None if entry.resource.as_str() == "serviceaccounts" => {
+                let uid = object().at(&["metadata", "uid"]).and_then(Value::as_str).unwrap_or_default().to_owned();
+                let (namespace, name) = (entry.namespace.to_string(), entry.name.to_string());
+                self.accounts.push(Account { tenant: tenant.clone(), namespace, name, uid });
+            }
+            _ => {}
         }
-        for entry in export.objects(&tenant).iter().filter(|entry| may_refer_to_account(entry)) {
-            let invalid = || format!("{} {}/{} is invalid", entry.resource.as_str(), entry.namespace, entry.name);
-            let mut object = json::parse(&entry.body()).ok().with_context(invalid)?;
-            replace_uids(&mut object, &uids);
+    }
+
+    /// Returns a table of the granted AccessRequests, the AccessPolicies, and the ServiceAccounts that others created.
+    pub(super) fn describe(&mut self) -> String {
+        self.requests.sort();
+        self.policies.sort();
+        self.accounts.sort();
+        // In external mode, the AccessRequests are not in the backup, so their ServiceAccounts are listed instead.
+        let is_listed =
+            |it: &&Account| it.name != "default" && !(self.has_platform && it.namespace == ACCESS_NAMESPACE);
+        let accounts = self.accounts.iter().filter(is_listed).map(|Account { tenant, namespace, name, .. }| {
+            row(["ServiceAccount", &format!("{namespace}/{name}"), tenant.as_str(), "-"])
+        });
+        let rows: Vec<_> = self.requests.iter().chain(&self.policies).cloned().chain(accounts).collect();
+        table(&["KIND", "NAME", "CLUSTER", "REQUESTED BY"], &rows)
+    }
+
+    /// Gives every ServiceAccount a new UID. A token names its account's UID, so all earlier tokens fail.
+    ///
+    /// References to the accounts follow. Token Secrets lose their token, and the token controller issues a new one.
+    pub(super) fn invalidate(self, objects: Records, entropy: &dyn Entropy) -> Records {
+        let mut uids: BTreeMap<Tenant, BTreeMap<String, String>> = BTreeMap::new();
+        for Account { tenant, uid, .. } in self.accounts {
+            uids.entry(tenant).or_default().insert(uid, entropy.uid());
+        }
+        objects.edit(move |tenant, entry| {
+            if !may_refer_to_account(entry) {
+                return Ok(None);
+            }
+            let (resource, Entry { namespace, name, .. }) = (entry.resource.as_str(), entry);
+            let invalid = || io::Error::other(format!("{resource} {namespace}/{name} is invalid"));
+            let mut object = json::parse(&entry.body()).map_err(|_| invalid())?;
+            replace_uids(&mut object, uids.get(tenant).unwrap_or(&BTreeMap::new()));
             let is_token = object.get("type").and_then(Value::as_str) == Some(TOKEN_SECRET_TYPE);
             if let Some(data) = object.get_mut("data").and_then(Value::as_object_mut).filter(|_| is_token) {
                 data.remove("token");
             }
-            export.put(entry.key(&tenant), object.as_object().and_then(Encoded::of).with_context(invalid)?);
-        }
+            object.as_object().and_then(Encoded::of).map(Some).ok_or_else(invalid)
+        })
     }
-    Ok(())
 }
 
-fn service_accounts() -> Resource {
-    Resource::new("serviceaccounts", "")
+fn row(cells: [&str; 4]) -> Vec<String> {
+    cells.map(str::to_owned).into()
 }
 
 /// Selects the objects to parse, by a cheap search of their metadata.

@@ -13,7 +13,6 @@ use allotment_store::verify_archive;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::sync_dir;
 use anyhow::{Context as _, anyhow, bail};
-use bytes::Bytes;
 use http::StatusCode;
 use http_body_util::BodyExt as _;
 use tempfile::NamedTempFile;
@@ -38,12 +37,13 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     if is_direct {
         let keyring = encryption.keyring()?;
         let mut source = location(data_dir, &etcd, &encryption, Side::Source).await?;
-        let data = source.read().await;
+        let write =
+            async { Ok(source.read().await?.write_backup(keyring, &mut file).await.with_context(cannot_write)?) };
+        let written: Outcome = write.await;
         source.close().await;
-        let mut pieces = data?.into_export()?.into_archive(keyring);
-        pieces.try_for_each(|piece| file.write_all(&piece)).with_context(cannot_write)?;
+        written?;
     } else {
-        file.write_all(&download(target).await?).with_context(cannot_write)?;
+        download(target, &mut |piece| file.write_all(piece).with_context(cannot_write)).await?;
     }
     let size = file.stream_position()?;
     file.rewind()?;
@@ -85,19 +85,26 @@ fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
     sync_dir(parent(path))
 }
 
-async fn download(target: &Target) -> anyhow::Result<Bytes> {
+/// Passes the backup to `write` as it arrives.
+async fn download(target: &Target, write: &mut dyn FnMut(&[u8]) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let platform: PlatformClient = connection::discover_strictly(target).await?.connect().await?;
     let request = http::Request::get("/backup").extension(RequestTimeout(DOWNLOAD_TIMEOUT)).body(Vec::new().into())?;
     let failed = |cause: &str| anyhow!("cannot get a backup from {}: {cause}", platform.server);
     let response = platform.client.send(request).await.map_err(|error| failed(&errors::explain(&error)))?;
-    let status = response.status();
-    let body = response.into_body().collect().await.map_err(|error| failed(&errors::explain(&error)))?.to_bytes();
+    let (status, mut body) = (response.status(), response.into_body());
     match status {
-        StatusCode::OK => Ok(body),
+        StatusCode::OK => {
+            while let Some(frame) = body.frame().await {
+                let frame = frame.map_err(|error| failed(&errors::explain(&error)))?;
+                frame.data_ref().map_or(Ok(()), |piece| write(piece))?;
+            }
+            Ok(())
+        }
         StatusCode::NOT_FOUND => {
             Err(failed("only `allot up` serves backups; for `allot controllers`, pass --data-dir or --etcd-servers"))
         }
         _ => {
+            let body = body.collect().await.map_err(|error| failed(&errors::explain(&error)))?.to_bytes();
             let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
             Err(failed(error["message"].as_str().unwrap_or(status.as_str())))
         }

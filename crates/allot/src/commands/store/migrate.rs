@@ -56,7 +56,7 @@ async fn migrate(source: &mut dyn Location, target: &mut dyn Location) -> Outcom
             if matches!(found, Content::Marked(found) if found.platform != marker.platform) {
                 return Err(not_empty(target));
             }
-            target.import(&data, &marker).await?;
+            target.import(data, &marker).await?;
             Marker { moved_to: Some(target.to_string()), ..marker }
         }
     };
@@ -116,7 +116,7 @@ mod tests {
             self.inner.read_exclusively().await
         }
 
-        async fn import(&mut self, data: &PlatformData, marker: &Marker) -> Outcome {
+        async fn import(&mut self, data: PlatformData, marker: &Marker) -> Outcome {
             self.inner.import(data, marker).await.and_then(|()| self.after("import"))
         }
 
@@ -139,6 +139,10 @@ mod tests {
         source.close().await;
         target.close().await;
         result.map_err(|failure| failure.code)
+    }
+
+    async fn count(data: PlatformData) -> usize {
+        data.objects.scan(|_| true, &mut |_, _| {}).await.unwrap().objects
     }
 
     fn is_servable(root: &Path) -> bool {
@@ -166,7 +170,7 @@ mod tests {
         dir.set_address(([127, 0, 0, 1], 7443).into()).unwrap();
         let keyring = Keyring::parse(&Keyring::generate_line()).unwrap();
         let mut source = DirectoryLocation::new(dir.with_keyring(Some(keyring)));
-        assert_eq!(source.read_exclusively().await.unwrap().objects.object_count(), 1);
+        assert_eq!(count(source.read_exclusively().await.unwrap()).await, 1);
         source.close().await;
         assert_eq!(allotment_store::check(&root.join("store")).await.unwrap().objects, 1);
     }
@@ -189,7 +193,7 @@ mod tests {
             }
             assert_eq!(attempt(&from, &to, "").await, Ok(()), "after {last}");
             let data = Interrupted::new(&to, "").read().await.unwrap();
-            assert_eq!(data.objects.object_count(), 1 + usize::from(servable[0]), "after {last}");
+            assert_eq!(count(data).await, 1 + usize::from(servable[0]), "after {last}");
             assert_eq!(attempt(&from, &other, "").await, Err(Code::DataDirUnusable), "the copy in `other` is stale");
             assert_eq!([&from, &to, &other].map(|root| is_servable(root)), [false, true, false]);
         }

@@ -1,15 +1,16 @@
 //! `allot restore`: loads a backup into an empty data directory or etcd prefix.
 
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{self, Seek as _};
+use std::path::Path;
 
 use allotment_server::env::system_env;
 use allotment_server::transfer::{Content, Location, PlatformData, Side};
-use allotment_store::Export;
 use allotment_system::exit::Outcome;
 use anyhow::Context as _;
 
-use super::{access, location, not_empty};
+use super::access::ReturningAccess;
+use super::{location, not_empty};
 use crate::cli::Restore;
 use crate::output::{self, counted, note};
 
@@ -17,28 +18,42 @@ use crate::output::{self, counted, note};
 pub(crate) async fn run(arguments: Restore) -> Outcome {
     let Restore { file, data_dir, etcd, encryption, invalidate_access, dry_run } = arguments;
     let keyring = encryption.keyring()?;
-    let read =
-        || PlatformData::from_export(Export::from_archive(BufReader::new(File::open(&file)?), keyring.as_ref())?);
-    let mut data = read().with_context(|| format!("cannot read the backup {}", file.display()))?;
-    let returning = access::describe(&data.objects);
+    let mut access = ReturningAccess::default();
+    let read = async {
+        PlatformData::from_backup(open(&file)?, keyring, &mut |tenant, entry| access.observe(tenant, entry)).await
+    };
+    let (mut data, summary) = read.await.with_context(|| format!("cannot read the backup {}", file.display()))?;
+    let (returning, is_external) = (access.describe(), data.identity.platform.is_some());
     if invalidate_access {
-        access::invalidate(&mut data.objects, &*system_env().entropy)?;
+        data.objects = access.invalidate(data.objects, &*system_env().entropy);
     }
-    let (objects, tenants) = (data.objects.object_count(), data.objects.tenants().count());
-    let content = format!("{} in {}", counted(objects, "object"), counted(tenants, "storage tenant"));
+    let content = format!("{} in {}", counted(summary.objects, "object"), counted(summary.tenants, "storage tenant"));
     if dry_run {
         note(&format!("The backup is intact, and holds {content}. Nothing was changed."));
     } else {
         let mut target = location(data_dir, &etcd, &encryption, Side::Target).await?;
-        let restored = restore(&mut *target, &data).await;
+        let hint = data.start_hint();
+        let restored = restore(&mut *target, data).await;
         target.close().await;
         restored?;
-        note(&format!("Restored {content} to {target}.\n{}", data.start_hint()));
+        note(&format!("Restored {content} to {target}.\n{hint}"));
     }
     note("This access comes back, even if it was revoked after the backup:");
     output::data(&returning)?;
-    note(describe_tokens(invalidate_access, data.identity.platform.is_some()));
+    note(describe_tokens(invalidate_access, is_external));
     Ok(())
+}
+
+/// Opens a backup so that it can be read twice. A pipe is copied to a private temporary file.
+fn open(path: &Path) -> io::Result<File> {
+    let mut file = File::open(path)?;
+    if file.stream_position().is_ok_and(|position| position == 0) {
+        return Ok(file);
+    }
+    let mut copy = tempfile::tempfile()?;
+    io::copy(&mut file, &mut copy)?;
+    copy.rewind()?;
+    Ok(copy)
 }
 
 /// Explains which credentials work after the restore.
@@ -60,7 +75,7 @@ fn describe_tokens(are_invalidated: bool, is_external: bool) -> &'static str {
     }
 }
 
-async fn restore(target: &mut dyn Location, data: &PlatformData) -> Outcome {
+async fn restore(target: &mut dyn Location, data: PlatformData) -> Outcome {
     let marker = data.new_marker();
     match target.content().await? {
         Content::Empty => {}

@@ -37,7 +37,7 @@ impl Opened {
         let names = self.files.names().await.unwrap_or_default();
         for name in names.iter().filter(|name| name.starts_with(QUARANTINE_PREFIX)) {
             let file = self.files.path(name);
-            tracing::warn!(file, "a repair saved this file, and it is not encrypted with the current key; delete it");
+            tracing::warn!(file, "this copy of damaged data is not encrypted with the current key; delete it");
         }
         Ok(())
     }

@@ -122,3 +122,23 @@ async fn compacts_etcd_periodically() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn transfer_leaves_bodies_in_etcd() {
+    use crate::tests::export::{collect, content, put, sample};
+
+    let Some(server) = Server::start(&[]).await else { return };
+    let source = sample().await;
+    for name in 0..18 {
+        put(&source, "kept", &format!("large-{name}"), &conformance::noise(1 << 20, name)).await;
+    }
+    let (export, mut options) = (source.export().await.unwrap(), server.options());
+    options.resident_tenants = Some(|tenant| tenant.as_str() == "empty");
+    let target = Etcd::open(options.clone()).await.unwrap();
+    export.import_into(&target).await.unwrap();
+    for store in [target, Etcd::open(options).await.unwrap()] {
+        let resident = store.export().await.unwrap().objects(&Tenant::logical("kept"));
+        assert!(resident.iter().any(|entry| entry.body.location().is_some()), "all bodies are in memory");
+        assert!(content(&collect(store.records().await.unwrap().1).await) == content(&export));
+    }
+}

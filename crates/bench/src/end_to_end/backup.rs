@@ -1,0 +1,60 @@
+//! The time and extra memory of backing up and restoring 1 GB of objects.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Api, PostParams};
+use serde_json::{from_value, json};
+
+use super::{NAMESPACE, start_platform, status_field};
+
+const OBJECTS: u64 = 10_000;
+const OBJECT_BYTES: usize = 100_000;
+const MAX_CONCURRENCY: usize = 16;
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+pub(super) async fn run(binary: &Path) -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
+    let config_maps = Api::<ConfigMap>::namespaced(client, NAMESPACE);
+    let create = async |number: u64| {
+        let object = json!({"metadata": {"name": format!("object-{number}")}, "data": {"text": noise(number)}});
+        config_maps.create(&PostParams::default(), &from_value(object)?).await?;
+        anyhow::Ok(())
+    };
+    stream::iter(0..OBJECTS).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<()>().await?;
+    for (name, arguments) in [
+        ("backup through the server", "backup served --kubeconfig kubeconfig"),
+        ("backup of the data directory", "backup direct --data-dir data"),
+        ("restore", "restore served --data-dir restored"),
+    ] {
+        let (started, before) = (Instant::now(), server.anonymous()?);
+        let mut command = Command::new(binary);
+        let mut child = command.args(arguments.split(' ')).current_dir(dir.path()).stdout(Stdio::null()).spawn()?;
+        let (mut command_peak, mut server_peak) = (0, before);
+        while child.try_wait()?.is_none() {
+            // The command may have just exited.
+            command_peak = command_peak.max(status_field(child.id(), "VmHWM:").unwrap_or_default());
+            server_peak = server_peak.max(server.anonymous()?);
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        ensure!(child.wait()?.success(), "the {name} failed");
+        let (elapsed, extra) = (started.elapsed(), server_peak - before);
+        println!("{name}, 1 GB: {elapsed:.1?}, {command_peak} KiB in the command, {extra} KiB more in the server");
+    }
+    Ok(())
+}
+
+/// Returns text that the store cannot compress.
+fn noise(seed: u64) -> String {
+    let mut state = seed;
+    let mut next = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        char::from(b'a' + ((state >> 33) % 26) as u8)
+    };
+    (0..OBJECT_BYTES).map(|_| next()).collect()
+}
