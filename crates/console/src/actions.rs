@@ -9,6 +9,7 @@ use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
 use allotment_client::{access, deletion, request_spec, sharing};
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::printable::needs_escape;
 use kube::{Resource, ResourceExt as _};
 use maud::Markup;
 use serde::de::DeserializeOwned;
@@ -52,6 +53,7 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
     match action {
         "preview-request" => Ok(Reply::html(preview_request(console, &cx, form).await)),
         "request" => request(&scope, form).await,
+        "preview-access" if !form.is_safe_in_command() => Ok(Reply::html(Markup::default())),
         "preview-access" => Ok(Reply::html(access_view::request_command(
             &cx,
             form.get("namespace"),
@@ -86,7 +88,7 @@ async fn preview_request(console: &Console, cx: &Context, form: &Form) -> Markup
         let previewed = console.dry_run.lock().await.preview(namespace, name, manifest).await?;
         previewed.map(|(preview, _)| preview).ok_or_else(exists)
     };
-    new_request::preview(cx, &preview.await, &form.request_command())
+    new_request::preview(cx, &preview.await, form.request_command().as_deref())
 }
 
 async fn request(scope: &Scope, form: &Form) -> Result<Reply, Problem> {
@@ -167,13 +169,22 @@ impl Form {
     }
 
     /// Returns the `allot request` command for this form, whose fields have the names of the flags.
-    pub fn request_command(&self) -> Vec<String> {
+    /// Returns `None` if a field cannot be shown in a command.
+    pub fn request_command(&self) -> Option<Vec<String>> {
         let name = Some(self.get("name")).filter(|name| !name.is_empty()).unwrap_or("NAME");
         let mut words = Vec::from(["allot", "request", name, "-n", self.get("namespace")].map(str::to_owned));
         for flag in ["purpose", "version", "trait", "dedicated", "prefix", "priority"] {
             words.extend(self.list(flag).into_iter().flat_map(|value| [format!("--{flag}"), value]));
         }
-        words
+        self.is_safe_in_command().then_some(words)
+    }
+
+    /// Returns whether the name and namespace are valid or empty, and no field has a character that controls a terminal.
+    /// A command would read an invalid name such as `--kubeconfig=x` as a flag.
+    fn is_safe_in_command(&self) -> bool {
+        (self.get("name").is_empty() || self.name().is_ok())
+            && (self.get("namespace").is_empty() || self.namespace().is_ok())
+            && !self.0.values().any(|value| value.trim().contains(needs_escape))
     }
 }
 

@@ -26,10 +26,19 @@ mod tests {
             "dedicated": "false", "prefix": "shop-", "priority": "-3",
         });
         let form: Form = serde_json::from_value(fields).unwrap();
-        let Command::Request(parsed) = Cli::try_parse_from(form.request_command()).unwrap().command else {
+        let Command::Request(parsed) = Cli::try_parse_from(form.request_command().unwrap()).unwrap().command else {
             panic!("another command");
         };
         assert_eq!(request_spec::spec(&parsed.spec_args), form.spec().unwrap());
         assert_eq!((parsed.object.name.as_str(), parsed.spec_args.traits.len()), ("shop", 2));
+    }
+
+    #[test]
+    fn shows_no_command_for_an_invalid_name_or_a_control_character() {
+        for (field, value) in [("name", "--kubeconfig=x"), ("name", "a\x1b"), ("namespace", "-A"), ("prefix", "\u{9b}")]
+        {
+            let form: Form = serde_json::from_value(json!({field: value})).unwrap();
+            assert_eq!(form.request_command(), None, "{field}: {value:?}");
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use allotment_machinery::json::{Map, Value};
+use allotment_machinery::printable::needs_escape;
 use allotment_machinery::text::truncate_with;
 use http::header::USER_AGENT;
 use http::request::Parts;
@@ -75,6 +76,20 @@ pub(super) fn insert_text(object: &mut Map, field: &str, value: &str) {
 
 pub(super) fn user(user: Option<&UserInfo>) -> Map {
     user.map(UserInfo::to_object).unwrap_or_default()
+}
+
+/// Renders an event as a line of the log. JSON allows some characters that control a terminal, so they are escaped too.
+pub(super) fn line(event: &Value) -> Vec<u8> {
+    let mut line = event.to_vec();
+    if line.iter().any(|byte| *byte >= 0x7f) {
+        let mut escaped = String::with_capacity(line.len());
+        for c in String::from_utf8_lossy(&line).chars() {
+            if needs_escape(c) { escaped += &format!("\\u{:04x}", u32::from(c)) } else { escaped.push(c) }
+        }
+        line = escaped.into_bytes();
+    }
+    line.push(b'\n');
+    line
 }
 
 /// Formats a time as a `MicroTime`.

@@ -206,9 +206,7 @@ impl Record {
         self.event.insert("stage", stage.as_str());
         self.event.insert("stageTimestamp", event::micro_time(self.clock.now()));
         let event = Value::Object(std::mem::take(&mut self.event));
-        let mut line = event.to_vec();
-        line.push(b'\n');
-        self.log.push(line);
+        self.log.push(event::line(&event));
         if let Value::Object(event) = event {
             self.event = event;
         }

@@ -91,6 +91,17 @@ fn set_headers(request: &mut Request<Full<Bytes>>, headers: &[(&'static str, &st
 }
 
 #[tokio::test]
+async fn escapes_characters_that_control_a_terminal() {
+    let audited = Audited::new(Fixture::new().await, AuditPolicy::default());
+    let line = format!("GET {CONFIG_MAPS}/a%C2%9B%E2%80%AE%7F%C3%B6");
+    audited.fixture.execute(audited.request("root", GROUP_MASTERS, &line)).await;
+    audited.fixture.server.flush_audit_log().await;
+    let raw = String::from_utf8_lossy(&audited.log.0.lock().expect("not poisoned")).into_owned();
+    assert!(raw.contains(r#""name":"a\u009b\u202e\u007fö""#) && !raw.contains(['\u{9b}', '\u{202e}']), "{raw:?}");
+    assert_eq!(text(&audited.take().await[0], &["objectRef", "name"]), "a\u{9b}\u{202e}\u{7f}ö");
+}
+
+#[tokio::test]
 async fn event_has_the_fields_of_kube_apiserver() {
     let audited = Audited::new(Fixture::new().await, AuditPolicy::default());
     audited.fixture.tenant("a").await;

@@ -86,8 +86,8 @@ fn suggestions<'a>(field: &str, values: impl Iterator<Item = &'a str>) -> Markup
 }
 
 /// Renders the result of a dry run, and the command that creates the request.
-pub(crate) fn preview(cx: &Context, result: &Result<Preview, Problem>, command: &[String]) -> Markup {
-    let command: Vec<&str> = command.iter().map(String::as_str).collect();
+pub(crate) fn preview(cx: &Context, result: &Result<Preview, Problem>, command: Option<&[String]>) -> Markup {
+    let command: Option<Vec<&str>> = command.map(|words| words.iter().map(String::as_str).collect());
     let rejections = result.as_ref().ok().map(Preview::rejections);
     html! {
         div.pad.stack {
@@ -103,7 +103,7 @@ pub(crate) fn preview(cx: &Context, result: &Result<Preview, Problem>, command: 
                 }
                 Err(problem) => { (ui::notice(Tone::Bad, "This request would be rejected", problem.to_string())) }
             }
-            (ui::command(cx, &command))
+            @if let Some(command) = &command { (ui::command(cx, command)) }
         }
         @if let Some(rejections) = &rejections {
             @if !rejections.remedies.is_empty() { (request::remedies(rejections)) }
