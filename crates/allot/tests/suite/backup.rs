@@ -5,6 +5,8 @@ pub(crate) mod external;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use allotment_api::requests::Cluster;
+use allotment_store::{Embedded, Options, Store as _, Tenant, Write};
 use allotment_testkit::ports;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -163,7 +165,10 @@ async fn restore_lists_and_invalidates_returning_access() {
     std::fs::write(env.path().join("truncated"), &bytes[..bytes.len() - 1]).expect("the write succeeds");
     check(&env, "restore truncated --data-dir data", 1, "truncated or damaged");
     check(&env, "restore saved --data-dir data --dry-run", 0, "default/dev.alice");
-    assert!(!env.data().exists());
+    let mut piped = std::process::Command::new("sh");
+    piped.args(["-c", r#"cat saved | "$0" restore /dev/stdin --data-dir piped"#, env!("CARGO_BIN_EXE_allot")]);
+    let piped = piped.current_dir(env.path()).env("HOME", env.path()).output().expect("sh runs");
+    assert!(piped.status.success() && !env.data().exists(), "{piped:?}");
 
     let listed = check(&env, "restore saved --data-dir data", 0, "work again");
     assert!(listed.contains("default/dev.alice") && listed.contains("allot-share-"), "{listed}");
@@ -178,6 +183,56 @@ async fn restore_lists_and_invalidates_returning_access() {
     workload.verify_new_token(&env).await;
     shared_plugin(1, "was revoked");
     check(&env, "share cluster dev --with alice --write-kubeconfig -", 0, "Shared cluster");
+}
+
+#[tokio::test]
+async fn cluster_that_the_store_lacks_is_not_ready_and_can_be_deleted() {
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    Workload::create(&env).await;
+    server.interrupt().await;
+    // This is what restoring an older backup does in external mode.
+    let store = Embedded::open(&env.data().join("store"), Options::default()).await.expect("the store opens");
+    for tenant in store.tenants().await.expect("tenants").into_iter().filter(|tenant| !tenant.is_platform()) {
+        store.commit(Write::DropTenant { tenant }).await.expect("the write succeeds");
+    }
+    store.close().await;
+
+    let _server = Server::start(&env).await;
+    let clusters = Api::<Cluster>::all(client(&env.kubeconfig()).await);
+    eventually(async || {
+        let status = json!(clusters.list(&Default::default()).await.expect("a list").items[0].status);
+        let is_reported = |it: &serde_json::Value| {
+            it["type"] == "Ready" && it["status"] == "False" && it.to_string().contains("does not hold")
+        };
+        status["conditions"].as_array().into_iter().flatten().any(is_reported).then_some(()).ok_or(status.clone())
+    })
+    .await;
+    check(&env, "delete cluster dev", 0, "Deleted");
+}
+
+#[tokio::test]
+async fn damaged_last_write_is_reported_and_kept() {
+    embedded_only!("both modes share the store");
+    let env = TestEnv::new();
+    Server::start(&env).await.interrupt().await;
+    let dir = env.data().join("store");
+    let store = Embedded::open(&dir, Options::default()).await.expect("the store opens");
+    let log = dir.join(&store.report().segments.last().expect("a segment").name);
+    store.commit(Write::DropTenant { tenant: Tenant::platform() }).await.expect("the write succeeds");
+    store.close().await;
+    // Remove the seal, and damage the frame's checksum.
+    let mut bytes = std::fs::read(&log).expect("the log");
+    bytes.truncate(bytes.len() - 24);
+    let frame = bytes.windows(4).rposition(|magic| magic == b"\xffA\xfeL").expect("a frame");
+    bytes[frame + 4] ^= 1;
+    std::fs::write(&log, bytes).expect("the write succeeds");
+
+    let warning = "an acknowledged write may be lost (storage tenant platform)";
+    let summary = check(&env, "store check --data-dir data", 0, warning);
+    assert!(summary.starts_with("Only the last write is damaged"), "{summary}");
+    Server::start(&env).await.wait_for_log(warning).await;
+    assert!(content(&dir).into_iter().any(|(name, _)| name.contains("damaged-log-")));
 }
 
 #[tokio::test]

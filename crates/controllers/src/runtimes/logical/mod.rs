@@ -25,6 +25,7 @@ use std::sync::Arc;
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::Cluster;
 use allotment_core::providers::{Health, Removal};
+use allotment_core::requests::is_provisioned;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
@@ -66,7 +67,10 @@ impl LogicalRuntime {
     /// Serves the Cluster's control plane. Creates it first if needed, unless the Cluster is terminating.
     pub async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let tenant = match self.read_record(context).await? {
-            Some(tenant) => tenant,
+            Some(tenant) => match self.check_store(&tenant).await? {
+                Some(unhealthy) => return Ok(unhealthy),
+                None => tenant,
+            },
             None if context.going => {
                 let message = "the Cluster is being deleted and its control plane was never created".to_owned();
                 return Ok(Health::Progressing { message });
@@ -80,12 +84,13 @@ impl LogicalRuntime {
                     let message = "the Cluster was deleted before its control plane was created".to_owned();
                     return Ok(Health::Progressing { message });
                 }
+                if tenant.home != self.tenants.home() {
+                    // A replica with another store was faster.
+                    return self.observe(context).await;
+                }
                 tenant
             }
         };
-        if let Some(unhealthy) = self.check_store(&tenant) {
-            return Ok(unhealthy);
-        }
         self.tenants.ensure(&tenant).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
         Ok(Health::Healthy { version: tenant.version })
     }
@@ -96,7 +101,7 @@ impl LogicalRuntime {
             let message = "the control plane has not been created yet".to_owned();
             return Ok(Health::Progressing { message });
         };
-        if let Some(unhealthy) = self.check_store(&tenant) {
+        if let Some(unhealthy) = self.check_store(&tenant).await? {
             return Ok(unhealthy);
         }
         if self.tenants.is_served(&tenant.id) {
@@ -155,22 +160,38 @@ impl LogicalRuntime {
         Ok(AdminAccess { client, endpoint, shortest_token_secs: 1 })
     }
 
-    /// Returns an unhealthy state if another store holds the control plane. Serving it here would present an empty
-    /// cluster that accepts the original's credentials.
-    fn check_store(&self, tenant: &Tenant) -> Option<Health> {
-        (tenant.home != self.tenants.home()).then(|| Health::Unhealthy {
-            reason: ClusterConditionReason::NotServed,
-            message: "the control plane is stored in a different data directory than the leader's".to_owned(),
-        })
+    /// Returns an unhealthy state if another store holds the control plane, or this one has lost it. Serving it would
+    /// present an empty cluster that accepts the original's credentials.
+    async fn check_store(&self, tenant: &Tenant) -> Result<Option<Health>, ProviderError> {
+        let message = if tenant.home != self.tenants.home() {
+            "the control plane is stored in a different data directory than the leader's"
+        } else if !self.tenants.is_served(&tenant.id) && self.has_lost_data(tenant).await? {
+            "the store does not hold the control plane's data, for example because it was restored from an older \
+             backup; restore a newer backup, or delete the Cluster's requests and create them again"
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(Health::Unhealthy { reason: ClusterConditionReason::NotServed, message: message.to_owned() }))
+    }
+
+    /// Returns whether the store lacks a control plane that was served before. A crash can also leave a record without
+    /// data, but then the Cluster has never been healthy.
+    async fn has_lost_data(&self, tenant: &Tenant) -> Result<bool, ProviderError> {
+        if !self.tenants.is_absent(&tenant.id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
+            return Ok(false);
+        }
+        let live = self.read_cluster(&tenant.cluster, &tenant.cluster_uid).await?;
+        Ok(live.is_some_and(|cluster| is_provisioned(&cluster)))
     }
 
     /// Confirms with a live read that the Cluster exists and is not terminating.
     async fn is_active(&self, key: &ObjectKey, uid: &str) -> Result<bool, ProviderError> {
+        Ok(self.read_cluster(key, uid).await?.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_none()))
+    }
+
+    async fn read_cluster(&self, key: &ObjectKey, uid: &str) -> Result<Option<Cluster>, ProviderError> {
         let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &key.namespace);
-        let live = clusters.get_opt(&key.name).await?;
-        Ok(live.is_some_and(|cluster| {
-            cluster.uid().as_deref() == Some(uid) && cluster.metadata.deletion_timestamp.is_none()
-        }))
+        Ok(clusters.get_opt(&key.name).await?.filter(|cluster| cluster.uid().as_deref() == Some(uid)))
     }
 
     async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {
