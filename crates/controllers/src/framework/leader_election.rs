@@ -18,7 +18,6 @@
 //!
 //! - creates, which fail if the name is taken;
 //! - deletes, which carry a UID precondition;
-//! - applies of CRDs, which are updated at the start of each term;
 //! - applies of webhook configurations, which are checked every minute;
 //! - writes to logical clusters in an embedded store, which only one process has open.
 //!
@@ -31,10 +30,12 @@ use std::time::Duration;
 use allotment_api::names::DATA_DIR_ID;
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::client::Body;
 use kube::{Api, Client};
+use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -42,6 +43,8 @@ use tracing::{debug, warn};
 use super::{Env, LogThrottle, error_chain, is_conflict, log_failure};
 
 const MANAGER: &str = "allot-controllers";
+/// The key of the data directory ID in its ConfigMap.
+const ID_KEY: &str = "id";
 /// Duration written to a released Lease. It bounds how long other candidates wait.
 const RELEASED_SECS: i32 = 1;
 
@@ -125,12 +128,15 @@ enum Attempt {
 #[derive(Clone)]
 pub struct LeaderElector {
     leases: Api<Lease>,
+    namespace: String,
     name: String,
     identity: String,
     env: Env,
     timing: LeaseTiming,
     throttle: LogThrottle,
     data_dir_id: DataDirId,
+    /// The ConfigMap that keeps the data directory ID if the Lease is deleted.
+    data_dir_record: Option<String>,
     /// Earliest time to acquire the Lease. Until then the elector only observes it.
     not_before: Option<Instant>,
 }
@@ -164,12 +170,14 @@ impl LeaderElector {
         let (leases, name, throttle) = (Api::namespaced(client, namespace), name.to_owned(), LogThrottle::default());
         LeaderElector {
             leases,
+            namespace: namespace.to_owned(),
             name,
             identity,
             env,
             timing,
             throttle,
             data_dir_id: Arc::new(|| None),
+            data_dir_record: None,
             not_before: None,
         }
     }
@@ -178,6 +186,35 @@ impl LeaderElector {
     #[must_use]
     pub fn with_data_dir_id(self, data_dir_id: DataDirId) -> Self {
         LeaderElector { data_dir_id, ..self }
+    }
+
+    /// Names a ConfigMap next to the Lease, which decides on the data directory while the Lease does not exist.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_data_dir_record(self, name: &str) -> Self {
+        LeaderElector { data_dir_record: Some(name.to_owned()), ..self }
+    }
+
+    /// Writes the data directory ID to the ConfigMap of [`Self::with_data_dir_record`]. The leader calls it.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    #[doc(hidden)]
+    pub async fn save_data_dir_record(&self, client: &Client) -> Result<(), kube::Error> {
+        let Some((name, id)) = self.data_dir_record.as_ref().zip((self.data_dir_id)()) else { return Ok(()) };
+        let record = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {ID_KEY: id}});
+        let (api, params) =
+            (Api::<ConfigMap>::namespaced(client.clone(), &self.namespace), PatchParams::apply(MANAGER));
+        self.timing.with_timeout(api.patch(name, &params.force(), &Patch::Apply(record))).await.map(drop)
+    }
+
+    /// Returns the ID of the data directory that a leader needs. Removing it from the Lease lifts the requirement.
+    async fn required_data_dir_id(&self, lease: Option<&Lease>) -> Result<Option<String>, kube::Error> {
+        let (None, Some(name)) = (lease, &self.data_dir_record) else {
+            return Ok(lease.and_then(recorded_data_dir_id).cloned());
+        };
+        let api = Api::<ConfigMap>::namespaced(self.leases.clone().into_client(), &self.namespace);
+        Ok(self.timing.with_timeout(api.get_opt(name)).await?.and_then(|record| record.data?.remove(ID_KEY)))
     }
 
     /// Returns a copy that does not acquire the Lease before `when`.
@@ -211,6 +248,29 @@ impl LeaderElector {
         }
     }
 
+    /// Waits for the Lease like [`Self::acquire`], but returns the holder's identity once a holder that
+    /// `is_permanent` selects has proved to be alive. Errors are returned instead of retried.
+    pub(crate) async fn acquire_unless_held(
+        &self,
+        is_permanent: fn(&str) -> bool,
+    ) -> Result<Result<Box<Term>, String>, kube::Error> {
+        let mut observed: Option<ObservedLease> = None;
+        loop {
+            let since = observed.as_ref().map(|observed| observed.since);
+            match self.try_acquire(&mut observed).await {
+                Ok(Attempt::Acquired(term)) => return Ok(Ok(term)),
+                Err(error) if !is_conflict(&error) => return Err(error),
+                _ => {}
+            }
+            let renewed = observed.as_ref().filter(|observed| since.is_some_and(|since| since != observed.since));
+            let holder = renewed.and_then(|observed| observed.spec.as_ref()?.holder_identity.as_deref());
+            if let Some(holder) = holder.filter(|holder| !holder.is_empty() && is_permanent(holder)) {
+                return Ok(Err(holder.to_owned()));
+            }
+            sleep(self.timing.retry_period() / 4).await;
+        }
+    }
+
     /// Returns the time of the next attempt, which is no later than `not_before`.
     fn next_attempt(&self, now: Instant) -> Instant {
         let next = now + self.timing.retry_period();
@@ -227,11 +287,11 @@ impl LeaderElector {
         };
         let observed = previous.insert(observed);
         let free = observed.is_free(&self.identity, started.monotonic);
-        if let Some(required) = existing.as_ref().and_then(recorded_data_dir_id) {
+        if let Some(required) = self.required_data_dir_id(existing.as_ref()).await? {
             let own = (self.data_dir_id)();
             // A standby without data can still receive the leader's data directory.
-            if own.as_ref() != Some(required) && (free || own.is_some()) {
-                return Ok(Attempt::WrongDataDir { required: required.clone(), own });
+            if own.as_ref() != Some(&required) && (free || own.is_some()) {
+                return Ok(Attempt::WrongDataDir { required, own });
             }
         }
         if !free {

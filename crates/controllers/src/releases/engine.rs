@@ -80,9 +80,7 @@ pub async fn apply(
     options: &ApplyOptions,
     on_progress: &(dyn Fn(&Progress) + Send + Sync),
 ) -> Result<Report, ApplyError> {
-    // An updater is idle on a fleet's cluster, so it does no harm if it is left behind.
-    let rule = if options.is_fleet { UpdaterRule::External } else { UpdaterRule::RequiredIfRecorded };
-    let engine = Engine { client, env, options, on_progress, rule, is_continuous: false };
+    let engine = Engine::one_shot(client, env, options, on_progress);
     Box::pin(engine.apply(Recorder::observe(client).await?, payload, None)).await
 }
 
@@ -96,7 +94,28 @@ pub(super) struct Engine<'a> {
     pub(super) is_continuous: bool,
 }
 
-impl Engine<'_> {
+impl<'a> Engine<'a> {
+    /// Returns the engine for a single pass.
+    pub(super) fn one_shot(
+        client: &'a Client,
+        env: &'a Env,
+        options: &'a ApplyOptions,
+        on_progress: &'a (dyn Fn(&Progress) + Send + Sync),
+    ) -> Self {
+        // An updater is idle on a fleet's cluster, so it does no harm if it is left behind.
+        let rule = if options.is_fleet { UpdaterRule::External } else { UpdaterRule::RequiredIfRecorded };
+        Engine { client, env, options, on_progress, rule, is_continuous: false }
+    }
+
+    /// Returns whether a pass would record another release. Fails, without writing, if the cluster rejects that one.
+    pub(super) async fn changes_release(&self, record: &ClusterRecord, payload: &Payload) -> Result<bool, ApplyError> {
+        let accepted = self.accept(record, payload)?;
+        if record.inventory.as_ref().is_some_and(|stored| stored.release.is_same(&accepted.record)) {
+            return Ok(false);
+        }
+        self.plan(&accepted, &record.inventory.clone().unwrap_or_default()).await.map(|_| true)
+    }
+
     pub(super) fn accept(&self, record: &ClusterRecord, payload: &Payload) -> Result<Accepted, ApplyError> {
         let ApplyOptions { selector, origin, prune, force, is_fleet, .. } = self.options;
         let mut accepted = record.accept(payload, selector, origin.unwrap_or(ProfileOrigin::Flag), self.rule)?;

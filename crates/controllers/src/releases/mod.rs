@@ -5,6 +5,7 @@
 mod body;
 mod discovery;
 mod engine;
+mod exclusive;
 mod fingerprint;
 mod objects;
 mod pass;
@@ -16,6 +17,7 @@ mod version_crd;
 
 pub use allotment_core::releases::apply::{ApplyError, Progress};
 pub use engine::{ApplyOptions, Report, apply};
+pub use exclusive::apply_exclusively;
 pub use record::observe_record;
 pub use source::{PayloadSource, SourceError};
 pub use updater::Updater;

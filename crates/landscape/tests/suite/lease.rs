@@ -366,6 +366,26 @@ async fn candidate_with_different_data_cannot_acquire() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn deleted_lease_still_requires_the_data_directory() {
+    let fixture = Fixture::new().await;
+    let candidate = |data: &str| with_data_dir(fixture.candidate(data).0, Some(data)).0.with_data_dir_record("record");
+    let (original, other, never) = (candidate("original"), candidate("other"), CancellationToken::new());
+    let term = acquire(&original).await;
+    original.save_data_dir_record(&Connection::new(&fixture.server).client).await.expect("a record");
+    term.release().await;
+    fixture.leases().delete(LEASE, &DeleteParams::default()).await.expect("the Lease exists");
+    let rejected = other.acquire(&never, &never).await;
+    assert!(matches!(&rejected, Acquired::Elsewhere { theirs, .. } if theirs == "original"), "{rejected:?}");
+
+    // An operator gives up the directory by removing the annotation.
+    acquire(&original).await.release().await;
+    let mut lease = fixture.leases().get(LEASE).await.expect("the Lease exists");
+    lease.metadata.annotations = None;
+    fixture.leases().replace(LEASE, &PostParams::default(), &lease).await.expect("the write succeeds");
+    acquire(&other).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn delayed_candidate_waits_and_observes_new_leader() {
     let fixture = Fixture::new().await;
     let (first, wait) = (fixture.candidate("first").0, RETRY_PERIOD * 4 + Duration::from_secs(1));

@@ -86,9 +86,11 @@ async fn apply(client: &Client, payload: &Payload, options: &ApplyOptions) -> Re
     let on_progress = |progress: &releases::Progress| {
         bar.lock().ignore_poison().advance(progress.done, progress.total, &progress.detailed());
     };
+    let on_warning = |warning: &str| note(&format!("warning: {warning}"));
+    let applied = Box::pin(releases::apply_exclusively(client, &env, payload, options, &on_progress, &on_warning));
     let result = tokio::select! {
         biased;
-        result = releases::apply(client, &env, payload, options, &on_progress) => result.map_err(with_hint),
+        result = applied => result.map_err(with_hint),
         () = stopped => Err(Failure::new(Code::Interrupted, "interrupted; run the command again to resume")),
     };
     bar.into_inner().ignore_poison().end();

@@ -27,6 +27,9 @@ async fn hands_over_through_both_rollout_phases() {
     let first = release(&env, "1.0.0", json!([]));
     let bootstrap = spawn(cluster, cluster.command(&["run", "--payload", &first, "--profile", "edge"]));
     let outgoing = roll_out(cluster, bootstrap, "1.0.0").await;
+    let beside = release(&env, "1.0.1", json!([]));
+    cluster.fails(&["apply", &beside, "--no-wait"], "holds the Lease openshift-cluster-version/version");
+    assert_eq!(cluster.get(&config_map_path("app")).await["data"]["version"], "1.0.0");
     rejects_bad_updates(cluster, &without_updater).await;
 
     // Phase 2: the outgoing updater forwards the profile.
