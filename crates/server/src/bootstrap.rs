@@ -1,11 +1,15 @@
-//! The record that keeps a frozen or moved data directory from starting as a platform.
+//! The record of `allot bootstrap`. It keeps a frozen or moved data directory from starting as a platform, and the
+//! platform Cluster from being deleted.
 
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::requests::Cluster;
+use allotment_controllers::framework::is_not_found;
+use allotment_core::requests::STORES_LANDSCAPE;
 use allotment_landscape::Landscape;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use anyhow::{Context as _, Result};
-use futures::future::LocalBoxFuture;
+use futures::future::{BoxFuture, LocalBoxFuture};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
@@ -40,7 +44,7 @@ pub struct Record {
 
 impl Record {
     /// Reads the record. A ConfigMap without a known state is not one.
-    pub fn read(client: &Client) -> LocalBoxFuture<'_, Result<Option<Self>>> {
+    pub fn read(client: &Client) -> BoxFuture<'_, Result<Option<Self>>> {
         Box::pin(async move {
             let stored = config_maps(client).get_opt(CONFIG_MAP).await;
             let stored = stored.with_context(|| format!("cannot read ConfigMap {SYSTEM_NAMESPACE}/{CONFIG_MAP}"))?;
@@ -75,6 +79,20 @@ impl Record {
                 Err(Failure::new(Code::DataDirForeign, message))
             }
         }
+    }
+}
+
+/// Marks the Cluster that the landscape was moved to, if there is one. Call it before the controllers start.
+pub(crate) async fn protect_platform_cluster(client: &Client) -> Result<()> {
+    let Some(Record { state: State::Moved, cluster, .. }) = Record::read(client).await? else { return Ok(()) };
+    let Some((namespace, name)) = cluster.split_once('/') else { return Ok(()) };
+    let params = PatchParams { field_manager: Some("allot-bootstrap".to_owned()), ..PatchParams::default() };
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {STORES_LANDSCAPE: "true"}}}));
+    match Api::<Cluster>::namespaced(client.clone(), namespace).patch(name, &params, &patch).await {
+        Err(error) if !is_not_found(&error) => {
+            Err(error).with_context(|| format!("cannot mark Cluster {cluster}, which stores the landscape"))
+        }
+        _ => Ok(()),
     }
 }
 

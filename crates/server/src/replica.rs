@@ -47,7 +47,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use self::cluster_server::{ClusterServer, close, data_dir_id, wrong_data_dir_message, wrong_etcd_message};
+use self::cluster_server::{
+    ClusterServer, DATA_DIR_RECORD, close, data_dir_id, wrong_data_dir_message, wrong_etcd_message,
+};
 use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::metrics::Metrics;
@@ -218,6 +220,7 @@ impl Replica {
                 None => Arc::new(move || data_dir_id(&dir)),
             };
             let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
+            let elector = elector.with_data_dir_record(DATA_DIR_RECORD);
             let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
             let webhooks =
                 Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
@@ -480,6 +483,7 @@ impl Replica {
         futures::future::try_join(install, serve).await?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
+        self.record_safeguards(client).await;
         let clusters = &server.clusters;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         controllers.synced().await;

@@ -114,6 +114,8 @@ impl Fixture {
         let clusters = list::<Cluster>(&self.admin).await;
         let [cluster] = &clusters[..] else { panic!("expected one Cluster: {clusters:?}") };
         assert_eq!((cluster.name_any(), cluster.spec.tenants.len()), (expected["platform"].0.clone(), 3));
+        assert_eq!(json!(cluster.spec.deletion_policy), "Retain");
+        assert!(cluster.annotations().contains_key("cluster.openmcp.cloud/stores-landscape"), "{cluster:?}");
         assert!(ConditionType::ClusterHealthy.is_true(&cluster.status.as_ref().expect("a status").conditions));
     }
 }

@@ -28,6 +28,10 @@ use crate::write::{
     Body, Kind, ObjectKey, Write, merge_diff, preconditions, without_nulls, write_status as write_status_of,
 };
 
+/// The annotation of the Cluster whose API server stores the platform's own objects, after `allot bootstrap`.
+#[doc(hidden)]
+pub const STORES_LANDSCAPE: &str = "cluster.openmcp.cloud/stores-landscape";
+
 /// Maximum number of objects that a message lists by name.
 const MAX_LISTED_NAMES: usize = 10;
 /// Minimum interval between status writes that change only `observedGeneration`.
@@ -120,13 +124,18 @@ pub(super) fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     snapshot.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
 
-/// Returns the Cluster's active tenants and AccessRequests, as `Kind namespace/name`.
+fn stores_landscape(cluster: &Cluster) -> bool {
+    annotation(&cluster.metadata, STORES_LANDSCAPE).is_some()
+}
+
+/// Returns the Cluster's active tenants and AccessRequests, as `Kind namespace/name`, and the landscape that it stores.
 fn dependents(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<String> {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
     let tenants = tenants.map(|tenant| format!("ClusterRequest {}", tenant_key(tenant)));
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let access = snapshot.live_access.get(uid).into_iter().flatten();
-    tenants.chain(access.map(|key| format!("AccessRequest {key}"))).collect()
+    let landscape = stores_landscape(cluster).then(|| "the landscape that it stores".to_owned());
+    tenants.chain(access.map(|key| format!("AccessRequest {key}"))).chain(landscape).collect()
 }
 
 fn decide_deletion(
@@ -221,7 +230,8 @@ fn mark_next_tenant_lost(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write
 /// Copies `deletionPolicy`, `idleGrace` and `ceilings` from the Purposes.
 ///
 /// A manually created Cluster inherits only the ceilings and is never deleted automatically. While a Purpose is
-/// missing, its settings are unknown and the deletion policy is left unchanged.
+/// missing, its settings are unknown and the deletion policy is left unchanged. The Cluster that stores the landscape
+/// is always retained.
 fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
     let spec = &cluster.spec;
     let purposes: Option<Vec<&PurposeSpec>> = spec.purposes.iter().map(|name| snapshot.purpose(name)).collect();
@@ -237,6 +247,9 @@ fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write
     if let Some(purposes) = purposes.filter(|purposes| spec.deletion_policy.is_some() && !purposes.is_empty()) {
         let (policy, grace) = retention(purposes.into_iter());
         (new.deletion_policy, new.idle_grace) = (Some(policy), Some(grace));
+    }
+    if stores_landscape(cluster) && new.deletion_policy.is_some() {
+        new.deletion_policy = Some(DeletionPolicy::Retain);
     }
     let change = (new != old).then(|| merge_diff(&to_value(&old), &to_value(&new))).flatten()?;
     Some(Write::Patch {

@@ -36,7 +36,7 @@ mod what_if;
 pub use aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 pub use batch::{Step, schedule_batch};
 pub(crate) use cluster::mark_prefix_verified;
-pub use cluster::{decide_cluster, end_quarantine, quarantined};
+pub use cluster::{STORES_LANDSCAPE, decide_cluster, end_quarantine, quarantined};
 pub use deprecated::*;
 pub use expressions::{Constancy, Equivalences, Expression, format_entry};
 pub use findings::{Findings, MAX_FINDINGS};

@@ -130,6 +130,27 @@ fn deletion_waits_for_dependents() {
 }
 
 #[test]
+fn never_deletes_the_cluster_that_stores_the_landscape() {
+    let mut store = landscape();
+    store.put(purpose("workload", json!({"idleGrace": "0s"})));
+    let (mut scheduler, mut names) = granted(&mut store);
+    let (key, _) = only_cluster(&store);
+    let annotate = json!({"metadata": {"annotations": {allotment_core::requests::STORES_LANDSCAPE: "true"}}});
+    store.edit("Cluster", &key.namespace, &key.name, &annotate);
+    for id in [object_id("ClusterRequest", "team", "r"), object_id("Cluster", &key.namespace, &key.name)] {
+        assert!(only_cluster(&store).1["metadata"]["deletionTimestamp"].is_null());
+        store.delete(&id);
+        for _ in 0..2 {
+            converge(&mut store, &mut scheduler, &mut names);
+            store.now += 1000;
+        }
+    }
+    let cluster = only_cluster(&store).1;
+    assert_eq!(cluster["spec"]["deletionPolicy"], "Retain");
+    assert!(cluster["status"].to_string().contains("in use by the landscape that it stores"), "{cluster}");
+}
+
+#[test]
 fn keeps_retained_and_manual_clusters() {
     let mut store = landscape();
     store.put(purpose("workload", json!({"deletionPolicy": "Retain"})));

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::Tasks;
+use allotment_controllers::framework::{LogThrottle, Tasks};
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
+use kube::Client;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tracing::warn;
@@ -22,10 +23,14 @@ use crate::certificates::{self, Issuer};
 use crate::env::system_env;
 use crate::metrics::Metrics;
 use crate::storage::{Claimed, Storage, local_address};
-use crate::{fatal, fleets, listen, service};
+use crate::{bootstrap, fatal, fleets, listen, service};
 
 /// Delay between attempts to acquire a data directory or address that the previous leader still holds.
 const CLAIM_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The ConfigMap in `allot-system` that keeps the data directory's ID if the Lease is deleted.
+pub(super) const DATA_DIR_RECORD: &str = "allot-data-directory";
+const RECORD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The server for logical clusters.
 pub(super) struct ClusterServer {
@@ -79,6 +84,22 @@ impl Replica {
         let tls = server_config(certificates.clone())?;
         let pending = Mutex::new(Some(PendingListener { listener, tls, certificates, issuer, since }));
         Ok(ClusterServer { clusters, store, tasks, pending })
+    }
+
+    /// Records which data directory and which Cluster hold the platform's data. Retries until that succeeds, because the
+    /// controllers must not start without it.
+    pub(super) async fn record_safeguards(&self, client: &Client) {
+        let throttle = LogThrottle::default();
+        let record = || async {
+            self.elector.save_data_dir_record(client).await.context("cannot record the data directory")?;
+            bootstrap::protect_platform_cluster(client).await
+        };
+        while let Err(error) = record().await {
+            if throttle.record(&error.to_string()).is_some() {
+                warn!(error = %format!("{error:#}"), "failed to prepare for the controllers, retrying");
+            }
+            tokio::time::sleep(RECORD_RETRY_INTERVAL).await;
+        }
     }
 
     /// Acquires the data directory and address, retrying while the previous leader shuts down.
@@ -148,7 +169,7 @@ pub(super) fn data_dir_id(dir: &DataDir) -> Option<String> {
 pub(super) fn wrong_etcd_message(expected: &str) -> String {
     format!(
         "etcd does not hold this platform's clusters ({expected}, according to annotation {DATA_DIR_ID} on Lease \
-         {SYSTEM_NAMESPACE}/{LEASE}). Check --etcd-servers and --etcd-prefix, or move the clusters with \
+         {SYSTEM_NAMESPACE}/{LEASE}, or to ConfigMap {DATA_DIR_RECORD} if the Lease was deleted). Check --etcd-servers and --etcd-prefix, or move the clusters with \
          `allot store migrate`"
     )
 }
@@ -161,7 +182,7 @@ pub(super) fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<
     };
     format!(
         "{problem}. Use this platform's data directory ({expected}, according to annotation {DATA_DIR_ID} on Lease \
-         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation; the Clusters \
-         that it stored then stay unhealthy until you delete them"
+         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation, or \
+         ConfigMap {DATA_DIR_RECORD} if the Lease was deleted; the Clusters that it stored then stay unhealthy until you delete them"
     )
 }
