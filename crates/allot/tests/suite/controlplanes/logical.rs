@@ -128,6 +128,26 @@ async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
 }
 
 #[tokio::test]
+async fn handing_over_a_component_stops_its_workload_and_keeps_the_data() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let plane = Plane::create(&client(&env.kubeconfig()).await, "a").await;
+    let (target, servers) = (plane.connect().await, plane.components(ComponentKind::ApiServer));
+    let kept = add(&maps(&target)).await.expect("the write succeeds").name_any();
+    let manage = async |manager: Value| {
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {names::MANAGED_BY: manager}}}));
+        servers.patch("a", &PatchParams::default(), &patch).await.expect("the patch is valid");
+    };
+    manage(json!("operator")).await;
+    let server = async || servers.get("a").await.expect("the component exists");
+    eventually("the finalizer is removed", async || server().await.finalizers().is_empty()).await;
+    assert_ne!(server().await.data["status"]["ready"], true);
+    assert_eq!(code(maps(&target).get(&kept).await), 503);
+    manage(Value::Null).await;
+    eventually("the data is served again", async || code(maps(&target).get(&kept).await) == 200).await;
+}
+
+#[tokio::test]
 async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
     let env = TestEnv::new();
     let _server = Server::start(&env).await;

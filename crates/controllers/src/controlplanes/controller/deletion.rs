@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use allotment_api::controlplanes::{Component, ComponentKind, names};
+use allotment_api::controlplanes::{Component, ComponentKind, ComponentStatus, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::ownership::{has_claimed_name, is_paused, remove_finalizer};
+use allotment_core::controlplanes::status::ComponentReport;
 use allotment_core::controlplanes::update::{has_started, remember_version};
+use allotment_core::controlplanes::{Problem, Readiness};
 use allotment_core::metadata::{controller_of, has_finalizer};
 use allotment_machinery::metadata::FINALIZER_ORPHAN;
 
@@ -92,6 +93,27 @@ impl Pass<'_> {
                 self.finalize(&mut component).await?;
                 self.report.components[index].component = component;
             }
+        }
+        Ok(())
+    }
+
+    /// Removes the workloads of components that an external controller has taken over. Their data is kept.
+    ///
+    /// Only a component that Allotment has run has the finalizer.
+    pub(super) async fn hand_over_components(&mut self) -> Result<(), RuntimeError> {
+        for index in (0..self.report.components.len()).rev() {
+            let ComponentReport { component, is_external, .. } = &self.report.components[index];
+            if !is_external || !has_finalizer(&component.metadata, names::FINALIZER) || is_paused(&component.metadata) {
+                continue;
+            }
+            let mut component = component.clone();
+            if bounded(self.runtime()?.observe(&self.plane, component.kind)).await?.readiness == Readiness::Ready {
+                // The status describes the workload that is about to stop.
+                let reset = |component: &mut Component| component.status = Some(ComponentStatus::default());
+                self.controller.writes.edit_component(&mut component, reset).await?;
+            }
+            self.finalize(&mut component).await?;
+            self.report.components[index].component = component;
         }
         Ok(())
     }

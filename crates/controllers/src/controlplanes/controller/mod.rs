@@ -114,6 +114,7 @@ impl<'a> Pass<'a> {
         self.read_secrets().await?;
         self.adopt_components().await?;
         self.finalize_components().await?;
+        self.hand_over_components().await?;
         self.plan_updates();
         let network = self.ensure_network().await?;
         let certificates = self.ensure_certificates(&network, &self.unknown_revisions()).await?;
