@@ -178,3 +178,44 @@ async fn tenants_keep_their_quotas_while_the_controllers_restart() {
     second.stop().await;
     landscape.server().stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn delayed_apply_does_not_replace_the_crd_of_a_newer_version() {
+    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+    use kube::api::{Patch, PatchParams};
+
+    use crate::install::manifests::Installer;
+
+    const NAME: &str = "purposes.cluster.openmcp.cloud";
+    let installed_by = |version: &str| json!({"cluster.openmcp.cloud/installed-by": version});
+    for is_missing in [true, false] {
+        let landscape =
+            Landscape::serve(replicas_on(Memory::new(0, HistoryLimits::default()))()).await.expect("a server");
+        let direct = landscape.client().clone();
+        let crds = Api::<CustomResourceDefinition>::all(direct.clone());
+        let install = {
+            let crds = crds.clone();
+            move |version: &str| {
+                let named = |crd: &CustomResourceDefinition| crd.metadata.name.as_deref() == Some(NAME);
+                let (crds, mut crd) = (crds.clone(), json!(allotment_api::crds().into_iter().find(named)));
+                crd["metadata"]["annotations"] = installed_by(version);
+                async move { crds.patch(NAME, &PatchParams::apply("other").force(), &Patch::Apply(crd)).await.map(drop) }
+            }
+        };
+        if !is_missing {
+            install("0.0.1").await.expect("an older CRD");
+        }
+        let delayed = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let is_apply = request.method() == http::Method::PATCH && request.uri().path().ends_with(NAME);
+            let (direct, newer) = (direct.clone(), is_apply.then(|| install("999.0.0")));
+            async move {
+                if let Some(newer) = newer {
+                    newer.await?;
+                }
+                direct.send(request).await
+            }
+        });
+        Installer::new(kube::Client::new(delayed, "default"), "former", crate::areas::ALL).crds().await.expect("CRDs");
+        assert_eq!(json!(crds.get(NAME).await.expect("the CRD").metadata.annotations), installed_by("999.0.0"));
+    }
+}

@@ -20,6 +20,11 @@ use crate::install::{purposes, roles};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// A `resourceVersion` that no CRD has. An apply with it creates a missing CRD, and conflicts with an existing one.
+const UNMATCHED_VERSION: &str = "1";
+/// Maximum number of times to apply a CRD. A new CRD changes a few times until it is established.
+const MAX_APPLY_ATTEMPTS: usize = 8;
+
 /// Timeout for an applied CRD to become established.
 const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -129,20 +134,26 @@ impl<'a> Installer<'a> {
         desired.annotations_mut().insert(INSTALLED_BY.to_owned(), VERSION.to_owned());
         let api = Api::<CustomResourceDefinition>::all(self.client.clone());
         let name = desired.name_any();
-        let existing = api.get_opt(&name).await;
-        let existing = existing.map_err(|error| call_failed(format!("read CRD {name}"), error))?;
-        let current = match existing {
-            Some(existing) if is_newer(&existing) => existing,
-            Some(existing)
-                if is_current_version(&existing) && covers(&to_value(&existing.spec)?, &to_value(&desired.spec)?) =>
-            {
-                existing
-            }
-            Some(existing) if self.preserves(area, &existing, &desired)? => return Ok(()),
-            _ => {
-                let params = PatchParams::apply(self.manager).force();
-                let applied = api.patch(&name, &params, &Patch::Apply(&desired)).await;
-                applied.map_err(|error| call_failed(format!("apply CRD {name}"), error))?
+        let mut attempts = 1;
+        let current = loop {
+            let existing = api.get_opt(&name).await;
+            let existing = existing.map_err(|error| call_failed(format!("read CRD {name}"), error))?;
+            // With the precondition, a former leader's delayed write cannot replace the CRD of a newer version.
+            desired.metadata.resource_version = match existing {
+                Some(existing) if is_newer(&existing) => break existing,
+                Some(existing)
+                    if is_current_version(&existing)
+                        && covers(&to_value(&existing.spec)?, &to_value(&desired.spec)?) =>
+                {
+                    break existing;
+                }
+                Some(existing) if self.preserves(area, &existing, &desired)? => return Ok(()),
+                Some(existing) => existing.metadata.resource_version,
+                None => Some(UNMATCHED_VERSION.to_owned()),
+            };
+            match api.patch(&name, &PatchParams::apply(self.manager).force(), &Patch::Apply(&desired)).await {
+                Err(error) if is_conflict(&error) && attempts < MAX_APPLY_ATTEMPTS => attempts += 1,
+                applied => break applied.map_err(|error| call_failed(format!("apply CRD {name}"), error))?,
             }
         };
         if is_established(Some(&current)) {
