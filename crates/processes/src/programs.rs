@@ -2,9 +2,10 @@
 //!
 //! # Guarantees
 //! Each program gets its own process group, which is killed on timeout or cancellation. It runs in an empty private
-//! directory that is removed afterwards.
+//! directory that is removed afterwards. If the server is killed, a watchdog process does both.
 
 use std::io;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use allotment_macros::async_impl;
 use allotment_system::files::private_temp_dir;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, Command};
+use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::timeout;
 
 /// The [`Programs`] of a replica on etcd. The next leader could not find what they create on this machine.
@@ -43,8 +44,11 @@ impl Programs for MachinePrograms {
     ) -> Result<ProgramOutput, ProgramError> {
         let failed = |error: &io::Error| not_run(program, error);
         let dir = private_temp_dir("allot-run-").map_err(|error| failed(&error))?;
+        // Without a shell, the program still runs.
+        let watchdog = Watchdog::start(dir.path()).ok();
+        let leader = watchdog.as_ref().and_then(|watchdog| group_of(&watchdog.process));
         let mut command = Command::new(program);
-        command.args(arguments).current_dir(dir.path()).process_group(0).kill_on_drop(true);
+        command.args(arguments).current_dir(dir.path()).process_group(Pid::as_raw(leader)).kill_on_drop(true);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = match command.spawn() {
             Ok(child) => child,
@@ -53,7 +57,7 @@ impl Programs for MachinePrograms {
             }
             Err(error) => return Err(failed(&error)),
         };
-        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+        let mut group = ProcessGroup(leader.or_else(|| group_of(&child)));
         match timeout(limit, run_to_completion(child, input)).await {
             Ok(Ok(output)) => {
                 group.0 = None;
@@ -94,6 +98,38 @@ async fn read_capped(stream: Option<impl AsyncRead + Unpin>) -> io::Result<Strin
         }
         let remaining = MAX_OUTPUT_BYTES.saturating_sub(kept.len());
         kept.extend_from_slice(&chunk[..count.min(remaining)]);
+    }
+}
+
+/// Returns the ID of the process group that `child` leads.
+fn group_of(child: &Child) -> Option<Pid> {
+    Pid::from_raw(i32::try_from(child.id()?).ok()?)
+}
+
+/// The leader of a process group, which kills the group and removes its directory when this process exits. Dropping it
+/// ends only the watchdog itself.
+struct Watchdog {
+    process: Child,
+    /// The pipe whose end tells the watchdog that this process has exited.
+    input: Option<ChildStdin>,
+}
+
+impl Watchdog {
+    const SCRIPT: &str = r#"trap '' TERM; read -r line; kill -s TERM 0; rm -rf -- "$1"; kill -s KILL 0"#;
+
+    fn start(dir: &Path) -> io::Result<Self> {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", Self::SCRIPT, "sh"]).arg(dir).process_group(0);
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        Ok(Watchdog { input: process.stdin.take(), process })
+    }
+}
+
+impl Drop for Watchdog {
+    fn drop(&mut self) {
+        // It may have been killed with its group. Otherwise it must not see the pipe close.
+        let _ = self.process.start_kill();
+        drop(self.input.take());
     }
 }
 
@@ -151,6 +187,19 @@ mod tests {
             assert!(start.elapsed() < TIMEOUT, "process {id} outlived the program that started it");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+    }
+
+    #[tokio::test]
+    async fn watchdog_cleans_up_when_the_server_exits() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("kubeconfig"), "secret").unwrap();
+        let mut watchdog = Watchdog::start(dir.path()).unwrap();
+        let group = Pid::as_raw(group_of(&watchdog.process));
+        let mut program = Command::new("sleep").arg("600").process_group(group).kill_on_drop(true).spawn().unwrap();
+        watchdog.input = None;
+        assert!(!timeout(TIMEOUT, program.wait()).await.expect("the program is stopped").unwrap().success());
+        watchdog.process.wait().await.unwrap();
+        assert!(!dir.path().exists());
     }
 
     #[tokio::test]

@@ -2,7 +2,7 @@
 //!
 //! # Guarantees
 //! - The provider runs under `allot provider-guard`, which stops it and its children when the guard's stdin closes.
-//!   That also happens if this process is killed.
+//!   That also happens if this process is killed. If the guard is killed, this process stops the provider.
 //! - Restarts use exponential backoff from 1 s to 60 s. The backoff resets after a minute of uptime.
 
 use std::panic::AssertUnwindSafe;
@@ -25,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::credentials::{Credentials, RENEW_CHECK_INTERVAL};
+use super::guard::clean_up;
 use super::{ChildrenConfig, admit, notify, output};
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
@@ -205,10 +206,13 @@ impl Supervisor {
         let mut exited = std::pin::pin!(exited);
         let result = tokio::select! {
             biased;
-            result = &mut exited => result,
-            () = &mut forward_output => return exited.await,
+            result = &mut exited => {
+                let _ = timeout(OUTPUT_TIMEOUT, forward_output).await;
+                result
+            }
+            () = &mut forward_output => exited.await,
         };
-        let _ = timeout(OUTPUT_TIMEOUT, forward_output).await;
+        clean_up(credentials.lock()).await?;
         result
     }
 }
