@@ -185,6 +185,41 @@ async fn restore_lists_and_invalidates_returning_access() {
     check(&env, "share cluster dev --with alice --write-kubeconfig -", 0, "Shared cluster");
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn backup_is_not_held_in_memory() {
+    use std::io::Read as _;
+
+    const MEBIBYTES: u64 = 48;
+    embedded_only!("only `allot up` serves backups");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    // The command writes to stdout last, and waits there because the backup does not fit in the pipe.
+    let peak_kib = || -> u64 {
+        let mut command = allot(&env);
+        command.args(["backup", "-"]).env("KUBECONFIG", env.kubeconfig()).env("TMPDIR", env.path());
+        let mut child = command.stdout(std::process::Stdio::piped()).spawn().expect("allot runs");
+        child.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("a backup");
+        let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).expect("a status");
+        assert!(child.wait_with_output().expect("allot exits").status.success());
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok())
+            .expect("a peak")
+    };
+    let secrets = Api::<Secret>::namespaced(client(&env.kubeconfig()).await, "default");
+    let noise: Vec<u8> = (0..24_576_u32).flat_map(|block| allotment_pki::sha256(&block.to_le_bytes())).collect();
+    let (data, mut before) = (json!({"noise": STANDARD.encode(noise)}), 0);
+    for number in 0..=MEBIBYTES {
+        create(&secrets, json!({"metadata": {"name": format!("s{number}")}, "data": data})).await;
+        if number == 0 {
+            before = peak_kib();
+        }
+    }
+    let growth = peak_kib().saturating_sub(before) >> 10;
+    assert!(growth < MEBIBYTES / 2, "the command needs {growth} MiB more for {MEBIBYTES} MiB");
+}
+
 #[tokio::test]
 async fn cluster_that_the_store_lacks_is_not_ready_and_can_be_deleted() {
     let env = TestEnv::new();

@@ -24,8 +24,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, create, create_namespace, embedded_only, external_only, is_external, wait_for,
-    wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, embedded_only, eventually, external_only,
+    is_external, running_pid, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -277,6 +277,25 @@ async fn failed_init_is_reported_and_retried() {
     providers.delete("broken", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for_deletion(&providers, "broken").await;
     assert!(!env.data().join("providers/broken").exists(), "the working directory was not removed");
+}
+
+#[tokio::test]
+async fn guard_stops_the_provider_of_a_killed_guard() {
+    embedded_only!("it uses no platform");
+    let env = TestEnv::new();
+    let start = |program: &[&str]| {
+        let mut command = tokio::process::Command::from(allot(&env));
+        command.args(["provider-guard", "--lock", "p", "--"]).args(program).current_dir(env.path());
+        command.stdin(Stdio::piped()).kill_on_drop(true).spawn().expect("allot runs")
+    };
+    let mut first = start(&["sleep", "60"]);
+    let orphan = eventually(async || running_pid(&env.path().join("p_pid")).ok_or("the provider is not running")).await;
+    let _input = first.stdin.take();
+    first.kill().await.expect("the guard is running");
+    // The second provider succeeds only if the first has exited.
+    let mut second = start(&["sh", "-c", &format!("! ps -o stat= -p {orphan} | grep -q '^[ST]'")]);
+    let _input = second.stdin.take();
+    assert!(second.wait().await.expect("the guard exits").success(), "process {orphan} is still running");
 }
 
 /// Lists the processes whose command line contains the test's provider directory.

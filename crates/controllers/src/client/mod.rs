@@ -36,5 +36,5 @@ mod transport;
 pub use config::{ClientConfig, Retry};
 pub use error::{ConfigError, RequestError};
 pub use kubeconfig::{Context, Entry, Kubeconfig, Section};
-pub use transport::RequestTimeout;
 pub(crate) use transport::is_watch;
+pub use transport::{RequestTimeout, StreamResponse};

@@ -24,6 +24,11 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug)]
 pub struct RequestTimeout(pub Duration);
 
+/// A request extension that returns the response's body as it arrives. The caller must limit the time.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct StreamResponse;
+
 type ResponseBody = Either<Limited<Incoming>, Full<Bytes>>;
 
 impl Retry {
@@ -119,7 +124,8 @@ async fn send_once(
         request.headers_mut().insert(AUTHORIZATION, authorization.clone());
     }
     // A server can delay even the headers of a stream until it has something to send.
-    if is_watch(request.uri()) || has_flag(request.uri(), "follow") {
+    let is_stream = request.extensions().get::<StreamResponse>().is_some();
+    if is_stream || is_watch(request.uri()) || has_flag(request.uri(), "follow") {
         return Ok(session.pool.request(request).await?.map(|body| Either::Left(Limited::new(body, max_bytes))));
     }
     let timeout = request.extensions().get::<RequestTimeout>().map_or(REQUEST_TIMEOUT, |timeout| timeout.0);

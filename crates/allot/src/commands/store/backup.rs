@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::errors;
-use allotment_controllers::client::RequestTimeout;
+use allotment_controllers::client::StreamResponse;
 use allotment_server::transfer::Side;
 use allotment_store::verify_archive;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -43,7 +43,9 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
         source.close().await;
         written?;
     } else {
-        download(target, &mut |piece| file.write_all(piece).with_context(cannot_write)).await?;
+        let mut write = |piece: &[u8]| file.write_all(piece).with_context(cannot_write);
+        let downloaded = tokio::time::timeout(DOWNLOAD_TIMEOUT, download(target, &mut write)).await;
+        downloaded.map_err(|_| anyhow!("the download did not finish within {} s", DOWNLOAD_TIMEOUT.as_secs()))??;
     }
     let size = file.stream_position()?;
     file.rewind()?;
@@ -88,7 +90,7 @@ fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
 /// Passes the backup to `write` as it arrives.
 async fn download(target: &Target, write: &mut dyn FnMut(&[u8]) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let platform: PlatformClient = connection::discover_strictly(target).await?.connect().await?;
-    let request = http::Request::get("/backup").extension(RequestTimeout(DOWNLOAD_TIMEOUT)).body(Vec::new().into())?;
+    let request = http::Request::get("/backup").extension(StreamResponse).body(Vec::new().into())?;
     let failed = |cause: &str| anyhow!("cannot get a backup from {}: {cause}", platform.server);
     let response = platform.client.send(request).await.map_err(|error| failed(&errors::explain(&error)))?;
     let (status, mut body) = (response.status(), response.into_body());

@@ -137,7 +137,8 @@ async fn resumes_an_update_after_every_write(cluster: &Cluster<'_>, audit: &Audi
 
 /// Checks that the inventory came first, and that each task followed its component and all lower run levels.
 fn assert_order(tasks: &[&str], writes: &[String]) {
-    assert_eq!(writes[0], "allotment-release-inventory");
+    // The command takes the Lease `version` before it records another release.
+    assert_eq!(writes[usize::from(writes[0] == "version")], "allotment-release-inventory", "{writes:?}");
     let mut written = BTreeSet::new();
     for name in writes.iter().map(String::as_str).filter(|name| tasks.contains(name)) {
         let mut before = tasks.iter().filter(|it| it[..2] < name[..2] || (it[..4] == name[..4] && **it < name));
