@@ -179,7 +179,7 @@ impl Form {
         self.is_safe_in_command().then_some(words)
     }
 
-    /// Returns whether the name and namespace are valid or empty, and no field has a character that controls a terminal.
+    /// Returns whether the name and namespace are valid or empty, and no field has a control character.
     /// A command would read an invalid name such as `--kubeconfig=x` as a flag.
     fn is_safe_in_command(&self) -> bool {
         (self.get("name").is_empty() || self.name().is_ok())

@@ -4,6 +4,10 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
+/// Amount added to the latest known revision, like etcd's `--bump-revision`. It exceeds any plausible number of lost
+/// writes, and a `u64` allows billions of bumps.
+pub(crate) const REVISION_BUMP: u64 = 1_000_000_000;
+
 /// The position of a write in the global order. It becomes the object's `resourceVersion`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);

@@ -22,6 +22,7 @@ mod memory;
 mod model;
 mod notifier;
 mod objects;
+mod record;
 mod shared;
 mod state;
 mod store;

@@ -70,7 +70,7 @@ pub async fn apply_exclusively(
     let result = tokio::select! {
         biased;
         result = apply(&fenced, env, payload, &options, on_progress) => result,
-        cause = term.keep_renewing() => Err(conflict(format!("lost {lease}: {cause}; run the command again to resume"))),
+        cause = term.keep_renewing() => Err(conflict(format!("lost {lease}: {cause}; apply again to resume"))),
     };
     term.release().await;
     result

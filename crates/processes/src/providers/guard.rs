@@ -83,7 +83,7 @@ pub fn run<'a>(lock: &'a Path, program: &'a Path, arguments: &'a [OsString]) -> 
     })
 }
 
-/// Returns the PID file that belongs to a lock. No provider's name has an underscore, so it is no other provider's lock.
+/// Returns the PID file of a lock. No provider's name has an underscore, so it is not another provider's lock.
 fn pid_path(lock: &Path) -> PathBuf {
     let mut path = lock.as_os_str().to_owned();
     path.push("_pid");

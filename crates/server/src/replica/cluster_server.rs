@@ -86,8 +86,8 @@ impl Replica {
         Ok(ClusterServer { clusters, store, tasks, pending })
     }
 
-    /// Records which data directory and which Cluster hold the platform's data. Retries until that succeeds, because the
-    /// controllers must not start without it.
+    /// Records which data directory and which Cluster hold the platform's data. Retries until that succeeds, because
+    /// the controllers must not start without it.
     pub(super) async fn record_safeguards(&self, client: &Client) {
         let throttle = LogThrottle::default();
         let record = || async {
@@ -169,7 +169,8 @@ pub(super) fn data_dir_id(dir: &DataDir) -> Option<String> {
 pub(super) fn wrong_etcd_message(expected: &str) -> String {
     format!(
         "etcd does not hold this platform's clusters ({expected}, according to annotation {DATA_DIR_ID} on Lease \
-         {SYSTEM_NAMESPACE}/{LEASE}, or to ConfigMap {DATA_DIR_RECORD} if the Lease was deleted). Check --etcd-servers and --etcd-prefix, or move the clusters with \
+         {SYSTEM_NAMESPACE}/{LEASE}, or to ConfigMap {DATA_DIR_RECORD} if the Lease was deleted). Check \
+         --etcd-servers and --etcd-prefix, or move the clusters with \
          `allot store migrate`"
     )
 }
@@ -183,6 +184,7 @@ pub(super) fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<
     format!(
         "{problem}. Use this platform's data directory ({expected}, according to annotation {DATA_DIR_ID} on Lease \
          {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation, or \
-         ConfigMap {DATA_DIR_RECORD} if the Lease was deleted; the Clusters that it stored then stay unhealthy until you delete them"
+         ConfigMap {DATA_DIR_RECORD} if the Lease was deleted; the Clusters that it stored then stay unhealthy \
+         until you delete them"
     )
 }

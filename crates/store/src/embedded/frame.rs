@@ -103,8 +103,8 @@ fn is_frame(bytes: &[u8]) -> bool {
         .is_some_and(|(header, covered)| crc32c::crc32c(covered) == header.crc)
 }
 
-/// Returns whether `bytes` starts with an invalid frame that seems to have been written to its end. `used` is the length
-/// without trailing zeros.
+/// Returns whether `bytes` starts with an invalid frame that seems to have been written to its end. `used` is the
+/// length without trailing zeros.
 pub(super) fn has_full_length(bytes: &[u8], used: usize) -> bool {
     // A compressed or encrypted payload can end in zeros.
     let ends = used..=bytes.len().min(used + MAX_TRAILING_ZEROS);

@@ -11,7 +11,6 @@
 mod directory;
 mod files;
 mod frame;
-pub(crate) mod record;
 mod recover;
 mod repair;
 mod rescue;
@@ -35,7 +34,6 @@ use tokio::task::JoinSet;
 
 pub use files::{Capacity, FileWriter, Files};
 pub use recover::Losses;
-pub(crate) use repair::REVISION_BUMP;
 pub use repair::Repair;
 pub use tail::DamagedTail;
 pub use transfer::{read_directory, write_directory};

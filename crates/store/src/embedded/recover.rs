@@ -2,8 +2,8 @@
 //! cleanup that the caller must perform.
 //!
 //! A power failure can leave a torn, unacknowledged write at the end of the last segment, which is safe to truncate.
-//! Damage to the last write before a crash looks similar, and both become a [`DamagedTail`]. Any other corruption prevents
-//! the store from opening.
+//! Damage to the last write before a crash looks similar, and both become a [`DamagedTail`]. Any other corruption
+//! prevents the store from opening.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use super::files::Files;
 use super::frame::{Frames, HEADER_LEN};
-use super::record::*;
 use super::rescue::{MAX_REPORTED_GAPS, rescue};
 use super::snapshot::Loader;
 use super::tail::DamagedTail;
@@ -19,6 +18,7 @@ use super::{ENCRYPTED_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_
 use super::{OpenError, Report, SegmentReport, log_name, log_revision, snapshot_revision};
 use crate::history::{Change, HistoryLimits};
 use crate::objects::name_of;
+use crate::record::*;
 use crate::state::State;
 use crate::{Event, EventKind, Revision, Tenant};
 

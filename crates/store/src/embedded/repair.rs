@@ -10,16 +10,13 @@ use std::sync::atomic::AtomicBool;
 
 use super::files::Files;
 use super::frame::{self, Header};
-use super::record::{BUMP, put_number};
 use super::recover::{self, Damage, Losses, Recovered};
 use super::snapshot::StoreSnapshot;
 use super::writer::{empty_frame, write_format};
 use super::{FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
 use crate::history::HistoryLimits;
-
-/// Amount added to the latest known revision, like etcd's `--bump-revision`. It exceeds any plausible number of lost
-/// writes, and a `u64` allows billions of bumps.
-pub(crate) const REVISION_BUMP: u64 = 1_000_000_000;
+use crate::key::REVISION_BUMP;
+use crate::record::{BUMP, put_number};
 
 /// Prefix of quarantined files. The store never reads them.
 pub(super) const QUARANTINE_PREFIX: &str = "damaged-";

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use super::files::Files;
 use super::frame::Frames;
-use super::record::*;
 use crate::history::HistoryLimits;
+use crate::record::*;
 use crate::state::State;
 use crate::{Entry, Resource, Tenant};
 

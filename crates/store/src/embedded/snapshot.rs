@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::files::{FileWriter, Files};
 use super::frame::{self, HEADER_LEN};
-use super::record::*;
 use crate::history::{Change, HistoryLimits, SharedTemplate};
 use crate::objects::Objects;
+use crate::record::*;
 use crate::state::State;
 use crate::{Entry, Event, EventKind, Resource, Revision, Tenant};
 

@@ -9,8 +9,8 @@ use allotment_machinery::text::truncate_with;
 use super::SegmentReport;
 use super::files::Files;
 use super::frame::{HEADER_LEN, has_full_length};
-use super::record::{DELETE, DROP, INSTANTIATE, Input, PUT};
 use super::repair::QUARANTINE_PREFIX;
+use crate::record::{DELETE, DROP, INSTANTIATE, Input, PUT};
 
 /// Maximum number of keys in a message. A frame can hold a thousand writes.
 const MAX_KEYS: usize = 10;

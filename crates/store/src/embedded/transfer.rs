@@ -12,17 +12,17 @@ use futures::stream::{self, TryStreamExt as _};
 use super::directory::Directory;
 use super::files::{FileWriter, Files};
 use super::frame::{self, Frames, HEADER_LEN};
-use super::record::{FramePosition, Input, put_change, put_template};
 use super::{FORMAT, OpenError, Options, log_name, open_existing, recover, snapshot_name, snapshot_revision, writer};
 use crate::body::MAX_RESIDENT_BYTES;
 use crate::export::{EMPTY_TEMPLATE, Record, Records, TransferError, template_of};
 use crate::history::{Change, HistoryLimits, SharedTemplate};
+use crate::record::{FramePosition, Input, put_change, put_template};
 use crate::{Entry, Event, EventKind, Export, Keyring, Revision, Tenant};
 
 /// Target payload size of a frame.
 const FRAME_BYTES: usize = 256 << 10;
 
-/// Verifies the store in `dir`, and returns its revision and objects. The files must not change until the records are dropped.
+/// Verifies the store in `dir`, and returns its revision and objects. The files must not change while those are read.
 ///
 /// # Errors
 /// See [`crate::Embedded::open_with`].

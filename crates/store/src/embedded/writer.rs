@@ -20,7 +20,6 @@ use tokio::time::timeout;
 
 use super::files::{FileWriter, Files};
 use super::frame;
-use super::record::{put_change, put_template};
 use super::recover::{self, Recovered};
 use super::snapshot::StoreSnapshot;
 use super::{
@@ -28,6 +27,7 @@ use super::{
     snapshot_name, spawn,
 };
 use crate::history::Change;
+use crate::record::{put_change, put_template};
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{Outcome, StoreError};

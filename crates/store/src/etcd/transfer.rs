@@ -16,8 +16,8 @@ use crate::{Entry, Records, Revision, Store as _, StoreError, Tenant};
 const MAX_CONCURRENCY: usize = 16;
 
 impl Etcd {
-    /// Returns all objects at the latest revision. Bodies that the mirror lacks are fetched on demand, so the store must
-    /// stay open.
+    /// Returns all objects at the latest revision. Bodies that the mirror lacks are fetched on demand, so the store
+    /// must stay open.
     ///
     /// # Errors
     /// Fails if etcd is unreachable.

@@ -12,9 +12,9 @@ use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use bytes::Bytes;
 
 use super::{Collections, Export, Record};
-use crate::embedded::record::{Input, TEMPLATE, put_bytes, put_entry, put_number, put_template};
 use crate::history::SharedTemplate;
 use crate::objects::name_of;
+use crate::record::{Input, TEMPLATE, put_bytes, put_entry, put_number, put_template};
 use crate::{DecryptError, Keyring, Resource, Revision, Tenant};
 
 const HEADER: &[u8] = b"allotment-backup 1\n";

@@ -15,8 +15,8 @@ pub(crate) use import::{EMPTY_TEMPLATE, template_of};
 pub(crate) use records::Record;
 pub use records::{Records, Summary, TransferError};
 
-use crate::embedded::REVISION_BUMP;
 use crate::history::SharedTemplate;
+use crate::key::REVISION_BUMP;
 use crate::objects::{Objects, name_of};
 use crate::state::State;
 use crate::{Entry, Key, Resource, Revision, Tenant};

@@ -1,4 +1,4 @@
-//! Encoding of the records in a frame's payload.
+//! Encoding of the records in the log, in snapshots and in backups.
 //!
 //! Integers use LEB128. Strings and bodies are length-prefixed. Decoders return `None` for malformed input.
 
@@ -9,35 +9,35 @@ use crate::history::{Change, SharedTemplate};
 use crate::{Entry, EventKind, Resource, Revision};
 
 /// Log record: an object's new state.
-pub(super) const PUT: u8 = 1;
+pub(crate) const PUT: u8 = 1;
 /// Log record: a deletion, with the object's final state.
-pub(super) const DELETE: u8 = 2;
+pub(crate) const DELETE: u8 = 2;
 /// A template's objects. Precedes the first reference to the template and consumes no revision.
 pub(crate) const TEMPLATE: u8 = 3;
 /// The creation of a tenant from a template.
-pub(super) const INSTANTIATE: u8 = 4;
+pub(crate) const INSTANTIATE: u8 = 4;
 /// The removal of a tenant.
-pub(super) const DROP: u8 = 5;
+pub(crate) const DROP: u8 = 5;
 /// A revision bump, which also compacts all earlier history.
-pub(super) const BUMP: u8 = 6;
+pub(crate) const BUMP: u8 = 6;
 /// Snapshot record: the snapshot's revision and compact revision.
-pub(super) const HEAD: u8 = 16;
+pub(crate) const HEAD: u8 = 16;
 /// Snapshot record: an entry that later records reference by index.
-pub(super) const SHARED: u8 = 17;
+pub(crate) const SHARED: u8 = 17;
 /// Snapshot record: the collection of the objects that follow.
-pub(super) const COLLECTION: u8 = 18;
+pub(crate) const COLLECTION: u8 = 18;
 /// Snapshot record: an inline object.
-pub(super) const OBJECT: u8 = 19;
+pub(crate) const OBJECT: u8 = 19;
 /// Snapshot record: an object that references a shared entry.
-pub(super) const OBJECT_SHARED: u8 = 20;
+pub(crate) const OBJECT_SHARED: u8 = 20;
 /// Snapshot record: an event in the history.
-pub(super) const EVENT: u8 = 21;
+pub(crate) const EVENT: u8 = 21;
 /// Snapshot record: a revision with no recorded change.
-pub(super) const GAP: u8 = 22;
+pub(crate) const GAP: u8 = 22;
 /// Snapshot record: a tenant's key space. Precedes its collections.
-pub(super) const SPACE: u8 = 24;
+pub(crate) const SPACE: u8 = 24;
 /// Snapshot record: the trailer, with the object count.
-pub(super) const END: u8 = 23;
+pub(crate) const END: u8 = 23;
 
 /// Appends a LEB128 integer.
 pub(crate) fn put_number(out: &mut Vec<u8>, mut number: u64) {
@@ -85,7 +85,7 @@ pub(crate) fn put_template(out: &mut Vec<u8>, template: &SharedTemplate) {
 }
 
 /// Appends the log record for `change`.
-pub(super) fn put_change(out: &mut Vec<u8>, change: &Change) {
+pub(crate) fn put_change(out: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Object(event) => {
             out.push(if event.kind == EventKind::Deleted { DELETE } else { PUT });
@@ -115,10 +115,10 @@ pub(crate) struct Input<'a> {
 
 /// The position of a frame in a store directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FramePosition {
+pub(crate) struct FramePosition {
     /// The revision in the file's name. The snapshot's is lower than that of every segment that follows it.
-    pub(super) file: u64,
-    pub(super) offset: u64,
+    pub(crate) file: u64,
+    pub(crate) offset: u64,
 }
 
 impl FramePosition {
@@ -129,7 +129,7 @@ impl FramePosition {
     }
 
     /// Decodes the location of a reference.
-    pub(super) fn parse(location: &[u8]) -> Option<(Self, usize)> {
+    pub(crate) fn parse(location: &[u8]) -> Option<(Self, usize)> {
         let ([file, offset, remaining], []) = location.as_chunks::<8>() else { return None };
         let position = FramePosition { file: u64::from_be_bytes(*file), offset: u64::from_be_bytes(*offset) };
         Some((position, usize::try_from(u64::from_be_bytes(*remaining)).ok()?))
@@ -139,8 +139,8 @@ impl FramePosition {
 /// A decoded entry, as written by [`put_entry`].
 #[derive(Clone)]
 pub(crate) struct RawEntry<'a> {
-    pub(super) namespace: &'a str,
-    pub(super) name: &'a str,
+    pub(crate) namespace: &'a str,
+    pub(crate) name: &'a str,
     body: RawBody<'a>,
 }
 
@@ -182,7 +182,7 @@ impl<'a> Input<'a> {
     }
 
     /// Makes the decoder return references into `frame`, if there is one, instead of the bodies of objects.
-    pub(super) fn referring_to(self, frame: Option<FramePosition>) -> Self {
+    pub(crate) fn referring_to(self, frame: Option<FramePosition>) -> Self {
         Input { frame, ..self }
     }
 
@@ -213,7 +213,7 @@ impl<'a> Input<'a> {
         None
     }
 
-    pub(super) fn bytes(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = usize::try_from(self.number()?).ok()?;
         let (bytes, rest) = self.rest.split_at_checked(len)?;
         self.rest = rest;
