@@ -175,6 +175,15 @@ impl Private {
         }
     }
 
+    /// Denies the controller's removal of an expired version if a Shoot has started to use it since the decision.
+    pub(super) fn check_expiry(&self, request: &RequestContext<'_>, results: &LookupResults) -> Result<(), Denial> {
+        if self.removals(request, results, false).len() == self.removals(request, results, true).len() {
+            return Ok(());
+        }
+        let message = "spec.machineImages: a Shoot has started to use an expired version that this write removes";
+        Err(Denial::Forbidden(message.to_owned()))
+    }
+
     /// Checks the size of the rendered profile. Only warns if it was already too large, which a change of the parent
     /// can cause.
     fn check_size(&self, request: &RequestContext<'_>, write: &PrivateWrite<'_>, report: &mut ValidationResult) {

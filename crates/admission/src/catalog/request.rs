@@ -42,6 +42,8 @@ enum Subject {
     Cloud(Result<Box<Specs<CloudProfileSpec>>, FieldError>),
     Private(Result<Box<Private>, FieldError>),
     Shoot(Result<Box<Specs<ShootSpec>>, FieldError>),
+    /// The controller's removal of expired image versions from a private profile.
+    Expiry(Box<Private>),
     /// The write does not change the spec.
     Unchanged,
     /// The spec was not decoded, because mutation does not depend on it.
@@ -55,7 +57,21 @@ impl<'a> ParsedRequest<'a> {
     /// # Errors
     /// Denies writes to a subresource that only the platform may write.
     pub fn parse(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
+        if config.is_own(write.caller) && write.kind == PRIVATE {
+            return Ok(ParsedRequest::parse_expiry(write));
+        }
         ParsedRequest::parse_with(config, write, Subject::parse)
+    }
+
+    /// Parses the platform's own write of a private profile, if it changes the images.
+    fn parse_expiry(write: &'a Write<'a>) -> Option<Self> {
+        let path = ["spec", "machineImages"];
+        let is_update = write.operation == Operation::Update && write.subresource.is_empty();
+        if !is_update || write.object.at(&path) == write.old.at(&path) {
+            return None;
+        }
+        let subject = Subject::Expiry(Box::new(Private::new(Specs::parse(write).ok()?, Vec::new())));
+        Some(ParsedRequest { context: RequestContext { write, platform: true }, is_terminating: false, subject })
     }
 
     /// Parses only what [`Stage::Mutate`] needs. Do not use the result for validation.
@@ -127,7 +143,9 @@ impl<'a> ParsedRequest<'a> {
     /// Returns the lookups that `stage` still needs, given the results so far.
     pub fn required_lookups(&self, stage: Stage, results: &LookupResults) -> Vec<Lookup> {
         let mut required = match &self.subject {
-            Subject::Private(Ok(private)) => private.required_lookups(&self.context, stage, results),
+            Subject::Private(Ok(private)) | Subject::Expiry(private) => {
+                private.required_lookups(&self.context, stage, results)
+            }
             Subject::Cloud(Ok(specs)) if stage == Stage::Validate => {
                 cloud::required_lookups(&self.context, specs, results)
             }
@@ -201,6 +219,9 @@ impl<'a> ParsedRequest<'a> {
             let warning = |usage: String| format!("{usage}: deletion will complete when no dependents remain");
             return Ok(self.describe_dependents(results).map(warning).into_iter().collect());
         }
+        if let Subject::Expiry(private) = &self.subject {
+            return private.check_expiry(&self.context, results).map(|()| Vec::new());
+        }
         let mut warnings: Vec<String> = self.check_decoded()?.into_iter().collect();
         if !self.required().is_empty() || !self.is_removal_record_valid(results) {
             return Err(Denial::Forbidden(NOT_MUTATED.to_owned()));
@@ -229,7 +250,7 @@ impl<'a> ParsedRequest<'a> {
             Subject::Cloud(Ok(specs)) => &specs.old_error,
             Subject::Private(Ok(private)) => &private.specs.old_error,
             Subject::Shoot(Ok(specs)) => &specs.old_error,
-            Subject::Unchanged | Subject::Deletion => &None,
+            Subject::Expiry(_) | Subject::Unchanged | Subject::Deletion => &None,
             // Fail closed if the request was parsed for mutation only.
             Subject::Skipped => return Err(Denial::Forbidden(NOT_MUTATED.to_owned())),
         };

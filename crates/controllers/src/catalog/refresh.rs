@@ -36,8 +36,8 @@ pub(super) async fn refresh_for_removal(
 
 /// Refreshes a profile's dependents during admission. Returns false if too many Shoots are stale.
 ///
-/// Admission has no time to list private profiles, which can be 100 KB each. This fetches only those in
-/// `possibly_stale` and those that a Shoot uses but the cache lacks, without a limit on their number.
+/// Private profiles can be 100 KB each, so this fetches only those in `possibly_stale` and those that a Shoot uses but
+/// the cache lacks, without a limit on their number.
 pub(crate) async fn refresh_for_admission(
     client: &Client,
     cache: &CatalogCache,

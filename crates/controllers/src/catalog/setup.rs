@@ -55,7 +55,19 @@ impl Controllers {
         possibly_stale: impl Fn(&Catalog) -> BTreeSet<ObjectKey>,
         limit: Duration,
     ) {
-        let Some(cache) = self.synced_catalog() else { return };
+        self.try_refresh_dependents(client, profile, possibly_stale, limit).await;
+    }
+
+    /// Works like [`Self::refresh_dependents`], and returns whether the cached dependents are now current.
+    #[doc(hidden)]
+    pub async fn try_refresh_dependents(
+        &self,
+        client: &Client,
+        profile: &ProfileKey,
+        possibly_stale: impl Fn(&Catalog) -> BTreeSet<ObjectKey>,
+        limit: Duration,
+    ) -> bool {
+        let Some(cache) = self.synced_catalog() else { return false };
         let refresh = async {
             while !refresh_for_admission(client, cache, profile, &cache.with(&possibly_stale)).await? {
                 sleep(REFRESH_RETRY_INTERVAL).await;
@@ -63,10 +75,11 @@ impl Controllers {
             Ok::<_, kube::Error>(())
         };
         match timeout(limit, refresh).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => debug!("failed to refresh dependents, validating against the cache: {error}"),
-            Err(_) => warn!("timed out refreshing dependents after {limit:?}, validating against a stale cache"),
+            Ok(Ok(())) => return true,
+            Ok(Err(error)) => debug!("failed to refresh dependents: {error}"),
+            Err(_) => warn!("timed out refreshing dependents after {limit:?}"),
         }
+        false
     }
 
     fn synced_catalog(&self) -> Option<&CatalogCache> {

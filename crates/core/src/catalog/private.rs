@@ -130,22 +130,11 @@ pub fn validate_private_profile(spec: &PrivateCloudProfileSpec, write: &PrivateW
 fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut ValidationResult) {
     let errors = validate_parent_ref(&spec.parent, write.old.map(|old| &old.parent));
     errors.into_iter().for_each(|error| result.error(error));
-    check_inherited_fields(spec, result);
-    entries::kubernetes(spec.kubernetes.as_ref(), result);
-    check_only_dates_set(spec, result);
-    entries::images(&spec.machine_images, result);
-    for image in spec.machine_images.iter().filter(|image| image.versions.is_empty()) {
-        let path = Path::new("spec").child("machineImages").key(&image.name).child("versions");
-        result.error(FieldError::required(&path, "list the versions to add or extend, or remove the image"));
-    }
-    entries::machine_types(&spec.machine_types, result);
+    check_values(spec, result);
     let definitions = write.parent.spec().capability_definitions();
     let inherits = |image: &str, version: &str| write.parent.date(&VersionKey::Image(image, version)).is_some();
     capabilities::check_images(&spec.machine_images, definitions, inherits, result);
     capabilities::check_machine_types(&spec.machine_types, definitions, result);
-    entries::volume_types(&spec.volume_types, result);
-    entries::regions(&spec.regions, result);
-    entries::limits(spec.limits.as_ref(), result);
     result.other(&spec.other, || Path::new("spec"));
     match spec.overrides_parent {
         true => namespaced::check(spec, write.parent, write.now, result),
@@ -168,6 +157,28 @@ fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut 
         .collect();
     internal_refs::unavailable(&spec.regions, &rendered.spec, result);
     profile::warn_if_newest_expires(&rendered.spec, |version| listed.contains(version), result);
+}
+
+/// Returns the errors that depend on neither the parent, the time nor the stored object.
+pub(super) fn invalid_values(spec: &PrivateCloudProfileSpec) -> Vec<FieldError> {
+    let mut result = ValidationResult::default();
+    check_values(spec, &mut result);
+    result.errors
+}
+
+fn check_values(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {
+    check_inherited_fields(spec, result);
+    entries::kubernetes(spec.kubernetes.as_ref(), result);
+    check_only_dates_set(spec, result);
+    entries::images(&spec.machine_images, result);
+    for image in spec.machine_images.iter().filter(|image| image.versions.is_empty()) {
+        let path = Path::new("spec").child("machineImages").key(&image.name).child("versions");
+        result.error(FieldError::required(&path, "list the versions to add or extend, or remove the image"));
+    }
+    entries::machine_types(&spec.machine_types, result);
+    entries::volume_types(&spec.volume_types, result);
+    entries::regions(&spec.regions, result);
+    entries::limits(spec.limits.as_ref(), result);
 }
 
 fn check_inherited_fields(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {

@@ -6,6 +6,7 @@ use allotment_api::catalog::{
     REMOVED_VERSIONS, RemovedVersion, RenderedProfile,
 };
 use allotment_api::reasons::{CatalogReason, ConditionType};
+use allotment_machinery::field::FieldError;
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
@@ -14,6 +15,7 @@ use super::expiry::expire_private_profile;
 use super::index::{CachedShoot, IndexedCloudProfile};
 use super::lineage::{refers_to_cloud_profile, unsupported_parent_message};
 use super::parent::Parent;
+use super::private::invalid_values;
 use super::render::render;
 use super::size_limit::{MAX_CONFLICTS, Size, fits_worst_case, json_size};
 use super::undecodable::UndecodableProfile;
@@ -100,7 +102,7 @@ pub fn private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
     let rendered = match parent {
         Some(ParentView { parent, .. }) => {
             let result = render(parent, view.spec);
-            let condition = rendered_condition(result.conflicts.len(), result.faults.iter().map(ToString::to_string));
+            let condition = rendered_condition(result.conflicts.len(), &result.faults, view.spec);
             status.conflicts = result.conflicts;
             status.conflicts.truncate(MAX_CONFLICTS);
             let shoots_using = |image: &str, version: &str| view.shoots_using_image(image, version);
@@ -230,13 +232,13 @@ fn rendered(status: bool, reason: CatalogReason, message: String) -> DesiredCond
     DesiredCondition::new(ConditionType::Rendered, status, reason.as_str(), message)
 }
 
-fn rendered_condition(conflicts: usize, errors: impl ExactSizeIterator<Item = String>) -> DesiredCondition {
-    if errors.len() > 0 {
-        return rendered(
-            false,
-            CatalogReason::Invalid,
-            format!("omitted invalid entries: {}", join_truncated(errors, MAX_LISTED)),
-        );
+fn rendered_condition(conflicts: usize, omitted: &[FieldError], spec: &PrivateCloudProfileSpec) -> DesiredCondition {
+    // The spec may have bypassed admission.
+    for (summary, errors) in [("omitted invalid entries", omitted), ("invalid values", &invalid_values(spec)[..])] {
+        if !errors.is_empty() {
+            let errors = join_truncated(errors.iter().map(ToString::to_string), MAX_LISTED);
+            return rendered(false, CatalogReason::Invalid, format!("{summary}: {errors}"));
+        }
     }
     match conflicts {
         0 => rendered(true, CatalogReason::AllGood, "the profile is fully rendered".to_owned()),

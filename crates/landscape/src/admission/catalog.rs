@@ -4,9 +4,10 @@
 //! A dependent object is validated against the latest version of its profile. A cached profile is used only if its
 //! resourceVersion matches the API server's.
 //!
-//! The dependents of a profile come from the cache, after a refresh of up to two seconds. Until the cache has synced,
-//! they are listed instead: the namespace's Shoots for a private profile, and all private profiles and Shoots for a
-//! CloudProfile. A failed lookup rejects the write, unless the write is a deletion.
+//! The dependents of a profile come from the cache, after it was compared with their stored resourceVersions and
+//! refreshed. If the cache has not synced or the refresh fails, they are listed instead: the namespace's Shoots for a
+//! private profile, and all private profiles and Shoots for a CloudProfile. A failed lookup rejects the write, unless
+//! the write is a deletion.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,9 +23,9 @@ use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdm
 use allotment_apiserver::status::ApiError;
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
 use allotment_core::write::ObjectKey;
-use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
-use allotment_store::{Entry, ListQuery, LockMode, Resource, Scope, Tenant};
+use allotment_store::{ListQuery, LockMode, Resource, Scope, Tenant};
+use kube::api::{ListParams, ObjectMeta};
 use kube::{Api, Client};
 use tokio::sync::Mutex;
 
@@ -33,11 +34,9 @@ use super::locks::{self, KeyedLocks};
 use super::lookup::{
     Latest, LookupError, Permission, Resolver, failed, for_each_object, get_latest, is_allowed, resolve_all,
 };
-use super::pending_writes::{PendingWrites, newer_than_cache};
 
-/// Timeout for refreshing a profile's dependents, after which the cache is used as it is. It must be shorter than the
-/// lookup timeout.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for refreshing a profile's dependents, after which they are listed in the rest of the lookup timeout.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
 /// The resource on which the custom verbs are checked.
 const RESOURCE: &str = "privatecloudprofiles";
 /// The misspelling of [`RESOURCE`] in Gardener's design proposal.
@@ -48,7 +47,6 @@ const PROPOSAL_RESOURCE: &str = "privatecloudprofile";
 pub(crate) struct CatalogAdmission {
     context: Arc<Context>,
     locks: KeyedLocks<ProfileKey>,
-    pending: PendingWrites,
     /// Allows only one list of all private profiles and Shoots at a time.
     full_list: Mutex<()>,
 }
@@ -84,12 +82,7 @@ impl InProcessAdmission for CatalogAdmission {
         let parsed = ParsedRequest::parse(&self.context.config, &write);
         let Some(parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
         let results = self.look_up(request, &parsed, Stage::Validate).await?;
-        let warnings = parsed.validate(&results).map_err(|denial| denial_error(denial, request))?;
-        if request.kind == "PrivateCloudProfile" && request.subresource.is_empty() && !request.dry_run {
-            let replaces = request.old.at(&["metadata", "resourceVersion"]).and_then(Value::as_str);
-            self.record_pending(ObjectKey::new(request.namespace, parsed.name()), replaces);
-        }
-        Ok(warnings)
+        parsed.validate(&results).map_err(|denial| denial_error(denial, request))
     }
 
     async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
@@ -106,12 +99,7 @@ impl InProcessAdmission for CatalogAdmission {
 
 impl CatalogAdmission {
     pub(crate) fn new(context: Arc<Context>) -> Self {
-        CatalogAdmission {
-            context,
-            locks: KeyedLocks::new(),
-            pending: PendingWrites::default(),
-            full_list: Mutex::default(),
-        }
+        CatalogAdmission { context, locks: KeyedLocks::new(), full_list: Mutex::default() }
     }
 
     /// Acquires a write's locks. A private profile is always locked before its parent, which prevents deadlocks.
@@ -169,12 +157,6 @@ impl CatalogAdmission {
         }
     }
 
-    fn record_pending(&self, profile: ObjectKey, replaces: Option<&str>) {
-        self.pending.prune(None);
-        self.read_cache(|catalog| self.pending.prune(Some(catalog)));
-        self.pending.record(profile, replaces.map(str::to_owned));
-    }
-
     fn client(&self) -> Result<Client, LookupError> {
         self.context.client().cloned().ok_or(LookupError::NoClient)
     }
@@ -184,30 +166,32 @@ impl CatalogAdmission {
         self.context.controllers.get()?.with_catalog(read)
     }
 
-    /// Refreshes the cached dependents of `profile`, then reads the cache. Returns `None` until it has synced.
+    /// Refreshes the cached dependents of `profile`, then reads the cache. Returns `None` if it may be stale.
     async fn read_refreshed<T>(&self, profile: &ProfileKey, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
+        let (controllers, client) = (self.context.controllers.get()?, self.context.client()?);
+        controllers.with_catalog(|_| ())?;
         let stored = match profile {
-            ProfileKey::Cloud(_) => self.stored_private_profiles().await?,
+            ProfileKey::Cloud(_) => self.stored_private_profiles(client).await?,
             ProfileKey::Private(_) => Vec::new(),
         };
-        let stale = |catalog: &Catalog| match profile {
-            ProfileKey::Cloud(_) => &self.pending.stale_keys(catalog) | &newer_than_cache(&stored, catalog),
-            ProfileKey::Private(_) => BTreeSet::new(),
-        };
-        self.context
-            .controllers
-            .get()?
-            .refresh_dependents(self.context.client()?, profile, stale, REFRESH_TIMEOUT)
-            .await;
-        self.read_cache(read)
+        let stale = |catalog: &Catalog| newer_than_cache(&stored, catalog);
+        if !controllers.try_refresh_dependents(client, profile, stale, REFRESH_TIMEOUT).await {
+            return None;
+        }
+        controllers.with_catalog(read)
     }
 
-    /// Lists the private profiles of a shared store, without decoding them. This process knows only its own pending
-    /// writes. Returns `None` after an error.
-    async fn stored_private_profiles(&self) -> Option<Vec<Arc<Entry>>> {
-        let Some(store) = &self.context.shared_store else { return Some(Vec::new()) };
+    /// Lists the resourceVersions of all private profiles, without their large bodies. Returns `None` on error.
+    async fn stored_private_profiles(&self, client: &Client) -> Option<Vec<(ObjectKey, u64)>> {
+        let Some(store) = &self.context.store else {
+            // kube-apiserver can serve a list without a limit from its watch cache.
+            let api = Api::<Stored<CachedProfile>>::all(client.clone());
+            let items = api.list_metadata(&ListParams::default()).await.ok()?.items;
+            return items.iter().map(|item| Some((ObjectKey::of(&item.metadata), revision(&item.metadata)?))).collect();
+        };
         let scope = Scope { tenant: Tenant::platform(), resource: Resource::new(RESOURCE, GROUP), namespace: None };
-        store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok().map(|page| page.entries)
+        let entries = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok()?.entries;
+        Some(entries.iter().map(|entry| (ObjectKey::new(&*entry.namespace, &*entry.name), entry.revision.0)).collect())
     }
 
     async fn cloud_profile(&self, name: &str) -> Result<Found, LookupError> {
@@ -247,12 +231,13 @@ impl CatalogAdmission {
     async fn dependents_of(&self, parent: &str) -> Result<Dependents, LookupError> {
         let key = ProfileKey::Cloud(parent.to_owned());
         let read = |catalog: &Catalog| Dependents::of(catalog, parent);
+        let was_synced = self.read_cache(|_| ()).is_some();
         if let Some(dependents) = self.read_refreshed(&key, read).await {
             return Ok(dependents);
         }
         let _guard = self.full_list.lock().await;
         // The cache may have synced during the wait.
-        if let Some(dependents) = self.read_refreshed(&key, read).await {
+        if !was_synced && let Some(dependents) = self.read_refreshed(&key, read).await {
             return Ok(dependents);
         }
         let mut catalog = Catalog::default();
@@ -294,6 +279,19 @@ impl CatalogResolver<'_> {
             Permission { verb: verb.as_str(), group, resource, namespace: self.namespace, name: self.name };
         is_allowed(&self.plugin.client()?, self.user, permission).await.map(Found::Allowed)
     }
+}
+
+/// Returns the stored private profiles that the cache lacks, or has in an older version.
+fn newer_than_cache(stored: &[(ObjectKey, u64)], catalog: &Catalog) -> BTreeSet<ObjectKey> {
+    let cached = |key: &ObjectKey| match catalog.private(key) {
+        Some(profile) => revision(&profile.metadata),
+        None => revision(&catalog.undecodable(&ProfileKey::Private(key.clone()))?.metadata),
+    };
+    stored.iter().filter(|(key, stored)| cached(key) < Some(*stored)).map(|(key, _)| key.clone()).collect()
+}
+
+fn revision(metadata: &ObjectMeta) -> Option<u64> {
+    metadata.resource_version.as_deref()?.parse().ok()
 }
 
 /// Adds the children of `parent` to `catalog`, along with undecodable profiles, which could be children too.

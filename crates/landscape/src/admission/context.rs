@@ -23,6 +23,8 @@ pub(crate) struct Context {
     pub(super) clock: Arc<dyn Clock>,
     /// The source of cached objects. It is empty during startup and restarts, so plugins must work without it.
     pub(crate) controllers: CurrentControllers,
+    /// The store, in embedded mode.
+    pub(super) store: Option<Arc<dyn Store>>,
     /// The store, in embedded mode and only if other replicas admit writes to it too.
     pub(super) shared_store: Option<Arc<dyn Store>>,
     /// Whether another replica may be running the controllers, in embedded mode.
@@ -45,6 +47,7 @@ impl Context {
             config,
             clock,
             controllers: CurrentControllers::default(),
+            store: None,
             shared_store: None,
             is_standby: AtomicBool::new(false),
             client: OnceLock::new(),
@@ -52,8 +55,9 @@ impl Context {
         }
     }
 
-    /// Makes the plugins coordinate with other replicas, if `store` is shared.
+    /// Gives the plugins the store. They coordinate with other replicas through it, if it is shared.
     pub(crate) fn with_store(mut self, store: &Arc<dyn Store>) -> Self {
+        self.store = Some(store.clone());
         self.shared_store = store.is_shared().then(|| store.clone());
         self
     }

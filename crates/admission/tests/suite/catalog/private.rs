@@ -182,6 +182,13 @@ fn keeps_expired_private_version_in_use() {
     let (written, _) =
         left.write_at(later, "alice", "PrivateCloudProfile", "", &stored, &private(again)).expect("accepted");
     assert_eq!(written.get("spec"), private(types("large")).get("spec"));
+
+    // The controller decided to remove the version before the Shoot switched to this profile.
+    let bare = private(serde_json::json!({}));
+    let remove = |fixture: &Fixture| fixture.write_at(later, "platform", "PrivateCloudProfile", "", &stored, &bare);
+    let error = remove(&used).expect_err("denied");
+    assert!(error.to_string().contains("a Shoot has started to use an expired version"), "{error}");
+    remove(&left).expect("accepted");
 }
 
 #[test]

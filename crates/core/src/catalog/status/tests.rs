@@ -292,3 +292,11 @@ fn truncates_shoots_of_expired_version() {
     case.shoots.truncate(20);
     assert_eq!(case.status(&[], at(0)).expired_in_use[0].more_shoots, None);
 }
+
+#[test]
+fn reports_invalid_values_that_bypassed_admission() {
+    let case = Case::new(json!({"machineTypes": [{"name": "own", "cpu": "-4", "gpu": "0", "memory": "8Gi"}]}));
+    let rendered = case.status(&[], at(0)).conditions.remove(0);
+    assert_eq!((rendered.status.as_str(), rendered.reason.as_str()), ("False", "Invalid"));
+    assert!(rendered.message.starts_with("invalid values: spec.machineTypes[own].cpu"), "{}", rendered.message);
+}

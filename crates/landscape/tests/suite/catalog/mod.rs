@@ -1,5 +1,5 @@
 //! Tests catalog admission on an embedded landscape: permissions, stored objects and denials.
-mod fixture;
+pub(crate) mod fixture;
 mod races;
 
 use std::time::Duration;

@@ -120,3 +120,30 @@ async fn concurrent_patches_all_succeed() {
         assert!((0..WRITERS).all(|number| text.contains(&format!("example.com/n{number}\""))), "{text}");
     }
 }
+
+#[tokio::test]
+async fn validation_does_not_trust_a_stalled_cache() {
+    let fixture = Fixture::new().await;
+    fixture.parent().await;
+    fixture.controllers().synced().await;
+    fixture.tasks.stop().await;
+    let (profiles, parent) = (collection("team", "privatecloudprofiles"), format!("{PROFILES}/central"));
+    let dropped = json!({"spec": {"kubernetes": {"versions": [{"version": "1.31.0"}]}}});
+    let versions = json!({"versions": [{"version": "1.30.1", "expirationDate": "2027-01-01T00:00:00Z"}]});
+    fixture.post(&profiles, private("mine", json!({"parent": "central", "kubernetes": versions}))).await.accepted();
+    tokio::time::pause();
+    tokio::time::advance(std::time::Duration::from_secs(60)).await;
+    fixture.request("admin", "PATCH", &parent, dropped.clone()).await.rejected(422, &["team/mine"]);
+
+    // These are more Shoots than a refresh fetches.
+    fixture.request("admin", "DELETE", &format!("{profiles}/mine"), Value::Null).await.accepted();
+    let spec = json!({"cloudProfileName": "central", "region": "here", "kubernetes": {"version": "1.30.1"},
+        "provider": {"type": "local"}});
+    for number in 0..101 {
+        fixture
+            .post(&collection("team", "shoots"), object("Shoot", &format!("s{number}"), spec.clone()))
+            .await
+            .accepted();
+    }
+    fixture.request("admin", "PATCH", &parent, dropped).await.rejected(422, &["team/s0"]);
+}
