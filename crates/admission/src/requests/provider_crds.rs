@@ -3,11 +3,13 @@
 //! # Guarantees
 //! - A provider can create and update CRDs only in its own group. It cannot delete CRDs, because that would delete the
 //!   operators' objects.
+//! - If several ClusterProviders have the same group, only the oldest can change the spec of its CRDs.
 //! - A provider cannot alter ProviderConfigs through schema defaults or conversion webhooks. The platform reads the
 //!   same resource that operators write.
 
 use allotment_api::controlplanes::names::PROVIDER_GROUP;
 use allotment_api::names;
+use allotment_api::requests::ClusterProvider;
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::Snapshot;
 use serde_json::Value;
@@ -69,24 +71,39 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
     Ok(())
 }
 
-/// Denies CRDs outside the group that the provider's package name determines.
+/// Denies CRDs outside the group that the provider's package name determines, and changes of another provider's CRDs.
 pub(crate) fn check_group(request: &Request<'_>, provider: &str, snapshot: Option<&Snapshot>) -> Result<(), Denial> {
-    let cached = snapshot.and_then(|snapshot| snapshot.provider(provider));
-    let Some(cached) = cached else {
+    let Some((snapshot, cached)) = snapshot.and_then(|snapshot| Some((snapshot, snapshot.provider(provider)?))) else {
         let message =
             format!("cannot determine the API group of unknown ClusterProvider {provider:?}; retry the request");
         return Err(Denial::Forbidden(message));
     };
-    let package = PackageRef::parse(&cached.spec.package);
-    let own = Some(package).filter(|package| !matches!(package, PackageRef::BuiltIn(_)));
-    let own = own.and_then(|package| package.group()).unwrap_or_default();
-    match groups(request).find(|group| *group != own) {
-        Some(group) => Err(Denial::Forbidden(format!(
+    let own = group_of(cached);
+    if let Some(group) = groups(request).find(|group| *group != own) {
+        return Err(Denial::Forbidden(format!(
             "a provider may install CRDs in its own group only: the package name of ClusterProvider {provider:?} \
              gives group {own:?}, not {group:?}"
+        )));
+    }
+    if request.operation != Operation::Update || request.object["spec"] == request.old_object["spec"] {
+        return Ok(());
+    }
+    let peers = snapshot.all_providers().filter(|peer| group_of(peer) == own);
+    let oldest = peers.min_by_key(|peer| peer.metadata.creation_timestamp.as_ref().map(|time| time.0));
+    match oldest.and_then(|oldest| oldest.metadata.name.as_deref()).filter(|owner| *owner != provider) {
+        Some(owner) => Err(Denial::Forbidden(format!(
+            "spec: the CRDs of group {own:?} belong to the older ClusterProvider {owner:?}; update that provider's \
+             package first"
         ))),
         None => Ok(()),
     }
+}
+
+/// Returns the API group of an external provider, or an empty string if it has none.
+fn group_of(provider: &ClusterProvider) -> String {
+    let package = Some(PackageRef::parse(&provider.spec.package));
+    let external = package.filter(|package| !matches!(package, PackageRef::BuiltIn(_)));
+    external.and_then(|package| package.group()).unwrap_or_default()
 }
 
 /// Returns the groups of the old and the new CRD.

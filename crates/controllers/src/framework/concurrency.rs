@@ -1,8 +1,8 @@
 //! Per-target concurrency limits, so that a slow cluster or program cannot occupy all workers of a controller.
 //!
 //! # Guarantees
-//! The targets of one owner, such as a provider's Clusters, use at most a fixed share of the slots. Waiting keys are
-//! served round-robin, first by owner and then by target.
+//! The targets of one owner, such as a provider's Clusters, use at most a fixed share of the slots, and always get a
+//! minimum. Waiting keys are served round-robin, first by owner and then by target.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,9 +10,11 @@ use super::ObjectKey;
 
 /// Maximum concurrent reconciles per target. More than one, so that a single slow call does not block the target.
 const MAX_PER_TARGET: usize = 4;
-/// Maximum concurrent reconciles per owner. Three unresponsive owners still leave capacity for a fourth.
+/// Maximum concurrent reconciles per owner.
 const MAX_PER_OWNER: usize = 16;
-/// Maximum concurrent reconciles across all targets. They mostly wait for I/O, so they are cheap.
+/// Concurrent reconciles that each owner gets even if unresponsive owners occupy all slots. Only operators add owners.
+const MIN_PER_OWNER: usize = 4;
+/// Maximum concurrent reconciles across all targets, apart from those minimums. They mostly wait for I/O.
 const MAX_TOTAL: usize = 64;
 
 /// The target that a reconcile depends on, such as a Cluster, and its owner, such as the ClusterProvider.
@@ -73,8 +75,9 @@ impl ConcurrencyLimiter {
 
     /// Frees the slot of a finished reconcile, if it had one. Returns the waiting key that can start now.
     pub(super) fn release(&mut self, target: Option<ConcurrencyKey>) -> Option<(ConcurrencyKey, ObjectKey)> {
-        self.end(&target?);
-        let target = self.next_target()?;
+        let finished = target?;
+        self.end(&finished);
+        let target = self.next_target(&finished.owner)?;
         let queue = self.waiting.get_mut(&target)?;
         let key = queue.pop_front()?;
         if queue.is_empty() {
@@ -90,20 +93,24 @@ impl ConcurrencyLimiter {
     }
 
     /// Removes the next target that has capacity, and its owner, from the round-robin order.
-    fn next_target(&mut self) -> Option<ConcurrencyKey> {
+    fn next_target(&mut self, finished: &str) -> Option<ConcurrencyKey> {
         let first = |name: &String| -> Option<usize> {
             let owner = self.owners.get(name).filter(|owner| owner.running < MAX_PER_OWNER)?;
             owner.round_robin.iter().position(|target| self.has_capacity(target))
         };
-        let (owner, target) =
-            self.round_robin.iter().enumerate().find_map(|(index, name)| Some((index, first(name)?)))?;
+        // An owner keeps a slot of its minimum. Otherwise it would have to wait for an unresponsive owner's reconcile.
+        let keeps_slot = self.owners.get(finished).is_some_and(|owner| owner.running < MIN_PER_OWNER);
+        let owners = self.round_robin.iter().enumerate();
+        let preferred = owners.clone().filter(|(_, name)| keeps_slot && *name == finished);
+        let (owner, target) = preferred.chain(owners).find_map(|(index, name)| Some((index, first(name)?)))?;
         let name = self.round_robin.remove(owner)?;
         self.owners.get_mut(&name)?.round_robin.remove(target)
     }
 
     fn has_capacity(&self, target: &ConcurrencyKey) -> bool {
-        self.total < MAX_TOTAL
-            && self.owners.get(&target.owner).is_none_or(|owner| owner.running < MAX_PER_OWNER)
+        let of_owner = self.owners.get(&target.owner).map_or(0, |owner| owner.running);
+        (self.total < MAX_TOTAL || of_owner < MIN_PER_OWNER)
+            && of_owner < MAX_PER_OWNER
             && self.running.get(target).copied().unwrap_or(0) < MAX_PER_TARGET
     }
 
@@ -202,5 +209,21 @@ mod tests {
         }
         assert_eq!(served, 2 * MAX_TOTAL + 2 * MAX_PER_OWNER);
         assert!(limiter.owners.is_empty() && limiter.round_robin.is_empty() && limiter.waiting.is_empty());
+    }
+
+    #[test]
+    fn unresponsive_owners_cannot_take_the_minimum_of_another() {
+        let mut limiter = ConcurrencyLimiter::default();
+        for index in 0..3 * MAX_TOTAL {
+            limiter.acquire(ConcurrencyKey::new((index % 6).to_string(), index.to_string()), key(index));
+        }
+        assert_eq!(limiter.running(), MAX_TOTAL);
+        let healthy = |index: usize| ConcurrencyKey::new("healthy", index.to_string());
+        let started = (0..20).filter_map(|index| limiter.acquire(healthy(index), key(1000 + index))).count();
+        assert_eq!(started, MIN_PER_OWNER);
+        for index in 0..20 - MIN_PER_OWNER {
+            let next = limiter.release(Some(healthy(index))).map(|(target, _)| target);
+            assert_eq!(next, Some(healthy(index + MIN_PER_OWNER)));
+        }
     }
 }

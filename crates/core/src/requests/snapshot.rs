@@ -336,6 +336,12 @@ impl Snapshot {
         self.providers.get(name)
     }
 
+    /// Returns all ClusterProviders, sorted by name.
+    #[doc(hidden)]
+    pub fn all_providers(&self) -> impl Iterator<Item = &ClusterProvider> {
+        self.providers.values()
+    }
+
     /// Returns the spec of the Purpose with this name.
     pub fn purpose(&self, name: &str) -> Option<&PurposeSpec> {
         self.purposes.get(name).map(|purpose| &purpose.spec)

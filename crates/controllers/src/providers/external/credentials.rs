@@ -4,8 +4,9 @@
 //! Secret's data. Credentials are cached in memory until they expire. `allotment_core::providers` decides when to ask.
 //!
 //! # Guarantees
-//! - Every response, even an unsolicited one, is removed from the Secret with its request as soon as it is seen. One
-//!   write removes all of them, so they do not stay longer under load.
+//! - Every response is removed from the Secret with its request as soon as it is seen. One write removes all of them,
+//!   so they do not stay longer under load.
+//! - Unsolicited entries are removed too, but cause at most one write per second and provider.
 //! - A credential that the cluster rejects with 401 is requested again.
 //! - At most 64 requests are open per provider, and one per Cluster.
 
@@ -35,6 +36,8 @@ const MANAGER: &str = "allot-providers";
 const NO_RESPONSE: &str = "did not respond within 30 s; the request will be retried";
 /// Delay before clearing the Secret again after a conflict. Conflicts are normal under load, so they do not back off.
 const CONFLICT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// Delay before removing entries that no request waits for. A provider can add them at any rate.
+const UNSOLICITED_CLEAR_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an unanswered request is remembered.
 const FAILURE_TTL: SignedDuration = SignedDuration::from_secs(600);
 
@@ -120,6 +123,12 @@ impl CredentialExchange {
     fn schedule_clear(&self, provider: &str, uid: &str) {
         self.to_clear().entry(provider.to_owned()).or_default().insert(uid.to_owned());
         self.clearing.add(provider.to_owned());
+    }
+
+    /// Works like [`Self::schedule_clear`], with a delay that combines the removals into one write.
+    fn schedule_delayed_clear(&self, provider: &str, uid: &str) {
+        self.to_clear().entry(provider.to_owned()).or_default().insert(uid.to_owned());
+        self.clearing.add_after(provider.to_owned(), UNSOLICITED_CLEAR_INTERVAL);
     }
 
     /// Drops all state of a removed ClusterProvider.
@@ -261,7 +270,10 @@ impl CredentialExchange {
         let mut entries = self.entries();
         let clusters = entries.entry(provider.to_owned()).or_default();
         for (uid, response) in secret.data.iter().flatten() {
-            self.schedule_clear(provider, uid);
+            match clusters.get(uid).map(|entry| entry.state) {
+                Some(CredentialState::Asked { .. }) => self.schedule_clear(provider, uid),
+                _ => self.schedule_delayed_clear(provider, uid),
+            }
             let Some(entry) = clusters.get_mut(uid) else { continue };
             let (CredentialState::Asked { failures, .. }, Some(until)) = (entry.state, entry.until) else { continue };
             let read = catch_panic_sync("a provider's credential", || parse_credential(&response.0));
@@ -296,7 +308,7 @@ impl CredentialExchange {
             let waited_for =
                 clusters.get(uid).is_some_and(|entry| matches!(entry.state, CredentialState::Asked { .. }));
             if expired && !waited_for {
-                self.schedule_clear(provider, uid);
+                self.schedule_delayed_clear(provider, uid);
             }
         }
         drop(entries);
@@ -477,5 +489,15 @@ mod tests {
         let started = Instant::now();
         secrets.get("a").await.expect_err("the circuit breaker is open");
         assert_eq!(started.elapsed(), std::time::Duration::ZERO, "the second request fails immediately");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clears_unsolicited_entries_after_a_delay() {
+        let exchange = CredentialExchange::new(serve(Arc::default()), fixed_env());
+        let secret = json!({"metadata": {"name": "access-p"}, "data": {UID: ""}});
+        let started = Instant::now();
+        exchange.process(&serde_json::from_value(secret).expect("a Secret"));
+        assert_eq!(exchange.clearing.take().await, "p");
+        assert!(started.elapsed() >= UNSOLICITED_CLEAR_INTERVAL);
     }
 }
