@@ -1,9 +1,11 @@
 //! Decides which addresses a webhook call may reach. Tenants choose the targets, so the server's own host and the
 //! metadata services of cloud providers are blocked unless an operator allows them.
+//! With strict defaults, so are private networks.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
+use allotment_store::Tenant;
 use ipnet::IpNet;
 
 /// Metadata services outside the link-local ranges: those of Alibaba Cloud, Azure (WireServer) and Oracle Cloud, and of
@@ -45,14 +47,32 @@ pub(crate) struct BlockedAddress {
     class: &'static str,
 }
 
+/// The treatment of addresses that are not reachable from the internet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PrivateAddresses {
+    Allow,
+    Block,
+}
+
+impl PrivateAddresses {
+    /// Returns the treatment for a tenant's webhooks. Only operators configure those of the platform API.
+    pub(crate) fn of(tenant: &Tenant, is_strict: bool) -> Self {
+        if is_strict && !tenant.is_platform() { PrivateAddresses::Block } else { PrivateAddresses::Allow }
+    }
+}
+
 /// Checks an address before it is dialed. `is_local` returns whether an address belongs to this host.
 pub(super) fn check(
     address: IpAddr,
     allowed: &[AddressRange],
+    private: PrivateAddresses,
     is_local: impl Fn(IpAddr) -> bool,
 ) -> Result<(), BlockedAddress> {
     let address = destination(address);
-    if allowed.iter().any(|range| range.0.contains(&address)) {
+    let blocks_private = private == PrivateAddresses::Block;
+    // Allowing a private network must not expose a metadata service in it.
+    let needs_own_range = blocks_private && METADATA_SERVICES.contains(&address);
+    if allowed.iter().any(|range| range.0.contains(&address) && (!needs_own_range || range.0 == IpNet::from(address))) {
         return Ok(());
     }
     let class = match address {
@@ -62,10 +82,30 @@ pub(super) fn check(
         IpAddr::V4(v4) if v4.octets()[0] == 0 || v4.is_broadcast() => "not the address of a host",
         _ if address.is_unspecified() || address.is_multicast() => "not the address of a host",
         _ if METADATA_SERVICES.contains(&address) => "the address of a metadata service",
+        _ if blocks_private && is_private(address) => "a private address",
         _ if is_local(address) => "an address of the API server's host",
         _ => return Ok(()),
     };
     Err(BlockedAddress { address, class })
+}
+
+/// Returns whether an address is in a range that networks use internally.
+fn is_private(address: IpAddr) -> bool {
+    match address {
+        // Besides RFC 1918: shared address space (RFC 6598), protocol assignments (RFC 6890), benchmarking (RFC 2544)
+        // and the reserved 240.0.0.0/4. Cloud networks and Pod networks use them all.
+        IpAddr::V4(v4) => {
+            v4.is_private()
+                || matches!(v4.octets(), [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18..=19, ..] | [240..=255, ..])
+        }
+        IpAddr::V6(v6) => match v6.segments() {
+            // 6to4 (RFC 3056) embeds an IPv4 address.
+            [0x2002, high, low, ..] => is_private(Ipv4Addr::from((u32::from(high) << 16) | u32::from(low)).into()),
+            // Unique local, site-local, local NAT64 (RFC 8215) and IPv4-compatible addresses.
+            [0xfc00..=0xfdff | 0xfec0..=0xfeff, ..] | [0x64, 0xff9b, 1, ..] | [0, 0, 0, 0, 0, 0, ..] => true,
+            _ => false,
+        },
+    }
 }
 
 /// Returns whether an address belongs to this host, and thus reaches its listeners. Only such an address can be bound.
@@ -91,9 +131,13 @@ mod tests {
     use super::*;
 
     fn class(address: &str, allowed: &[&str]) -> Option<&'static str> {
+        class_with(PrivateAddresses::Allow, address, allowed)
+    }
+
+    fn class_with(private: PrivateAddresses, address: &str, allowed: &[&str]) -> Option<&'static str> {
         let allowed: Vec<AddressRange> = allowed.iter().map(|range| range.parse().expect("a range")).collect();
         let is_local = |address| address == IpAddr::from([192, 0, 2, 1]);
-        check(address.parse().expect("an address"), &allowed, is_local).err().map(|blocked| blocked.class)
+        check(address.parse().expect("an address"), &allowed, private, is_local).err().map(|blocked| blocked.class)
     }
 
     #[test]
@@ -109,7 +153,9 @@ mod tests {
                 assert_eq!(class(address, &[]), expected, "{address}");
             }
         }
-        assert!(METADATA_SERVICES.iter().all(|address| check(*address, &[], |_| false).is_err()));
+        assert!(
+            METADATA_SERVICES.iter().all(|address| check(*address, &[], PrivateAddresses::Allow, |_| false).is_err())
+        );
     }
 
     #[test]
@@ -120,5 +166,32 @@ mod tests {
         assert_eq!(class("127.0.0.2", &["127.0.0.1"]), Some("a loopback address"));
         assert_eq!(class("::1", &["127.0.0.0/8"]), Some("a loopback address"));
         assert_eq!("localhost".parse::<AddressRange>(), Err(AddressRangeError));
+    }
+
+    #[test]
+    fn blocks_private_addresses_unless_they_are_allowed() {
+        let strict = |address: &str, allowed: &[&str]| class_with(PrivateAddresses::Block, address, allowed);
+        let private = "10.0.0.1 172.16.0.1 172.31.255.254 192.168.1.1 100.64.0.1 100.127.0.1 198.19.0.1 240.0.0.1 \
+            fd00::1 fc00::1 fec0::1 ::ffff:10.0.0.1 64:ff9b::a00:1 64:ff9b:1::1 2002:a00:1:: ::a00:1";
+        for address in private.split(' ') {
+            assert_eq!((strict(address, &[]), class(address, &[])), (Some("a private address"), None), "{address}");
+        }
+        for address in ["172.32.0.1", "100.128.0.1", "198.20.0.1", "203.0.113.1", "2001:db8::1", "2002:cb00:7101::"] {
+            assert_eq!(strict(address, &[]), None, "{address}");
+        }
+        assert_eq!(strict("10.1.2.3", &["10.1.0.0/16"]), None);
+        assert_eq!(strict("10.2.2.3", &["10.1.0.0/16"]), Some("a private address"));
+        assert_eq!(strict("127.0.0.1", &["127.0.0.1/32"]), None);
+        for address in METADATA_SERVICES.map(|address| address.to_string()) {
+            assert_eq!(strict(&address, &["0.0.0.0/0", "::/0"]), Some("the address of a metadata service"));
+            assert_eq!(strict(&address, &[&address]), None);
+        }
+    }
+
+    #[test]
+    fn blocks_private_addresses_only_for_logical_clusters_of_a_strict_platform() {
+        assert_eq!(PrivateAddresses::of(&Tenant::logical("a"), true), PrivateAddresses::Block);
+        assert_eq!(PrivateAddresses::of(&Tenant::logical("a"), false), PrivateAddresses::Allow);
+        assert_eq!(PrivateAddresses::of(&Tenant::platform(), true), PrivateAddresses::Allow);
     }
 }

@@ -104,9 +104,10 @@ impl Call<'_> {
     async fn permitted_addresses(&self, uri: &Uri) -> Result<Vec<SocketAddr>, CallError> {
         let mut addresses = self.target.resolve(self.cx, uri).await.map_err(|cause| self.failed(cause))?;
         addresses.truncate(MAX_ADDRESSES);
-        let mut blocked = None;
+        let (allowed, mut blocked) = (self.cx.server.webhook_allowed_addresses(), None);
+        let private = self.cx.server.private_webhook_addresses(&self.cx.tenant.tenant);
         addresses.retain(|candidate| {
-            let verdict = address::check(candidate.ip(), self.cx.server.webhook_allowed_addresses(), address::is_local);
+            let verdict = address::check(candidate.ip(), allowed, private, address::is_local);
             blocked = blocked.or(verdict.err());
             verdict.is_ok()
         });

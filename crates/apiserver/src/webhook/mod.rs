@@ -11,6 +11,7 @@ mod limits;
 mod target;
 mod tls;
 
+pub(crate) use address::PrivateAddresses;
 pub use address::{AddressRange, AddressRangeError};
 pub(crate) use client::{CallError, call};
 pub(crate) use limits::{RequestSlot, TenantCalls};
