@@ -62,6 +62,15 @@ features:
   # The `gardener` provider.
   gardener: true
 
+# On a new platform, /metrics needs the token of a user who may get that path.
+metrics:
+  # ServiceAccounts that get this permission, such as {namespace: monitoring, name: prometheus-k8s}.
+  readers: []
+  # A ServiceMonitor for the Prometheus Operator. It sends the token of Prometheus and does not verify the certificate.
+  serviceMonitor:
+    enabled: false
+    labels: {}
+
 # Further flags of `allot controllers`, such as --tenant-max-bytes=1Gi.
 extraArgs: []
 extraEnv: []

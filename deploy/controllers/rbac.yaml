@@ -76,6 +76,14 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   verbs: [get, list, watch, create, patch]
+# Authenticate requests for /metrics. The controllers also start without this rule and the next.
+- apiGroups: [authentication.k8s.io]
+  resources: [tokenreviews]
+  verbs: [create]
+# Authorize requests for /metrics.
+- apiGroups: [authorization.k8s.io]
+  resources: [subjectaccessreviews]
+  verbs: [create]
 #
 # Required for the provider builtin:gardener:
 # Manage the provider's ProviderConfigs and ClusterConfigs.

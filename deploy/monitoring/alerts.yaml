@@ -1,4 +1,5 @@
 # Prometheus alert rules. They expect the scrape job `allotment`, because kube-apiserver uses some of the same metric names.
+# The job must send the token of a user who may get /metrics. Otherwise AllotmentDown fires.
 groups:
   - name: allotment
     rules:

@@ -27,6 +27,7 @@ spec:
         - run
         - --external-updater
         - --metrics-listen=0.0.0.0:9099
+        - --metrics-secure
         env:
         # If it is empty, the updater uses the recorded profile, or else the default.
         - {name: CLUSTER_PROFILE, value: ""}
@@ -34,7 +35,7 @@ spec:
         ports:
         - {name: metrics, containerPort: 9099}
         readinessProbe:
-          httpGet: {path: /healthz, port: metrics}
+          httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
           periodSeconds: 2
         securityContext:
           allowPrivilegeEscalation: false

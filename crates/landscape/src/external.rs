@@ -6,7 +6,7 @@
 //! the CRDs, roles and default objects ([`ExternalLandscape::install`]) and runs the controllers ([`ExternalLandscape::run_controllers`]).
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
@@ -29,15 +29,17 @@ use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::admission::Context;
+use crate::admission::signatures::Signer;
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::Installer;
 use crate::install::{conflicts, disabled, permissions, watch};
 use crate::logical_clusters::{LogicalClusters, OptionalAreas};
-use crate::webhook::{CaStore, Configurations, Webhook, WebhookAddress, WebhookCa};
+use crate::webhook::{Authenticator, CaStore, Configurations, Webhook, WebhookAddress, WebhookCa, redacting_client};
 
 /// Name of the leader election Lease in namespace `allot-system`.
 pub const LEASE: &str = "allot-controllers";
@@ -92,7 +94,9 @@ pub struct ExternalLandscape {
     user: String,
     areas: Vec<Area>,
     admission: Arc<Context>,
-    webhook: Webhook,
+    authenticator: Arc<Authenticator>,
+    /// The handler for `areas`, built on first use.
+    webhook: OnceLock<Webhook>,
     optional: OptionalAreas,
 }
 
@@ -109,7 +113,7 @@ impl ExternalLandscape {
     /// Fails if the SelfSubjectReview fails or returns no user name.
     pub async fn connect(config: ExternalConfig) -> Result<Self, LandscapeError> {
         let ExternalConfig { client, seams: env, keys, address, settings, environment, identity } = config;
-        let areas = areas::enabled(&settings);
+        let (client, areas) = (redacting_client(client), areas::enabled(&settings));
         let reviews = Api::<SelfSubjectReview>::all(client.clone());
         let response = reviews.create(&PostParams::default(), &SelfSubjectReview::default()).await;
         let response = response.map_err(|error| call_failed("determine the platform's user name".to_owned(), error))?;
@@ -120,7 +124,7 @@ impl ExternalLandscape {
              ServiceAccount");
         }
         let admission = Arc::new(Context::new(&user, env.clock.clone()));
-        let webhook = Webhook::new(areas::admission_chain(&areas, &admission));
+        let authenticator = Arc::new(Authenticator::new(env.clone()));
         admission.set_client(client.clone());
         let throttle = LogThrottle::default();
         Ok(ExternalLandscape {
@@ -135,7 +139,8 @@ impl ExternalLandscape {
             user,
             areas,
             admission,
-            webhook,
+            authenticator,
+            webhook: OnceLock::new(),
             optional: OptionalAreas::default(),
         })
     }
@@ -198,7 +203,7 @@ impl ExternalLandscape {
 
     fn with_area(mut self, area: Area) -> Self {
         self.areas.push(area);
-        self.webhook = Webhook::new(areas::admission_chain(&self.areas, &self.admission));
+        self.webhook = OnceLock::new();
         self
     }
 
@@ -251,7 +256,26 @@ impl ExternalLandscape {
 
     /// Returns the handler for admission reviews.
     pub fn webhook(&self) -> Webhook {
-        self.webhook.clone()
+        let build = || {
+            let signer = Signer::new(self.authenticator.key.clone(), self.admission.clone());
+            Webhook::new(areas::admission_chain(&self.areas, &self.admission).with_last(signer))
+        };
+        self.webhook.get_or_init(build).clone()
+    }
+
+    /// Returns the authenticator for the webhooks' callers.
+    #[doc(hidden)]
+    pub fn authenticator(&self) -> Arc<Authenticator> {
+        self.authenticator.clone()
+    }
+
+    /// Keeps the authenticator current in `tasks`, and returns when it is ready.
+    #[doc(hidden)]
+    pub async fn start_authenticator(&self, tasks: &Tasks) {
+        let (authenticator, client, synced) = (self.authenticator(), self.client.clone(), CancellationToken::new());
+        let on_sync = synced.clone();
+        tasks.spawn(async move { authenticator.watch(&client, on_sync).await });
+        synced.cancelled().await;
     }
 
     /// Creates the platform's namespaces, which the Lease requires. Retries transient errors indefinitely.
@@ -331,6 +355,7 @@ impl ExternalLandscape {
         clusters.set_platform_client(&self.client);
         let images = Deployments::new(client.clone(), self.environment.clone());
         let providers = clusters.providers(client.clone()).with_runner(Arc::new(images));
+        let providers = providers.with_admission_check(self.authenticator());
         let controllers =
             clusters.start_controllers(tasks, client, providers, &self.env, &self.settings, &self.optional);
         let (admission, started) = (self.admission.clone(), controllers.clone());
@@ -342,7 +367,8 @@ impl ExternalLandscape {
         controllers
     }
 
-    /// Repairs the webhook configurations and CRDs after every change, and periodically. Runs until dropped.
+    /// Repairs the webhook configurations and CRDs after every change, and periodically. This also rotates the
+    /// webhooks' tokens. Runs until dropped.
     pub async fn reconcile_installation(&self, client: &Client) {
         let installer = self.installer(client);
         let (mut changes, mut changed) = (watch::changes(client, &self.areas), 0_u32);
@@ -375,6 +401,8 @@ impl ExternalLandscape {
     async fn ensure_webhooks(&self, client: &Client, is_takeover: bool) -> Result<(), LandscapeError> {
         // Read this before any write. In an initialized landscape, a missing configuration was deleted.
         let is_initialized = self.installer(client).is_initialized().await?;
+        // Replicas start to serve when the CA exists, and need the key by then.
+        let paths = &self.authenticator.ensure_paths(client, &*self.keys, FIELD_MANAGER).await?;
         let bundle = self.ca_store(client.clone()).ensure().await?;
         let (address, user) = (&self.address, self.user.as_str());
         let (env, term, areas) = (&self.env, self.identity.as_str(), &self.areas);
@@ -386,6 +414,7 @@ impl ExternalLandscape {
             manager,
             term,
             address,
+            paths,
             user,
             bundle,
             areas,

@@ -6,6 +6,7 @@
 //! The binary and the simulation share this crate. The binary handles files, sockets and TLS.
 
 mod admission;
+mod admission_key;
 mod areas;
 mod client;
 mod cluster_index;
@@ -33,5 +34,6 @@ pub use error::LandscapeError;
 pub use external::{ExternalConfig, ExternalLandscape, LEASE};
 pub use install::definitions::Definitions;
 pub use install::destination::DestinationInstaller;
+pub use install::strict_defaults::{has_strict_defaults, strict_defaults_command};
 pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};
 pub use tenants::SYSTEM_TENANT;

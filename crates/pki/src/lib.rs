@@ -14,6 +14,8 @@ pub mod input;
 mod issuer;
 mod key;
 mod kubeconfig;
+#[doc(hidden)]
+pub mod mac;
 mod request;
 #[doc(hidden)]
 pub mod tls;

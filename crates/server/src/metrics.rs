@@ -1,6 +1,6 @@
 //! The state and counters of an `allot controllers` replica, for probes and `/metrics`.
 //!
-//! These endpoints are unauthenticated, so they expose only numbers and no object names.
+//! These endpoints can be unauthenticated, so they expose only numbers and no object names.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

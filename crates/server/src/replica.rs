@@ -20,6 +20,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
@@ -54,8 +55,8 @@ use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::metrics::Metrics;
 use crate::storage::{self, Claimed};
-use crate::webhooks::Webhooks;
-use crate::{etcd, fatal, rejections, usage};
+use crate::webhooks::{Endpoints, Webhooks};
+use crate::{etcd, fatal, rejections, usage, webhooks};
 
 /// Time to wait for the Lease before starting as a standby.
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
@@ -124,6 +125,8 @@ pub struct Replica {
     share_limits: ShareLimits,
     simulate_rollouts: bool,
     webhook_allowed_addresses: Vec<AddressRange>,
+    /// Whether the platform has strict defaults.
+    is_strict: Arc<AtomicBool>,
     audit_log: Option<AuditLog>,
     webhooks: Webhooks,
     metrics: Metrics,
@@ -177,6 +180,7 @@ impl Replica {
                 Failure::new(code, message)
             })?;
             let address = listener.local_addr().context("cannot determine the webhook listen address")?;
+            let is_shared_address = options.webhook_address.is_some();
             let advertised =
                 options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
             let env = system_env();
@@ -202,7 +206,7 @@ impl Replica {
             let external = external.with_tenancy().await.map_err(anyhow::Error::from)?;
             let external = Arc::new(external.with_control_planes(control_planes).await.map_err(anyhow::Error::from)?);
             external.namespaces().await.map_err(anyhow::Error::from)?;
-            let system = Api::<Namespace>::all(options.client).get("kube-system").await;
+            let system = Api::<Namespace>::all(options.client.clone()).get("kube-system").await;
             let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
             let platform = platform.metadata.uid.unwrap_or_default();
             let claimed = match etcd::open_optional(options.etcd.clone()).await? {
@@ -222,8 +226,10 @@ impl Replica {
             let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
             let elector = elector.with_data_dir_record(DATA_DIR_RECORD);
             let (tasks, metrics) = (Tasks::default(), Metrics::new(options.rejections));
-            let webhooks =
-                Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), stop.clone(), metrics.clone());
+            let is_strict =
+                webhooks::track_strict_defaults(&tasks, &options.client, &external, is_shared_address).await?;
+            let endpoints = Endpoints::new(options.client, metrics.clone(), is_strict.clone(), stop.clone());
+            let webhooks = Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), endpoints);
             let mut replica = Replica {
                 external,
                 elector,
@@ -239,6 +245,7 @@ impl Replica {
                 share_limits: crate::memory::with_detected_limit(options.share_limits),
                 simulate_rollouts: options.simulate_rollouts,
                 webhook_allowed_addresses: options.webhook_allowed_addresses,
+                is_strict,
                 audit_log: options.audit_log,
                 webhooks,
                 metrics,

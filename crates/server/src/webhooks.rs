@@ -1,9 +1,8 @@
 //! Runs the webhook listener and renews its certificate. [`reviews`] handles the requests.
-//!
-//! The listener is unauthenticated. A review can reveal what the scheduler would decide, but changes nothing.
 
 mod reviews;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,13 +14,15 @@ use allotment_landscape::webhook::needs_renewal;
 use allotment_pki::{CertificatePair, RandomKeys, SubjectName};
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
+use kube::Client;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+pub(crate) use self::reviews::Endpoints;
 use self::reviews::{Reviews, limits};
 use crate::env::system_env;
-use crate::metrics::Metrics;
+use crate::strict_defaults;
 
 /// The intervals for polling the webhook CA, before and after it first exists.
 const INITIAL_CA_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -39,20 +40,19 @@ pub(crate) struct Webhooks {
 impl Webhooks {
     /// Starts serving reviews in `tasks` as soon as the webhook CA exists.
     ///
-    /// Reviews in flight complete when the tasks stop. Cancelling `shutdown` makes the readiness probe fail.
+    /// Reviews in flight complete when the tasks stop.
     pub(crate) fn start(
         tasks: &Tasks,
         external: Arc<ExternalLandscape>,
         listener: TcpListener,
         names: Vec<SubjectName>,
-        shutdown: CancellationToken,
-        metrics: Metrics,
+        endpoints: Endpoints,
     ) -> Self {
         let (served, failed, cause) =
             (CancellationToken::new(), CancellationToken::new(), Arc::<OnceLock<String>>::default());
         let (group, on_ready, cause_slot, on_failure) = (tasks.clone(), served.clone(), cause.clone(), failed.clone());
         tasks.spawn(async move {
-            let Err(error) = run(&group, &external, listener, names, (shutdown, metrics), &on_ready).await;
+            let Err(error) = run(&group, &external, listener, names, endpoints, &on_ready).await;
             cause_slot.get_or_init(|| format!("cannot serve webhooks: {error:#}"));
             on_failure.cancel();
         });
@@ -75,15 +75,33 @@ impl Webhooks {
     }
 }
 
+/// Returns whether the platform has strict defaults, and makes the webhooks require tokens wherever that is safe.
+///
+/// A Service or load balancer (`is_shared_address`) of an upgraded platform can still reach replicas of an earlier
+/// version, which do not serve paths with tokens.
+pub(crate) async fn track_strict_defaults(
+    tasks: &Tasks,
+    client: &Client,
+    external: &ExternalLandscape,
+    is_shared_address: bool,
+) -> anyhow::Result<Arc<AtomicBool>> {
+    let open = if is_shared_address { "the admission webhooks and /metrics need" } else { "/metrics needs" };
+    let exposure = format!("{open} no authentication, and webhooks in logical clusters can reach private addresses");
+    let authenticator = external.authenticator();
+    let on_change = move |is_strict| authenticator.require_tokens(is_strict || !is_shared_address);
+    strict_defaults::track(tasks, client.clone(), exposure, on_change).await
+}
+
 /// Serves reviews and renews the certificate. Returns only on failure.
 async fn run(
     tasks: &Tasks,
     external: &Arc<ExternalLandscape>,
     listener: TcpListener,
     names: Vec<SubjectName>,
-    (shutdown, metrics): (CancellationToken, Metrics),
+    endpoints: Endpoints,
     served: &CancellationToken,
 ) -> anyhow::Result<std::convert::Infallible> {
+    external.start_authenticator(tasks).await;
     let mut certificate = WebhookCertificate { names, issuer: String::new(), pair: None };
     let certificates = loop {
         match certificate.renew_if_needed(external).await {
@@ -99,7 +117,7 @@ async fn run(
         tokio::time::sleep(INITIAL_CA_POLL_INTERVAL).await;
     };
     let config = server_config(certificates.clone())?;
-    let (reviews, stop) = (Reviews::new(external.webhook(), shutdown, metrics), tasks.stopping());
+    let (reviews, stop) = (Reviews::new(external.webhook(), external.authenticator(), endpoints), tasks.stopping());
     let (ended, mut end) = tokio::sync::oneshot::channel();
     tasks.spawn_draining(async move {
         // The receiver is dropped during shutdown.

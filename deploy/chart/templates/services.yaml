@@ -5,6 +5,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "allotment.labels" . | nindent 4 }}
+    app.kubernetes.io/component: webhooks
 spec:
   # The Pod becomes ready only after the API server has reached its webhooks.
   publishNotReadyAddresses: true

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::names;
 use allotment_api::reasons::ConditionType;
+use allotment_core::requests::{Snapshot, is_blocked_by_grant};
+use allotment_core::write::ObjectKey;
 use serde_json::Value;
 
 use super::request::Request;
@@ -128,10 +130,14 @@ fn is_gc_update(request: &Request<'_>) -> bool {
         && request.object["spec"] == request.old_object["spec"]
 }
 
-/// Denies deleting a ClusterRequestGrant, except by garbage collection.
-pub(crate) fn check_deletion(request: &Request<'_>) -> Result<(), Denial> {
+/// Denies deleting a ClusterRequestGrant, except by garbage collection or if it blocks its request.
+pub(crate) fn check_deletion(request: &Request<'_>, snapshot: Option<&Snapshot>) -> Result<(), Denial> {
     let is_gc = GC_USERS.contains(&request.caller.username.as_str());
     if request.kind != "ClusterRequestGrant" || is_gc {
+        return Ok(());
+    }
+    let key = ObjectKey::new(request.namespace, request.name);
+    if snapshot.is_some_and(|snapshot| is_blocked_by_grant(snapshot, &key, request.now)) {
         return Ok(());
     }
     let message = "a ClusterRequestGrant is deleted with its request; delete the ClusterRequest of the same name";

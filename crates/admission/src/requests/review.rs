@@ -51,9 +51,6 @@ pub struct RequiredStages {
 /// Denies changes that the caller may not make.
 pub fn mutate(config: &Config, request: &Request<'_>) -> Result<Option<Value>, Denial> {
     let platform = config.is_platform(request.caller);
-    if !platform && request.group == names::GROUP && request.operation == Operation::Delete {
-        ownership::check_deletion(request)?;
-    }
     let provider = config.provider_of(request.caller);
     let provider_decision = provider.and_then(|provider| providers::check(request, provider)).transpose()?;
     if !stores_platform_kind(request) {
@@ -84,6 +81,9 @@ pub fn mutate(config: &Config, request: &Request<'_>) -> Result<Option<Value>, D
 /// Denies invalid objects and changes that the caller may not make.
 pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_>) -> Result<Reviewed, Denial> {
     let mutated = mutate(config, request)?;
+    if request.operation == Operation::Delete && request.group == names::GROUP && !config.is_platform(request.caller) {
+        ownership::check_deletion(request, snapshot)?;
+    }
     if let Some(provider) = config.provider_of(request.caller).filter(|_| provider_crds::is_crd(request)) {
         provider_crds::check_group(request, provider, snapshot)?;
     }

@@ -99,9 +99,12 @@ pub(crate) struct ReleaseRun {
     /// Time after which another updater replaces one that has died
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) lease_duration: Duration,
-    /// Address for /metrics and /healthz, served over HTTP without authentication [default: none]
+    /// Address for /metrics and /healthz [default: none]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) metrics_listen: Option<SocketAddr>,
+    /// Serve --metrics-listen over HTTPS, and require a bearer token whose user may get /metrics in the cluster
+    #[arg(long, requires = "metrics_listen")]
+    pub(crate) metrics_secure: bool,
 }
 
 /// The release that `allot create cluster` installs.

@@ -81,7 +81,7 @@ pub(crate) struct ServerFlags<Login: Args> {
     /// Make workloads in all logical clusters report ready, although nothing runs
     #[arg(long)]
     pub(crate) simulate_rollouts: bool,
-    /// Let webhooks in logical clusters use loopback, link-local or this host's addresses in this range. Repeatable
+    /// Let webhooks in logical clusters use private, loopback, link-local or this host's addresses in this range. Repeatable
     #[arg(long = "allow-webhook-address", value_name = "CIDR")]
     pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
 }

@@ -38,10 +38,7 @@ fn rules_equal_those_that_the_controllers_require() {
     for (values, dropped) in [
         ("features.gardener=false", "*.gardener.cluster.openmcp.cloud"),
         ("features.projects=false", "clusterrolebindings clusterroles namespaces rolebindings"),
-        (
-            "features.catalog=false",
-            "*.core.gardener.cloud clusterrolebindings clusterroles namespaces rolebindings subjectaccessreviews",
-        ),
+        ("features.catalog=false", "*.core.gardener.cloud clusterrolebindings clusterroles namespaces rolebindings"),
     ] {
         let name = |rule: &PolicyRule| match rule.resources[0].as_str() {
             "*" => format!("*.{}", rule.api_groups[0]),
@@ -97,6 +94,20 @@ fn etcd_and_encryption_files_come_from_secrets() {
         let volume = items(&pod["volumes"]).iter().find(|volume| volume["name"] == mount["name"]).expect(name);
         assert_eq!((volume["secret"]["secretName"].as_str(), file), (Some(secret), key), "{name}");
     }
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn service_monitor_selects_the_webhooks_and_its_reader_may_get_metrics() {
+    embedded_only!("it needs no API server");
+    let objects =
+        render("metrics.serviceMonitor.enabled=true,metrics.readers[0].namespace=m,metrics.readers[0].name=p");
+    let selector = find(&objects, "ServiceMonitor")["spec"]["selector"]["matchLabels"].as_object().expect("labels");
+    let is_selected = |object: &&Value| selector.iter().all(|(key, value)| object["metadata"]["labels"][key] == *value);
+    let selected: Vec<_> = objects.iter().filter(is_selected).map(|object| &object["metadata"]["name"]).collect();
+    assert_eq!(selected, ["allot-webhooks"]);
+    let binding = objects.iter().find(|object| object["roleRef"]["name"] == "allot-metrics-reader").expect("a binding");
+    assert_eq!(binding["subjects"], serde_json::json!([{"kind": "ServiceAccount", "namespace": "m", "name": "p"}]));
 }
 
 #[test]

@@ -5,12 +5,14 @@ use std::io::{Seek as _, Write as _};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use kube::Client;
+use k8s_openapi::api::core::v1::ServiceAccount;
+use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use kube::api::DeleteParams;
+use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::access::setup_access;
-use crate::harness::{Server, TestEnv, client, client_from, code, embedded_only, eventually};
+use crate::harness::{Server, TestEnv, client, client_from, code, create, embedded_only, eventually};
 
 const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/monitoring");
 const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.json");
@@ -20,7 +22,7 @@ const ONLY_EMBEDDED: &[&str] = &["apiserver_oidc_issuer_up"];
 const ONLY_EXTERNAL: &[&str] =
     &["allot_controllers_serves_clusters", "allot_reviews_total", "allot_review_panics_total"];
 
-/// The labels whose values the source code fixes. The webhook listener serves them without authentication. Only `cluster`
+/// The labels whose values the source code fixes. An upgraded platform serves them without authentication. Only `cluster`
 /// varies: it has the random IDs of at most ten logical clusters.
 const LABELS: &[&str] = &[
     "cluster",
@@ -51,8 +53,34 @@ fn file_with(text: &str) -> File {
     file
 }
 
-async fn scrape(client: &Client) -> kube::Result<String> {
+pub(crate) async fn scrape(client: &Client) -> kube::Result<String> {
     client.request_text(http::Request::get("/metrics").body(Vec::new()).expect("a request")).await
+}
+
+/// Returns a client for a listener on loopback whose certificate it cannot verify.
+pub(crate) async fn listener_client(port: u16, token: Option<&str>) -> Client {
+    let cluster = json!({"server": format!("https://127.0.0.1:{port}"), "insecure-skip-tls-verify": true});
+    let kubeconfig = json!({
+        "clusters": [{"name": "c", "cluster": cluster}],
+        "users": [{"name": "c", "user": {"token": token}}],
+        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "c"}}],
+        "current-context": "c"
+    });
+    client_from(&kubeconfig.to_string()).await
+}
+
+/// Creates a ServiceAccount with a ClusterRole, and returns a token for it.
+pub(crate) async fn token_with_role(admin: &Client, name: &str, role: &str) -> String {
+    let accounts = Api::<ServiceAccount>::namespaced(admin.clone(), "default");
+    create(&accounts, json!({"metadata": {"name": name}})).await;
+    let binding = json!({"metadata": {"name": name},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
+        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": "default"}]});
+    create(&Api::<ClusterRoleBinding>::all(admin.clone()), binding).await;
+    let request = http::Request::post(format!("/api/v1/namespaces/default/serviceaccounts/{name}/token"));
+    let request = request.header("content-type", "application/json").body(br#"{"spec":{}}"#.to_vec());
+    let response: Value = admin.request(request.expect("a request")).await.expect("a token is issued");
+    response["status"]["token"].as_str().expect("a token").to_owned()
 }
 
 /// Waits until the metrics contain each of `lines`, and returns them.
@@ -85,15 +113,12 @@ fn check(metrics: &str, absent: &[&str]) {
 }
 
 /// Checks the metrics of an `allot controllers` leader that writes an audit log and serves webhooks on `port`.
-pub(crate) async fn check_leader(port: u16) {
-    let cluster = json!({"server": format!("https://127.0.0.1:{port}"), "insecure-skip-tls-verify": true});
-    let kubeconfig = json!({
-        "clusters": [{"name": "c", "cluster": cluster}],
-        "contexts": [{"name": "c", "context": {"cluster": "c"}}],
-        "current-context": "c"
-    });
+pub(crate) async fn check_leader(admin: &Client, port: u16) {
+    let token = token_with_role(admin, "prometheus", "system:monitoring").await;
+    let prometheus = listener_client(port, Some(&token)).await;
+    eventually(async || scrape(&prometheus).await).await;
     let lines = ["allot_controllers_leads 1", r#"allot_access_requests{phase="Granted",reason="Success"} 1"#];
-    check(&wait_for_lines(&client_from(&kubeconfig.to_string()).await, &lines).await, ONLY_EMBEDDED);
+    check(&wait_for_lines(&prometheus, &lines).await, ONLY_EMBEDDED);
 }
 
 #[tokio::test]

@@ -77,7 +77,7 @@ async fn failover_grants_each_request_once() {
     let target = Api::<Namespace>::all(client_from(&kubeconfig).await);
     assert_eq!(code(target.list(&ListParams::default()).await), 200, "earlier kubeconfigs must keep working");
     crate::audit::check_denial(&audit_log, &admin, "before", target.into_client()).await;
-    crate::monitoring::check_leader(port).await;
+    crate::monitoring::check_leader(&admin, port).await;
 }
 
 #[tokio::test]
@@ -212,7 +212,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
             );
         }
     }
-    assert_eq!((resource_rules, provider_rules), (10, 2));
+    assert_eq!((resource_rules, provider_rules), (10, 3));
 }
 
 #[tokio::test]

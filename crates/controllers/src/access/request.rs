@@ -156,7 +156,10 @@ impl AccessController {
             now: self.env.now(),
             token_lifetime_secs: self.token_lifetime_secs,
         };
-        let plan = decide_access(&state.snapshot, &observed);
+        let plan = match self.providers.was_admitted(&request) {
+            true => decide_access(&state.snapshot, &observed),
+            false => allotment_core::access::decide_unadmitted_access(&state.snapshot, &observed),
+        };
         drop(state);
         Some((request, plan))
     }

@@ -30,7 +30,7 @@ pub use crate::requests::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIN
 pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
-pub use registry::ProviderRegistry;
+pub use registry::{AdmissionCheck, ProviderRegistry};
 pub(crate) use remote_client::{KubeconfigSecret, RemoteClient};
 pub use status::ProviderController;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::names::is_platform_finalizer;
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{AccessRequest, Cluster};
 use kube::ResourceExt;
 
 use super::gardener::Gardener;
@@ -14,6 +14,13 @@ use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::requests::cache::RequestsCache;
 
+/// A check for AccessRequests on an API server that can store objects without the platform's admission.
+#[doc(hidden)]
+pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
+    /// Returns whether admission has seen the request's current spec.
+    fn was_admitted(&self, request: &AccessRequest) -> bool;
+}
+
 /// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
 pub struct ProviderRegistry {
@@ -23,6 +30,7 @@ pub struct ProviderRegistry {
     /// The settings of the provider `nested`, until the controllers start it.
     nested: Option<ControlPlaneOptions>,
     has_gardener: bool,
+    admission_check: Option<Arc<dyn AdmissionCheck>>,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
 }
@@ -41,6 +49,7 @@ impl ProviderRegistry {
             fleets: FleetOptions::default(),
             nested: None,
             has_gardener: false,
+            admission_check: None,
             external: None,
         }
     }
@@ -48,6 +57,16 @@ impl ProviderRegistry {
     /// Sets the runner for external providers.
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         ProviderRegistry { runner, ..self }
+    }
+
+    /// Denies access to the providers' Clusters for AccessRequests that fail `check`.
+    #[doc(hidden)]
+    pub fn with_admission_check(self, check: Arc<dyn AdmissionCheck>) -> Self {
+        ProviderRegistry { admission_check: Some(check), ..self }
+    }
+
+    pub(crate) fn was_admitted(&self, request: &AccessRequest) -> bool {
+        self.admission_check.as_ref().is_none_or(|check| check.was_admitted(request))
     }
 
     /// Sets the options for the releases of the built-in providers' Clusters.

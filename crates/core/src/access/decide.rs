@@ -63,6 +63,17 @@ pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> Acce
     }
 }
 
+/// Returns the next step for an AccessRequest that bypassed admission, and whose creator is therefore unknown.
+#[doc(hidden)]
+pub fn decide_unadmitted_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> AccessPlan {
+    if observed.request.metadata.deletion_timestamp.is_some() {
+        return decide_access(snapshot, observed);
+    }
+    let message = "the spec was written without the platform's admission webhooks, so spec.requestedBy cannot be \
+                   trusted; delete and re-create the AccessRequest";
+    refuse(snapshot, observed, &Refused::new(AccessReason::NotAllowed, message))
+}
+
 /// Revokes existing access first if the target Cluster or the party that manages the access has changed.
 fn revoke_if_moved(snapshot: &Snapshot, observed: &AccessObserved<'_>, allowed: &Allowed) -> Option<AccessPlan> {
     let request = observed.request;

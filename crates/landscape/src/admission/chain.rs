@@ -28,6 +28,12 @@ impl Chain {
         self
     }
 
+    /// Adds a plugin that runs after the others.
+    pub(crate) fn with_last(mut self, plugin: impl InProcessAdmission) -> Self {
+        self.plugins.push(Box::new(plugin));
+        self
+    }
+
     fn matching(&self, request: &AdmissionRequest<'_>) -> Vec<&dyn InProcessAdmission> {
         // In a logical cluster, API groups with the platform's names belong to the cluster's owner.
         if !request.tenant.is_platform() {

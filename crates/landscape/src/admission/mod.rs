@@ -8,14 +8,15 @@ pub(crate) mod catalog;
 mod chain;
 mod context;
 pub(crate) mod controlplanes;
+pub(crate) mod event_rate;
 mod freeze;
 pub(crate) mod gardener;
 mod locks;
 mod lookup;
-mod pending_writes;
 pub(crate) mod placement;
 pub(crate) mod releases;
 pub(crate) mod requests;
+pub(crate) mod signatures;
 pub(crate) mod tenancy;
 
 pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};

@@ -18,6 +18,7 @@ use allotment_macros::async_impl;
 use kube::Api;
 
 use super::context::{Context, caller, denial_error, operation, to_json};
+use super::event_rate::{EVENT_GROUPS, EventRate};
 use super::lookup::{LOOKUP_TIMEOUT, LookupError, failed, for_each_object};
 
 /// Maximum nesting depth of an object.
@@ -32,11 +33,12 @@ const NOT_MUTATED: &str =
 #[derive(Debug)]
 pub(crate) struct RequestsAdmission {
     context: Arc<Context>,
+    events: EventRate,
 }
 
 impl RequestsAdmission {
     pub(crate) fn new(context: Arc<Context>) -> Self {
-        RequestsAdmission { context }
+        RequestsAdmission { context, events: EventRate::default() }
     }
 
     fn stages(&self, request: &AdmissionRequest<'_>) -> RequiredStages {
@@ -100,7 +102,7 @@ impl RequestsAdmission {
 #[async_impl]
 impl InProcessAdmission for RequestsAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        is_platform_group(group) || is_provider_restricted(group, resource)
+        is_platform_group(group) || is_provider_restricted(group, resource) || is_event(group, resource)
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -114,6 +116,12 @@ impl InProcessAdmission for RequestsAdmission {
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if is_event(request.group, request.resource) {
+            if let Some(provider) = provider_of_user(&request.user.name) {
+                self.events.admit(provider, request.object.to_vec().len(), self.context.clock.now().as_second())?;
+            }
+            return Ok(Vec::new());
+        }
         if !self.stages(request).review {
             return Ok(Vec::new());
         }
@@ -137,6 +145,10 @@ impl InProcessAdmission for RequestsAdmission {
         }
         Ok(reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default())
     }
+}
+
+fn is_event(group: &str, resource: &str) -> bool {
+    resource == "events" && EVENT_GROUPS.contains(&group)
 }
 
 fn dedicated_of(object: &json::Value) -> Option<bool> {

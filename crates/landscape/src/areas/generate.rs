@@ -5,6 +5,7 @@ use std::path::Path;
 
 use allotment_machinery::text::join_and;
 
+use super::permissions::METRICS_RULES;
 use super::{ALL, CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES, requests};
 
 const UPDATE_COMMAND: &str = "ALLOTMENT_UPDATE_GENERATED=1 cargo test -p allotment-landscape --lib rbac_is_current";
@@ -70,7 +71,7 @@ struct Section {
 
 /// Groups the cluster-wide rules, and lists each rule once.
 fn cluster_sections() -> Vec<Section> {
-    let rules = [requests::AREA.permissions, CLUSTER_RULES].concat();
+    let rules = [requests::AREA.permissions, CLUSTER_RULES, METRICS_RULES].concat();
     let mut sections = vec![Section { features: Vec::new(), rules }];
     let optional = ALL.iter().filter(|area| area.name != requests::AREA.name);
     for rule in optional.flat_map(|area| area.permissions) {

@@ -71,6 +71,23 @@ pub(crate) const CLUSTER_RULES: &[RequiredRule] = &[
     },
 ];
 
+/// Rules that the manifests grant, but that startup does not require. Earlier manifests lack them.
+#[cfg(test)]
+pub(super) const METRICS_RULES: &[RequiredRule] = &[
+    RequiredRule {
+        purpose: "Authenticate requests for /metrics. The controllers also start without this rule and the next.",
+        groups: &["authentication.k8s.io"],
+        resources: &["tokenreviews"],
+        verbs: &["create"],
+    },
+    RequiredRule {
+        purpose: "Authorize requests for /metrics.",
+        groups: &["authorization.k8s.io"],
+        resources: &["subjectaccessreviews"],
+        verbs: &["create"],
+    },
+];
+
 /// Rules that are always required in the system namespace, where a RoleBinding is sufficient.
 pub(crate) const SYSTEM_NAMESPACE_RULES: &[RequiredRule] = &[
     RequiredRule {

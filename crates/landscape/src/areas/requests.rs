@@ -7,6 +7,7 @@ use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebh
 use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
+use crate::admission::event_rate::EVENT_GROUPS;
 use crate::admission::requests::RequestsAdmission;
 use crate::error::LandscapeError;
 
@@ -65,7 +66,7 @@ fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
     Ok(objects)
 }
 
-/// Returns the webhook that restricts external providers' writes to CRDs and ProviderConfigs.
+/// Returns the webhook that restricts external providers' writes to CRDs, ProviderConfigs and Events.
 fn provider_webhooks(template: &ValidatingWebhook) -> Vec<ValidatingWebhook> {
     let by_provider = MatchCondition {
         name: format!("by-provider.{GROUP}"),
@@ -76,6 +77,7 @@ fn provider_webhooks(template: &ValidatingWebhook) -> Vec<ValidatingWebhook> {
         rules: Some(vec![
             write_rule(&["apiextensions.k8s.io"], &["customresourcedefinitions"]),
             write_rule(&["*"], &["providerconfigs"]),
+            write_rule(&EVENT_GROUPS, &["events"]),
         ]),
         match_conditions: Some(vec![by_provider]),
         ..template.clone()

@@ -9,7 +9,7 @@ use super::conflicts;
 use super::manifests::Installer;
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
-use crate::webhook::{CONFIGURATIONS, Configurations, LEADER_ANNOTATION, WebhookAddress};
+use crate::webhook::{CONFIGURATIONS, Configurations, LEADER_ANNOTATION, Paths, WebhookAddress};
 
 const FIELD_MANAGER: &str = "allot-bootstrap";
 /// The Service in deploy/controllers/deployment.yaml.
@@ -72,6 +72,7 @@ impl DestinationInstaller {
             manager: FIELD_MANAGER,
             term: FIELD_MANAGER,
             address: &WebhookAddress::Service { namespace, name, port: 443 },
+            paths: &Paths::without_tokens(),
             user: exempt_user.unwrap_or_default(),
             bundle: "",
             areas: AREAS,

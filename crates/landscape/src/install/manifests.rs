@@ -16,6 +16,7 @@ pub(super) use crate::admission::INSTALLED_BY;
 use crate::areas::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::definitions::Definitions;
+use crate::install::strict_defaults::STRICT_DEFAULTS;
 use crate::install::{purposes, roles};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -91,7 +92,9 @@ impl<'a> Installer<'a> {
         }
         try_join_all(objects()?.into_iter().map(|manifest| self.create(manifest))).await?;
         let metadata = ObjectMeta { name: Some(marker.to_owned()), ..ObjectMeta::default() };
-        let created = self.markers().create(&self.params(), &ConfigMap { metadata, ..ConfigMap::default() }).await;
+        let data = (marker == INITIALIZED_MARKER).then(|| [(STRICT_DEFAULTS.to_owned(), "true".to_owned())].into());
+        let created =
+            self.markers().create(&self.params(), &ConfigMap { metadata, data, ..ConfigMap::default() }).await;
         ignore_conflict(created, || format!("create ConfigMap {marker}"))
     }
 

@@ -8,4 +8,5 @@ pub(crate) mod manifests;
 pub(crate) mod permissions;
 mod purposes;
 pub(crate) mod roles;
+pub(crate) mod strict_defaults;
 pub(crate) mod watch;

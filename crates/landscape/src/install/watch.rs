@@ -1,4 +1,4 @@
-//! Watches the installed webhook configurations, CRDs and webhook CA on an external API server.
+//! Watches the installed webhook configurations, CRDs, webhook CA and admission key on an external API server.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
+use crate::admission_key::KEY_SECRET;
 use crate::areas::Area;
 use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY};
 
@@ -46,7 +47,8 @@ pub(crate) fn changes(client: &Client, areas: &[Area]) -> Changes {
     Changes(stream::select_all([
         watch_kind(mutating, named(CONFIGURATIONS), |_| true, &throttle),
         watch_kind(validating, named(CONFIGURATIONS), |_| true, &throttle),
-        watch_kind(secrets, named(WEBHOOK_AUTHORITY), |_| true, &throttle),
+        watch_kind(secrets.clone(), named(WEBHOOK_AUTHORITY), |_| true, &throttle),
+        watch_kind(secrets, named(KEY_SECRET), |_| true, &throttle),
         watch_kind(crds, watcher::Config::default(), move |name| crd_names.contains(&name), &throttle),
     ]))
 }

@@ -108,6 +108,18 @@ impl WebhookAddress {
     }
 }
 
+/// The URL paths of both webhooks. They can contain tokens, so they must not be logged.
+pub(crate) struct Paths {
+    pub(super) mutate: String,
+    pub(super) validate: String,
+}
+
+impl Paths {
+    pub(crate) fn without_tokens() -> Self {
+        Paths { mutate: MUTATE_PATH.to_owned(), validate: VALIDATE_PATH.to_owned() }
+    }
+}
+
 /// The inputs for reconciling both configurations.
 #[derive(Clone)]
 pub(crate) struct Configurations<'a> {
@@ -117,6 +129,7 @@ pub(crate) struct Configurations<'a> {
     /// The leader's identity. Each new leader writes it, so that a delayed write by an earlier leader conflicts.
     pub(crate) term: &'a str,
     pub(crate) address: &'a WebhookAddress,
+    pub(crate) paths: &'a Paths,
     /// The platform's own user name.
     pub(crate) user: &'a str,
     /// The PEM bundle of CAs that may sign the webhook certificates.
@@ -188,7 +201,7 @@ impl Configurations<'_> {
     fn mutating(&self, rules: Vec<RuleWithOperations>) -> MutatingWebhookConfiguration {
         let webhook = MutatingWebhook {
             name: format!("mutate.{GROUP}"),
-            client_config: self.address.client_config(MUTATE_PATH, self.bundle),
+            client_config: self.address.client_config(&self.paths.mutate, self.bundle),
             rules: Some(rules),
             match_conditions: Some(vec![self.unless_platform(&mutated_platform_writes(self.areas))]),
             failure_policy: Some("Fail".to_owned()),
@@ -206,7 +219,7 @@ impl Configurations<'_> {
     fn validating(&self, rules: Vec<RuleWithOperations>) -> ValidatingWebhookConfiguration {
         let webhook = ValidatingWebhook {
             name: format!("validate.{GROUP}"),
-            client_config: self.address.client_config(VALIDATE_PATH, self.bundle),
+            client_config: self.address.client_config(&self.paths.validate, self.bundle),
             rules: Some(rules),
             match_conditions: Some(vec![self.unless_platform(VALIDATED_PLATFORM_WRITES)]),
             failure_policy: Some("Fail".to_owned()),
@@ -271,7 +284,8 @@ fn mutated_platform_writes(areas: &[Area]) -> String {
 }
 
 /// Returns whether writes could have bypassed admission under the previous webhooks. Ignores the harmless changes of
-/// address and CA bundle that come with restarts and renewals, and [`DISABLED_WEBHOOK`], which follows the stored CRDs.
+/// address, token and CA bundle that come with restarts and renewals, and [`DISABLED_WEBHOOK`], which follows
+/// the stored CRDs.
 fn was_tampered(before: &Value, desired: &Value) -> bool {
     let (Some(before), Some(desired)) = (before.as_array(), desired.as_array()) else { return before != desired };
     let [before, desired] = [before, desired]
@@ -310,19 +324,26 @@ fn digest(webhooks: &Value) -> String {
     allotment_pki::sha256(canonical.to_string().as_bytes()).map(|byte| format!("{byte:02x}")).concat()
 }
 
-/// Returns whether only the platform could have responded: the address is the same, or the path is the same and only
-/// the platform's CAs were trusted. Failed calls are safe, because the webhooks fail closed.
+/// Returns whether only the platform could have responded: the stage is the same, and either the server is the same or
+/// only the platform's CAs were trusted. Failed calls are safe, because the webhooks fail closed.
 fn reaches_only_platform(before: &Value, desired: &Value) -> bool {
-    let same_address = before["url"] == desired["url"] && before["service"] == desired["service"];
-    same_address || (path(before) == path(desired) && trusts_only_platform(before, desired))
+    let Some(((server, stage), (desired_server, desired_stage))) = target(before).zip(target(desired)) else {
+        return false;
+    };
+    stage == desired_stage && (server == desired_server || trusts_only_platform(before, desired))
 }
 
-/// Returns a webhook's URL path without the leading slash.
-fn path(config: &Value) -> Option<&str> {
-    match config["url"].as_str() {
-        Some(url) => url.strip_prefix("https://")?.split_once('/').map(|(_, path)| path),
-        None => config["service"]["path"].as_str()?.strip_prefix('/'),
-    }
+/// Returns a webhook's server, and the first segment of its path. The second one is a token.
+fn target(config: &Value) -> Option<(String, &str)> {
+    let service = &config["service"];
+    let (server, path) = match config["url"].as_str() {
+        Some(url) => url.strip_prefix("https://")?.split_once('/').map(|(host, path)| (host.to_owned(), path))?,
+        None => {
+            let server = format!("{}/{}:{}", service["namespace"], service["name"], service["port"]);
+            (server, service["path"].as_str()?.strip_prefix('/')?)
+        }
+    };
+    Some((server, path.split('/').next()?))
 }
 
 /// Returns whether `before` trusted only the platform's CAs. An empty bundle trusts the system roots.
@@ -387,6 +408,8 @@ mod tests {
         };
         check("unchanged", webhook(&current, VALIDATE_PATH, &both), false);
         check("previous process", webhook(&before, VALIDATE_PATH, &ours), false);
+        check("previous token", webhook(&current, "/validate/0a1b", &both), false);
+        check("token of the wrong stage", webhook(&current, "/mutate/0a1b", &both), true);
         check("previous Service", webhook(&service, VALIDATE_PATH, &both), false);
         check("before the renewal", webhook(&current, VALIDATE_PATH, &ours), false);
         check("same address, foreign CA", webhook(&current, VALIDATE_PATH, &foreign), false);

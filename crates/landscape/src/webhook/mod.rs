@@ -1,15 +1,18 @@
-//! Admission webhooks for an external API server: the review handler, the webhook configurations and the CA. The binary
-//! provides sockets and TLS.
+//! Admission webhooks for an external API server: the review handler, the webhook configurations, the CA and the
+//! authentication of callers. The binary provides sockets and TLS.
 
+mod authenticator;
 mod ca;
 mod configuration;
 mod deprecated;
 mod review;
 
+pub use authenticator::Authenticator;
 pub use ca::{WEBHOOK_AUTHORITY, WebhookCa, needs_renewal};
 pub use configuration::{MUTATE_PATH, VALIDATE_PATH, WebhookAddress};
 pub use deprecated::*;
 pub use review::{Stage, Webhook};
 
+pub(crate) use authenticator::redacting_client;
 pub(crate) use ca::CaStore;
-pub(crate) use configuration::{Configurations, LEADER_ANNOTATION, NAME as CONFIGURATIONS};
+pub(crate) use configuration::{Configurations, LEADER_ANNOTATION, NAME as CONFIGURATIONS, Paths};

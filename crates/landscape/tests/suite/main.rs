@@ -2,3 +2,4 @@
 
 mod catalog;
 mod lease;
+mod provider_events;

@@ -35,7 +35,7 @@ use crate::certificates::{self, Issuer};
 use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::storage::{self, Claimed, Storage};
-use crate::{etcd, fatal, fleets, listen, outputs, replica, service, shared_identity, transfer};
+use crate::{etcd, fatal, fleets, listen, outputs, replica, service, shared_identity, strict_defaults, transfer};
 
 /// The options for starting a [`PlatformServer`].
 #[derive(Clone, Debug)]
@@ -225,6 +225,9 @@ impl PlatformServer {
         server.set_share_limits(crate::memory::with_detected_limit(options.share_limits));
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);
         server.set_webhook_allowed_addresses(options.webhook_allowed_addresses.clone());
+        let exposure = "webhooks in logical clusters can reach private addresses".to_owned();
+        let is_strict = strict_defaults::track(&tasks, landscape.client().clone(), exposure, |_| ()).await?;
+        server.block_private_webhook_addresses(is_strict);
         server.set_oidc_authenticator(options.oidc.clone());
         server.set_audit_log(options.audit_log.clone());
         landscape.clusters().set_fleet_options(fleets::options());

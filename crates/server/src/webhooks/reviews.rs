@@ -1,27 +1,32 @@
 //! The HTTP handler for admission reviews, health probes and metrics.
 //!
-//! Clients are unauthenticated, so total memory is limited. The connection and stream limits cover small bodies,
-//! [`MAX_BUFFERED_BYTES`] covers the rest of large bodies, and [`MAX_CONCURRENCY`] covers processing. The listener
-//! treats a connection as known once it has sent a valid review.
+//! A caller without the token of a webhook is rejected before its body is read, so it uses no memory or slot of a
+//! review. Its connection is the first that the listener evicts.
+//!
+//! The connection and stream limits cover the memory of small bodies, [`MAX_BUFFERED_BYTES`] covers the rest of large
+//! bodies, and [`MAX_CONCURRENCY`] covers processing.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{ConnectionState, Limits, RequestHandler};
-use allotment_landscape::webhook::{MUTATE_PATH, Stage, VALIDATE_PATH, Webhook};
+use allotment_landscape::webhook::{Authenticator, MUTATE_PATH, Stage, VALIDATE_PATH, Webhook};
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use http::{Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use kube::Client;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use crate::metrics::Metrics;
+use crate::scrapes::ScrapeAuthorizer;
 
 /// The largest review: the new and old object at the API server's size limit, plus the envelope.
 const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
@@ -48,26 +53,77 @@ pub(super) fn limits() -> Limits {
     }
 }
 
+/// The dependencies of the probes and `/metrics`.
+#[derive(Clone)]
+pub(crate) struct Endpoints {
+    metrics: Metrics,
+    scrapes: Arc<ScrapeAuthorizer>,
+    /// Whether the platform has strict defaults, with which `/metrics` needs a token.
+    is_strict: Arc<AtomicBool>,
+    /// Cancelled when the process starts shutting down, which makes the readiness probe fail.
+    shutdown: CancellationToken,
+}
+
+impl Endpoints {
+    pub(crate) fn new(
+        client: Client,
+        metrics: Metrics,
+        is_strict: Arc<AtomicBool>,
+        shutdown: CancellationToken,
+    ) -> Self {
+        Endpoints { metrics, scrapes: Arc::new(ScrapeAuthorizer::new(client)), is_strict, shutdown }
+    }
+
+    async fn get(&self, request: Request<Incoming>) -> Response<ResponseBody> {
+        let (request, _) = request.into_parts();
+        match request.uri.path() {
+            "/readyz" if self.shutdown.is_cancelled() => plain(StatusCode::SERVICE_UNAVAILABLE, "shutting down"),
+            // A restart reads the kubeconfig again.
+            "/livez" | "/readyz" | "/healthz" if self.metrics.is_locked_out() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "the API server rejects this replica's credential")
+            }
+            // Load balancers use this probe to find the one replica that serves clusters.
+            "/readyz/clusters" if !self.metrics.serving() => {
+                plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is not serving clusters")
+            }
+            "/livez" | "/readyz" | "/healthz" | "/readyz/clusters" => response(StatusCode::OK, "text/plain", "ok"),
+            "/metrics" => {
+                if self.is_strict.load(Ordering::Relaxed)
+                    && let Err(denial) = self.scrapes.authorize(&request.headers).await
+                {
+                    return denial.into_response();
+                }
+                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render().await)
+            }
+            _ => not_found(),
+        }
+    }
+}
+
 /// The request handler of the webhook listener.
 #[derive(Clone)]
 pub(super) struct Reviews {
     webhook: Webhook,
-    /// Cancelled when the process starts shutting down.
-    shutdown: CancellationToken,
+    authenticator: Arc<Authenticator>,
+    endpoints: Endpoints,
     budget: Arc<Semaphore>,
     concurrency: Arc<Semaphore>,
-    metrics: Metrics,
 }
 
 impl Reviews {
-    pub(super) fn new(webhook: Webhook, shutdown: CancellationToken, metrics: Metrics) -> Self {
+    pub(super) fn new(webhook: Webhook, authenticator: Arc<Authenticator>, endpoints: Endpoints) -> Self {
         let (budget, concurrency) =
             (Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)), Arc::new(Semaphore::new(MAX_CONCURRENCY)));
-        Reviews { webhook, shutdown, budget, concurrency, metrics }
+        Reviews { webhook, authenticator, endpoints, budget, concurrency }
     }
 
     async fn review(&self, stage: Stage, request: Request<Incoming>) -> Response<ResponseBody> {
         let connection = request.extensions().get::<Arc<ConnectionState>>().cloned();
+        // A token protects the connection from eviction at once. Without one, that takes a valid review.
+        let has_token = ![MUTATE_PATH, VALIDATE_PATH].contains(&request.uri().path());
+        if let Some(connection) = connection.as_ref().filter(|_| has_token) {
+            connection.mark_authenticated();
+        }
         let read = tokio::time::timeout(REQUEST_TIMEOUT, read_body(request.into_body(), &self.budget)).await;
         let (body, _memory) = match read {
             Ok(Ok(read)) => read,
@@ -77,11 +133,11 @@ impl Reviews {
         let Ok(_slot) = self.concurrency.acquire().await else {
             return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
         };
-        let result = match catch_panic(&self.metrics, self.webhook.handle(stage, &body)).await {
+        let result = match catch_panic(&self.endpoints.metrics, self.webhook.handle(stage, &body)).await {
             Ok(result) => result,
             Err(response) => return response,
         };
-        self.metrics.reviewed(result.is_ok());
+        self.endpoints.metrics.reviewed(result.is_ok());
         match result {
             Ok(result) => {
                 if let Some(connection) = connection {
@@ -96,26 +152,16 @@ impl Reviews {
 
 impl RequestHandler for Reviews {
     async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
-        match (request.method(), request.uri().path()) {
-            (&Method::GET, "/readyz") if self.shutdown.is_cancelled() => {
-                plain(StatusCode::SERVICE_UNAVAILABLE, "shutting down")
-            }
-            // A restart reads the kubeconfig again.
-            (&Method::GET, "/livez" | "/readyz" | "/healthz") if self.metrics.is_locked_out() => {
-                plain(StatusCode::SERVICE_UNAVAILABLE, "the API server rejects this replica's credential")
-            }
-            // Load balancers use this probe to find the one replica that serves clusters.
-            (&Method::GET, "/readyz/clusters") if !self.metrics.serving() => {
-                plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is not serving clusters")
-            }
-            (&Method::GET, "/readyz/clusters") => response(StatusCode::OK, "text/plain", "ok"),
-            (&Method::GET, "/metrics") => {
-                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render().await)
-            }
-            (&Method::GET, "/livez" | "/readyz" | "/healthz") => response(StatusCode::OK, "text/plain", "ok"),
-            (&Method::POST, MUTATE_PATH) => self.review(Stage::Mutate, request).await,
-            (&Method::POST, VALIDATE_PATH) => self.review(Stage::Validate, request).await,
-            _ => plain(StatusCode::NOT_FOUND, "404 page not found"),
+        let path = request.uri().path();
+        if request.method() == Method::GET {
+            return self.endpoints.get(request).await;
+        }
+        if request.method() != Method::POST || !(path.starts_with(MUTATE_PATH) || path.starts_with(VALIDATE_PATH)) {
+            return not_found();
+        }
+        match self.authenticator.authenticate(path) {
+            Some(stage) => self.review(stage, request).await,
+            None => plain(StatusCode::FORBIDDEN, "the path lacks the current token of the webhook configuration"),
         }
     }
 }
@@ -178,6 +224,10 @@ where
         buffer.extend_from_slice(&data);
     }
     Ok((buffer.freeze(), permit))
+}
+
+fn not_found() -> Response<ResponseBody> {
+    plain(StatusCode::NOT_FOUND, "404 page not found")
 }
 
 fn plain(status: StatusCode, text: impl Into<String>) -> Response<ResponseBody> {

@@ -1,6 +1,6 @@
 //! The updater's metrics, under the names that OpenShift's Cluster Version Operator uses.
 //!
-//! Watches keep the observed objects current, so a scrape sends no request to the API server.
+//! Watches keep the observed objects current, so a scrape reads no object from the API server.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,6 +16,7 @@ use allotment_controllers::framework::watch_events;
 use allotment_controllers::releases::Progress;
 use allotment_core::conditions;
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_server::scrapes::{ScrapeAuthorizer, self_signed_tls};
 use futures::StreamExt;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response, StatusCode};
@@ -51,22 +52,44 @@ struct State {
     transitions: Family<Labels, Gauge>,
 }
 
+/// The request handler of the metrics listener.
+#[derive(Clone)]
+struct Endpoint {
+    metrics: Metrics,
+    authorizer: Option<Arc<ScrapeAuthorizer>>,
+}
+
 /// The gauges of one metric in one scrape.
 #[derive(Debug)]
 struct Gauges(Family<Labels, Gauge>);
 
 impl Metrics {
-    /// Starts the watches and the HTTP server.
-    pub(super) fn serve(&self, tasks: &Tasks, socket: TcpListener, client: &Client) {
+    /// Starts the watches and the server. If `is_secure` is set, it uses TLS and requires a token.
+    pub(super) fn serve(
+        &self,
+        tasks: &Tasks,
+        socket: TcpListener,
+        client: &Client,
+        is_secure: bool,
+    ) -> anyhow::Result<()> {
+        let tls = is_secure.then(self_signed_tls).transpose()?;
+        let authorizer = is_secure.then(|| Arc::new(ScrapeAuthorizer::new(client.clone())));
         for kind in ["ClusterVersion", "ClusterOperator"] {
             tasks.spawn(self.clone().watch(client.clone(), kind));
         }
-        let server = listener::serve(socket, None, self.clone(), Limits::default(), tasks.stopping());
+        let server = listener::serve(
+            socket,
+            tls,
+            Endpoint { metrics: self.clone(), authorizer },
+            Limits::default(),
+            tasks.stopping(),
+        );
         tasks.spawn_draining(async move {
             if let Err(error) = server.await {
                 warn!(%error, "stopped serving metrics");
             }
         });
+        Ok(())
     }
 
     pub(super) fn set_progress(&self, progress: &Progress) {
@@ -95,10 +118,18 @@ impl Metrics {
     }
 }
 
-impl RequestHandler for Metrics {
+impl RequestHandler for Endpoint {
     async fn answer(&self, request: Request<Incoming>) -> Response<ResponseBody> {
-        let (status, content_type, body) = match request.uri().path() {
-            "/metrics" => (StatusCode::OK, OPEN_METRICS, self.state().render()),
+        let (request, _) = request.into_parts();
+        let (status, content_type, body) = match request.uri.path() {
+            "/metrics" => {
+                if let Some(authorizer) = &self.authorizer
+                    && let Err(denial) = authorizer.authorize(&request.headers).await
+                {
+                    return denial.into_response();
+                }
+                (StatusCode::OK, OPEN_METRICS, self.metrics.state().render())
+            }
             "/healthz" => (StatusCode::OK, "text/plain", "ok".to_owned()),
             _ => (StatusCode::NOT_FOUND, "text/plain", "404 page not found".to_owned()),
         };

@@ -12,7 +12,7 @@ use allotment_system::signal::stop_signal;
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::load;
 use super::metrics::Metrics;
@@ -34,8 +34,12 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseRun) -> Outcome {
     if let Some(address) = arguments.metrics_listen {
         let listener =
             TcpListener::bind(address).await.with_context(|| format!("cannot use --metrics-listen {address}"))?;
-        info!("serving metrics on http://{}/metrics", listener.local_addr()?);
-        metrics.serve(&tasks, listener, &client);
+        let scheme = if arguments.metrics_secure { "https" } else { "http" };
+        info!("serving metrics on {scheme}://{}/metrics", listener.local_addr()?);
+        if !arguments.metrics_secure && !address.ip().is_loopback() {
+            warn!("other machines can read the metrics without authentication; pass --metrics-secure");
+        }
+        metrics.serve(&tasks, listener, &client, arguments.metrics_secure)?;
     }
     let (stopped, on_signal) = (stop_signal()?, stop.clone());
     tasks.spawn(async move {

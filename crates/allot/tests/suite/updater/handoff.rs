@@ -9,7 +9,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Child;
 
 use super::fixture::{Cluster, DEFAULT, VERSION, column, config_map, config_map_path, manifest, payload};
-use crate::harness::{Server, TIMEOUT, TestEnv, embedded_only, signal};
+use crate::harness::{Server, TIMEOUT, TestEnv, code, embedded_only, eventually, signal};
+use crate::monitoring::{listener_client, scrape, token_with_role};
 
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/openshift-cluster-version/deployments/cluster-version-operator";
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/openshift-cluster-version/leases/version";
@@ -149,5 +150,25 @@ async fn wait_for_metric(address: &str, series: &str) {
             .await
             .expect("a request");
         stream.read_to_string(&mut text).await.expect("a response");
+    }
+}
+
+#[tokio::test]
+async fn secure_metrics_need_an_authorized_token() {
+    embedded_only!("the updater needs only a cluster");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let (cluster, [port]) = (Cluster::connect(&env, env.kubeconfig()).await, ports::unused().expect("a port"));
+    let (payload, address) = (release(&env, "1.0.0", json!([])), format!("--metrics-listen=127.0.0.1:{port}"));
+    let _updater = spawn(&cluster, cluster.command(&["run", "--payload", &payload, &address, "--metrics-secure"]));
+    let anonymous = listener_client(port, None).await;
+    eventually(async || {
+        anonymous.request_text(http::Request::get("/healthz").body(Vec::new()).expect("a request")).await
+    })
+    .await;
+    assert_eq!(code(scrape(&anonymous).await), 401);
+    for (name, role, expected) in [("viewer", "view", 403), ("prometheus", "system:monitoring", 200)] {
+        let scraper = listener_client(port, Some(&token_with_role(&cluster.client, name, role).await)).await;
+        assert_eq!(code(scrape(&scraper).await), expected, "{name}");
     }
 }

@@ -1,0 +1,54 @@
+//! Tracks whether the platform has strict defaults, and warns if it does not.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use allotment_controllers::framework::{LogThrottle, Tasks, log_failure};
+use allotment_landscape::{has_strict_defaults, strict_defaults_command};
+use kube::Client;
+use tracing::{info, warn};
+
+/// The record is polled, because the controllers may lack the permission to watch ConfigMaps.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Reads the record, and keeps the returned flag current in `tasks`.
+///
+/// Calls `on_change` with the first value and each new one. `exposure` is the warning's description of what a platform
+/// without strict defaults permits.
+pub(crate) async fn track(
+    tasks: &Tasks,
+    client: Client,
+    exposure: String,
+    on_change: impl Fn(bool) + Send + 'static,
+) -> anyhow::Result<Arc<AtomicBool>> {
+    let is_strict = has_strict_defaults(&client).await?;
+    let apply = move |is_strict: bool| {
+        if !is_strict {
+            let command = strict_defaults_command();
+            warn!(
+                "this platform keeps the defaults of an earlier version: {exposure}. To end this, upgrade all replicas and run: {command}"
+            );
+        }
+        on_change(is_strict);
+    };
+    apply(is_strict);
+    let flag = Arc::new(AtomicBool::new(is_strict));
+    let current = flag.clone();
+    tasks.spawn(async move {
+        let throttle = LogThrottle::default();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let Ok(read) = tokio::time::timeout(POLL_INTERVAL, has_strict_defaults(&client)).await else { continue };
+            match read {
+                Ok(is_strict) if current.swap(is_strict, Ordering::Relaxed) != is_strict => {
+                    info!(enabled = is_strict, "the setting for strict defaults has changed");
+                    apply(is_strict);
+                }
+                Ok(_) => {}
+                Err(error) => log_failure(&throttle, "failed to check for strict defaults, retrying", &error),
+            }
+        }
+    });
+    Ok(flag)
+}
