@@ -19,6 +19,7 @@ pub mod providers;
 pub mod quota;
 pub mod releases;
 pub mod requests;
+mod selectors;
 pub mod spelling;
 pub mod tenancy;
 pub mod write;

@@ -5,7 +5,7 @@ use allotment_api::placement::{NAME_LABEL_PREFIX, PROVIDER_LABEL, REGION_LABEL, 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 pub use crate::catalog::entries::selector_errors;
-use crate::requests::namespaces::{format_selector, is_met};
+use crate::selectors::{format_selector, is_met};
 
 /// Returns whether the Seed has the selector's labels and one of its provider types.
 pub fn selects(selector: &SeedSelector, seed: &Seed) -> bool {

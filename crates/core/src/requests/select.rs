@@ -12,12 +12,12 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::findings::{Findings, Unmet};
-use super::namespaces::{format_selector, selects};
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{ChosenVersion, Version};
 use crate::conditions::is_true;
 use crate::fleet;
 use crate::metadata::annotation;
+use crate::selectors::{format_selector, selects};
 use crate::write::ObjectKey;
 
 /// The result of scheduling a request.

@@ -24,10 +24,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use super::expressions::Equivalences;
 use super::findings::Members;
-use super::namespaces::selects;
 use super::queue::{QueueOrder, Rank};
 use super::versions::{SupportedVersions, Version};
 use crate::conditions::is_true;
+use crate::selectors::selects;
 use crate::write::ObjectKey;
 
 pub(crate) use cluster_classes::{ClusterClass, Origin};

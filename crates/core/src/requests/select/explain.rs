@@ -8,8 +8,8 @@ use allotment_api::reasons::{FindingReason, RequestReason};
 use super::{Refusal, Search, is_usable_from, matching_version, quoted, unmet_demands, unmet_traits};
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Candidates, Unmet};
-use crate::requests::namespaces::format_selector;
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
+use crate::selectors::format_selector;
 
 /// Maximum number of alternative Purposes or versions that a message lists.
 const MAX_SUGGESTIONS: usize = 8;

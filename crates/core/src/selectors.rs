@@ -1,4 +1,4 @@
-//! Evaluates and formats namespace label selectors.
+//! Evaluates and formats label selectors.
 
 use std::collections::BTreeMap;
 
