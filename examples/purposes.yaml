@@ -3,6 +3,9 @@ apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
   name: platform
+  annotations:
+    allotment.dev/max-requests-per-namespace: "20"
+    allotment.dev/operator-created-clusters: "true"
 spec:
   dedicated: false
   maxClusters: 1
@@ -28,6 +31,9 @@ apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
   name: onboarding
+  annotations:
+    allotment.dev/max-requests-per-namespace: "20"
+    allotment.dev/operator-created-clusters: "true"
 spec:
   dedicated: false
   maxClusters: 1
@@ -56,6 +62,8 @@ apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
   name: workload
+  annotations:
+    allotment.dev/max-requests-per-namespace: "20"
 spec:
   dedicated: false
   maxTenants: 20
@@ -73,6 +81,8 @@ apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
   name: mcp
+  annotations:
+    allotment.dev/max-requests-per-namespace: "20"
 spec:
   dedicated: true
   traits:

@@ -224,7 +224,7 @@ spec:
                       - issuer
                       type: object
                     optInTrait:
-                      description: One of the supported traits. If set, new Clusters use this profile only if the request or its Purposes ask for this trait or list the profile.
+                      description: One of the supported traits. If set, a request gets a new or existing Cluster of this profile only if it or its Purposes ask for this trait or list the profile.
                       maxLength: 253
                       minLength: 1
                       nullable: true

@@ -1,4 +1,5 @@
-# A provider that creates Shoots in project ledger, with a machine type that only this project has.
+# A provider that creates Shoots in project ledger, with a machine type that only this project has. Once binding.yaml
+# reserves a Seed for the project's group, it serves only the requests from that group's projects.
 apiVersion: core.gardener.cloud/v1beta1
 kind: PrivateCloudProfile
 metadata:

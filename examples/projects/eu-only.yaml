@@ -4,6 +4,9 @@ kind: SeedBinding
 metadata:
   name: clinic-eu
   namespace: gardenprojectgroup-clinic
+  annotations:
+    # Only operators can change, widen or remove the restriction.
+    allotment.dev/locked: "true"
 seedSelector:
   matchLabels:
     example.com/location: eu

@@ -62,6 +62,13 @@ pub struct Caller {
     pub groups: Vec<String>,
 }
 
+impl Caller {
+    /// Returns whether the caller is in `system:masters`, which bypasses authorization.
+    pub(crate) fn is_administrator(&self) -> bool {
+        self.groups.iter().any(|group| group == "system:masters")
+    }
+}
+
 /// The identities that admission treats as the platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
@@ -77,8 +84,9 @@ impl Config {
     }
 
     /// Returns whether the caller is the platform or an administrator.
-    pub(crate) fn is_platform(&self, caller: &Caller) -> bool {
-        self.is_own(caller) || caller.groups.iter().any(|group| group == "system:masters")
+    #[doc(hidden)]
+    pub fn is_platform(&self, caller: &Caller) -> bool {
+        self.is_own(caller) || caller.is_administrator()
     }
 }
 

@@ -69,6 +69,16 @@ pub const SPARE: &str = "cluster.openmcp.cloud/spare";
 /// Purpose annotation: `namespace/name` of the next spare Cluster. It is set before the Cluster is created, so a lost
 /// response or a second process cannot cause a duplicate.
 pub const SPARE_NAME: &str = "cluster.openmcp.cloud/spare-name";
+/// Purpose annotation: the maximum number of requests that tenants can have in one namespace, or [`UNLIMITED`].
+pub const MAX_REQUESTS_PER_NAMESPACE: &str = "allotment.dev/max-requests-per-namespace";
+/// The value of [`MAX_REQUESTS_PER_NAMESPACE`] that sets no limit.
+pub const UNLIMITED: &str = "unlimited";
+/// Purpose annotation: `"true"` if only an operator's request can cause a Cluster to be created.
+pub const OPERATOR_CREATED: &str = "allotment.dev/operator-created-clusters";
+/// ClusterRequest annotation that admission sets when a user other than an operator writes the spec.
+pub const REQUESTED_BY_TENANT: &str = "allotment.dev/requested-by-tenant";
+/// ClusterRequest annotation with which an administrator's dry run asks for the findings of all candidates.
+pub const ALL_FINDINGS: &str = "allotment.dev/all-findings";
 /// Annotation on a Cluster: the JSON record of the release that it has or is getting.
 pub const RELEASE: &str = "cluster.openmcp.cloud/release";
 /// Annotation on a Cluster that is not ready until its release is applied.

@@ -1,6 +1,6 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
 
@@ -52,10 +52,14 @@ async fn release(
     let name = request.name_any();
     let Some(grant) = grant else { return Ok(format!("Deleted the request for cluster {name}.")) };
     let resolved = &grant.spec.resolved;
-    if !resolved.dedicated {
-        return Ok(format!("Released cluster {name}. It is shared, so your namespaces remain in it."));
-    }
     let policy = cluster.as_ref().map_or(Some(resolved.deletion_policy), |cluster| cluster.spec.deletion_policy);
+    if !resolved.dedicated {
+        let grace =
+            cluster.as_ref().and_then(|cluster| cluster.spec.idle_grace.as_ref()).unwrap_or(&resolved.idle_grace);
+        let is_own = |tenant: &Tenant| tenant.released || Some(&tenant.request_uid) == request.metadata.uid.as_ref();
+        let is_last = cluster.as_ref().is_some_and(|cluster| cluster.spec.tenants.iter().all(is_own));
+        return Ok(format!("Released cluster {name}. {}", describe_shared(policy, grace, is_last)));
+    }
     let caveat = "\nwarning: ServiceAccounts that you created in it keep working while it exists";
     if policy != Some(DeletionPolicy::WhenIdle) {
         return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data.{caveat}"));
@@ -68,6 +72,21 @@ async fn release(
     }
     let grace = &resolved.idle_grace;
     Ok(format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.{caveat}"))
+}
+
+/// Says what happens to a former tenant's data. `is_last` is false if the user cannot read the Cluster.
+fn describe_shared(policy: Option<DeletionPolicy>, grace: &str, is_last: bool) -> String {
+    match policy {
+        Some(DeletionPolicy::WhenIdle) if is_last => {
+            format!(
+                "You were its last tenant, so it is deleted with your namespaces after it has been idle for {grace}."
+            )
+        }
+        Some(DeletionPolicy::WhenIdle) => {
+            format!("It is shared. Once it has had no tenant for {grace}, it is deleted with your namespaces.")
+        }
+        Some(DeletionPolicy::Retain) | None => "It is shared, so your namespaces remain in it.".to_owned(),
+    }
 }
 
 /// Deletes the request's own Cluster without waiting for the idle period. Returns `false` if the user may not.

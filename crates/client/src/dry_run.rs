@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use allotment_api::names;
-use allotment_api::requests::ClusterRequest;
+use allotment_api::requests::{ClusterRequest, ClusterRequestStatus};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
@@ -56,6 +56,29 @@ impl DryRun {
     }
 }
 
+/// Makes the dry run of a manifest return the findings of all candidates, if the user is an administrator.
+pub fn ask_for_all_findings(manifest: &mut Value) {
+    manifest["metadata"]["annotations"][names::ALL_FINDINGS] = json!("true");
+}
+
+/// Adds the findings that a request's status omits, as far as a dry run shows them to the user.
+pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterRequest) {
+    let is_current = |status: &&mut ClusterRequestStatus| status.observed_generation == request.metadata.generation;
+    let Some(status) = request.status.as_mut().filter(is_current).filter(|status| status.findings_omitted > Some(0))
+    else {
+        return;
+    };
+    let mut manifest = json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": request.spec});
+    ask_for_all_findings(&mut manifest);
+    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    // A user who may only read requests still gets the status.
+    if let Ok(mut dry_run) = DryRun::new(platform)
+        && let Ok(Some((preview, _))) = dry_run.preview(namespace, None, manifest).await
+    {
+        preview.complete(status);
+    }
+}
+
 pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> OnWarning {
     let sink = received.clone();
     Box::new(move |text: &str| sink.lock().ignore_poison().push(text.to_owned()))
@@ -83,6 +106,9 @@ async fn submit(
         serde_json::from_value::<ClusterRequest>(changed.clone()).is_ok_and(|changed| changed.spec == existing.spec);
     if same {
         return Ok(None);
+    }
+    if let Some(value) = manifest["metadata"]["annotations"].get(names::ALL_FINDINGS) {
+        changed["metadata"]["annotations"][names::ALL_FINDINGS] = value.clone();
     }
     // Discard the warnings from the failed create.
     received.lock().ignore_poison().clear();

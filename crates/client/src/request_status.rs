@@ -40,20 +40,21 @@ pub fn wait<'a>(
     })
 }
 
-/// Returns the status if it denies the current spec.
+/// Returns the status if it denies the current spec, or says that waiting does not help.
 pub fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> {
     let status = request.status.as_ref()?;
-    (status.status == Some(Verdict::Denied) && status.observed_generation == request.metadata.generation)
-        .then_some(status)
+    let is_refused = status.status == Some(Verdict::Denied) || status.is_blocked();
+    (is_refused && status.observed_generation == request.metadata.generation).then_some(status)
 }
 
-/// Fails with [`Code::Denied`] and the reason if the request is denied.
+/// Fails with [`Code::Denied`] and the reason if the request is denied or blocked.
 pub fn check_not_denied(request: &ClusterRequest) -> Outcome {
     let Some(status) = denial(request) else { return Ok(()) };
     let (namespace, name) = (request.namespace().unwrap_or_default(), request.name_any());
     let hint = format!("for details, run `allot explain request {name} -n {namespace}`");
+    let verdict = status.status.unwrap_or(Verdict::Denied);
     let message =
-        format!("ClusterRequest {namespace}/{name} is Denied: {}: {}\nhint: {hint}", status.reason, status.message);
+        format!("ClusterRequest {namespace}/{name} is {verdict}: {}: {}\nhint: {hint}", status.reason, status.message);
     Err(Failure::new(Code::Denied, message))
 }
 
@@ -131,6 +132,7 @@ fn readiness(request: &ClusterRequest) -> WaitStatus {
     }
     match status.status {
         Some(Verdict::Denied) => WaitStatus::Done,
+        Some(Verdict::Pending) if status.is_blocked() => WaitStatus::Done,
         Some(Verdict::Granted) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
         Some(Verdict::Granted) => WaitStatus::Pending(format!("Granted: {}", status.message)),
         Some(Verdict::Pending) => WaitStatus::Pending(format!("Pending: {}: {}", status.reason, status.message)),

@@ -26,6 +26,7 @@ mod setup;
 mod tenancy;
 
 pub use agent::{AdminKubeconfig, AdminKubeconfigError};
+pub use contract::records::shoot_name_of;
 #[expect(deprecated, reason = "keeps the former name available")]
 pub use deprecated::take_prefixes_out;
 pub use fleet::FleetOptions;

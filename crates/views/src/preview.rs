@@ -1,7 +1,7 @@
 //! The decision that a dry run of a ClusterRequest predicts.
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::Finding;
+use allotment_api::requests::{ClusterRequestStatus, Finding};
 use serde_json::{Value, json};
 
 use crate::rejection::Rejections;
@@ -61,6 +61,14 @@ impl Preview {
 
     pub fn rejections(&self) -> Rejections {
         Rejections::new(self.verdict, self.reason.as_deref().unwrap_or_default(), &self.findings, self.omitted)
+    }
+
+    /// Replaces the findings of a stored status with those of this preview, if both have the same reason.
+    pub fn complete(self, status: &mut ClusterRequestStatus) {
+        if self.reason.as_ref() == Some(&status.reason) {
+            status.findings_omitted = i64::try_from(self.omitted).ok();
+            status.findings = self.findings;
+        }
     }
 
     fn set_summary(&mut self, summary: &str) {

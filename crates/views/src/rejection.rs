@@ -7,6 +7,10 @@ use allotment_api::requests::{ClusterRequestStatus, Finding};
 
 use crate::format;
 
+const MISMATCH: &str = "Change the request to match the existing cluster, or ask an operator to raise maxClusters.";
+const NEEDS_OPERATOR: &str = "Ask an operator to request a cluster with this Purpose, which your request then joins.";
+const OPT_IN: &str = "Add the trait that the profile needs as an opt-in.";
+
 /// The explanation of one decision.
 pub struct Rejections {
     pub candidates: Vec<Candidate>,
@@ -31,10 +35,21 @@ impl Rejections {
 
     pub fn new(verdict: Option<Verdict>, reason: &str, findings: &[Finding], omitted: usize) -> Self {
         let mut remedies: Vec<(String, &'static str)> = Vec::new();
-        let reasons = std::iter::once(reason).chain(findings.iter().map(|finding| finding.reason.as_str()));
-        for reason in reasons.filter(|_| verdict != Some(Verdict::Granted)) {
-            if !remedies.iter().any(|(known, _)| known == reason) {
-                remedies.extend(remedy(reason).map(|remedy| (reason.to_owned(), remedy)));
+        let mut add = |reason: &str, remedy: Option<&'static str>| {
+            if verdict != Some(Verdict::Granted) && !remedies.iter().any(|(known, _)| known == reason) {
+                remedies.extend(remedy.map(|remedy| (reason.to_owned(), remedy)));
+            }
+        };
+        if verdict == Some(Verdict::Pending) && findings.iter().any(|finding| finding.provider.is_empty()) {
+            add(
+                reason,
+                Some(if reason == RequestReason::MaxClustersReached.as_str() { MISMATCH } else { NEEDS_OPERATOR }),
+            );
+        } else {
+            add(reason, remedy(reason));
+            for finding in nearest(reason, findings) {
+                let needs_opt_in = finding.reason == FindingReason::NotOpened.as_str() && !finding.detail.is_empty();
+                add(&finding.reason, if needs_opt_in { Some(OPT_IN) } else { remedy(&finding.reason) });
             }
         }
         Rejections { candidates: findings.iter().map(Candidate::new).collect(), omitted, remedies }
@@ -76,6 +91,17 @@ impl Candidate {
     }
 }
 
+/// Returns the findings whose removal leads to a grant: each that alone rules out a candidate, or else all findings of
+/// the first candidate that fails for the request's reason. Candidates with fewer findings come first.
+fn nearest<'a>(reason: &str, findings: &'a [Finding]) -> &'a [Finding] {
+    let mut candidates =
+        findings.chunk_by(|a, b| (&a.provider, &a.profile, &a.cluster) == (&b.provider, &b.profile, &b.cluster));
+    match candidates.clone().take_while(|unmet| unmet.len() == 1).count() {
+        0 => candidates.find(|unmet| unmet.iter().any(|finding| finding.reason == reason)).unwrap_or_default(),
+        count => &findings[..count],
+    }
+}
+
 /// Returns the change that removes the reason of a request or a finding, unless no user can make one.
 fn remedy(reason: &str) -> Option<&'static str> {
     if matches!(
@@ -86,8 +112,8 @@ fn remedy(reason: &str) -> Option<&'static str> {
     }
     Some(match FindingReason::from_text(reason)? {
         FindingReason::UnknownPurpose => "Request a Purpose that exists, or ask an operator to create this one.",
-        FindingReason::NamespaceNotAllowed => "Use an allowed namespace, or ask an operator to label this one.",
-        FindingReason::NoReadyProvider => "Ask an operator to repair the provider; `allot top providers` shows why.",
+        FindingReason::NamespaceNotAllowed => "Use an allowed namespace, or ask an operator to allow this one.",
+        FindingReason::NoReadyProvider => "Ask an operator to repair the provider.",
         FindingReason::NoProfileWithTrait => {
             "Remove the unmet traits or make them optional, or ask an operator for a profile that has them."
         }
@@ -118,15 +144,34 @@ mod tests {
         }
     }
 
+    /// Returns the reasons that get a remedy. Each finding is a provider and a reason.
+    fn advised(verdict: Verdict, reason: &str, findings: &[(&str, &str)]) -> Vec<String> {
+        let finding = |(provider, reason): &(&str, &str)| Finding {
+            provider: (*provider).to_owned(),
+            reason: (*reason).to_owned(),
+            ..Finding::default()
+        };
+        let findings: Vec<Finding> = findings.iter().map(finding).collect();
+        Rejections::new(Some(verdict), reason, &findings, 0).remedies.into_iter().map(|(reason, _)| reason).collect()
+    }
+
     #[test]
     fn lists_each_remedy_once_unless_granted() {
-        let finding = |reason: &str| Finding { reason: reason.to_owned(), ..Finding::default() };
-        let findings = ["Full", "Dedicated", "MaxClustersReached", "Full"].map(finding);
-        let reasons = |verdict| -> Vec<String> {
-            let rejections = Rejections::new(Some(verdict), "MaxClustersReached", &findings, 0);
-            rejections.remedies.into_iter().map(|(reason, _)| reason).collect()
-        };
-        assert_eq!(reasons(Verdict::Pending), ["MaxClustersReached", "Full"]);
-        assert!(reasons(Verdict::Granted).is_empty());
+        let findings = [("a", "Full"), ("b", "Dedicated"), ("c", "MaxClustersReached"), ("d", "Full")];
+        assert_eq!(advised(Verdict::Pending, "MaxClustersReached", &findings), ["MaxClustersReached", "Full"]);
+        assert!(advised(Verdict::Granted, "MaxClustersReached", &findings).is_empty());
+    }
+
+    #[test]
+    fn advises_only_changes_that_lead_to_a_grant() {
+        let (version, traits) = ("VersionNotOffered", "NoProfileWithTrait");
+        let findings = [("local", version), ("kind", "NoReadyProvider"), ("kind", version)];
+        assert_eq!(advised(Verdict::Denied, version, &findings), [version]);
+        let findings = [("kind", "NoReadyProvider"), ("kind", version), ("local", traits), ("local", version)];
+        assert_eq!(advised(Verdict::Denied, traits, &findings), [traits, version]);
+
+        let mismatch = [Finding { reason: version.to_owned(), ..Finding::default() }];
+        let remedies = Rejections::new(Some(Verdict::Pending), "MaxClustersReached", &mismatch, 0).remedies;
+        assert_eq!(remedies, [("MaxClustersReached".to_owned(), MISMATCH)]);
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use allotment_api::names::{ALL_FINDINGS, MAX_REQUESTS_PER_NAMESPACE, OPERATOR_CREATED, UNLIMITED};
 use allotment_api::requests::{
     AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
     ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
 use allotment_core::access::exceeded_ceiling;
 use allotment_core::providers::PackageRef;
-use allotment_core::requests::{Forecast, Snapshot, Version, forecast, is_well_formed};
+use allotment_core::requests::{Forecast, Snapshot, Version, forecast, forecast_with_all_findings, is_well_formed};
 use allotment_machinery::duration::Duration;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
@@ -59,6 +60,20 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
         "ProviderConfig" => configs::check(request, object, report),
         _ => {}
     }
+}
+
+/// Validates the changed annotations that configure a Purpose. An invalid value would silently lift its limit.
+pub(crate) fn purpose_annotations(request: &Request<'_>, report: &mut Report) {
+    let mut check = |key: &str, is_valid: fn(&str) -> bool, detail: &str| {
+        let [new, old] = [request.object, request.old_object].map(|it| it["metadata"]["annotations"][key].as_str());
+        if let Some(value) = new.filter(|value| new != old && !is_valid(value)) {
+            let path = Path::new("metadata").child("annotations").key(key);
+            report.errors.push(FieldError::invalid(&path, value, detail));
+        }
+    };
+    let is_limit = |value: &str| value == UNLIMITED || value.parse::<usize>().is_ok();
+    check(MAX_REQUESTS_PER_NAMESPACE, is_limit, "must be a whole number, or \"unlimited\"");
+    check(OPERATOR_CREATED, |value| matches!(value, "true" | "false"), "must be \"true\" or \"false\"");
 }
 
 fn provider(provider: &ClusterProviderSpec, published: &[Profile], report: &mut Report) {
@@ -234,7 +249,10 @@ fn cluster_request(
         report.warnings.extend(lost.map(|lost| format!("spec.traits: an optional trait is overridden: {lost}")));
     }
     if request.dry_run {
-        report_forecast(&forecast(snapshot, &candidate, request.now), report);
+        let wants_all = object["metadata"]["annotations"][ALL_FINDINGS] == "true";
+        let predict =
+            if wants_all && request.caller.is_administrator() { forecast_with_all_findings } else { forecast };
+        report_forecast(&predict(snapshot, &candidate, request.now), report);
     }
 }
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::catalog::SeedSelector;
+use allotment_api::catalog::{GROUP, SeedSelector};
 use allotment_api::tenancy::{SeedBinding, names};
-use allotment_core::metadata::has_finalizer;
+use allotment_core::metadata::{annotation, has_finalizer};
 use allotment_core::placement::{Policy, selector_errors, selects};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 
 use super::lookups::{Review, forbid, reject_any};
 use super::team::label_errors;
-use super::{BindingScope, Found, Lookup, Stop};
+use super::{BindingScope, Found, Lookup, Permission, Stop};
 use crate::Denial;
 use crate::change::Change;
 
@@ -29,17 +29,21 @@ pub(super) fn validate(
     }
     old.iter().chain([new]).try_for_each(reject_copy)?;
     let (selector, path) = check_selector(new, warnings)?;
+    check_lock(new)?;
     let key = ObjectKey::new(review.write.namespace, new.metadata.name.clone().unwrap_or_default());
     let is_changed =
         old.as_ref().is_none_or(|old| old.is_tainting() != new.is_tainting() || old.selector() != new.selector());
-    let is_tainting = old.iter().chain([new]).any(SeedBinding::is_tainting);
-    if is_tainting && (is_changed || old.as_ref().is_some_and(|old| changes_lifetime(old, new))) {
+    let changes_protection = |old: &SeedBinding| old.is_locked() != new.is_locked() || changes_lifetime(old, new);
+    if let Some(protection) = old.iter().chain([new]).find_map(protection)
+        && (is_changed || old.as_ref().is_some_and(changes_protection))
+    {
         let verb = if old.is_some() { "changing" } else { "creating" };
-        review.require_taint_seeds(&key.namespace, &format!("{verb} the tainting SeedBinding {:?}", key.name))?;
+        review.require_taint_seeds(&key.namespace, &format!("{verb} the {protection} SeedBinding {:?}", key.name))?;
     }
-    // The garbage collector would release the Seeds for any user who can delete the owner.
-    if new.is_tainting() && new.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty()) {
-        warnings.push("metadata.ownerReferences: deleting the owners can release the reserved Seeds".to_owned());
+    // The garbage collector would delete the binding for any user who can delete the owner.
+    if protection(new).is_some() && new.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty()) {
+        let effect = if new.is_tainting() { "release the reserved Seeds" } else { "lift the restriction" };
+        warnings.push(format!("metadata.ownerReferences: deleting the owners can {effect}"));
     }
     if old.is_none() {
         check_key(review, &key)?;
@@ -57,17 +61,18 @@ pub fn check_new_binding(policy: &Policy, binding: &SeedBinding) -> Option<Denia
     let check = || {
         reject_copy(binding)?;
         let (selector, path) = check_selector(binding, &mut Vec::new())?;
+        check_lock(binding)?;
         if let Some(existing) = policy.name_owner(&key.name) {
-            return Err(name_taken(&existing.key));
+            return Err(name_taken(&existing.key, true));
         }
         let mut reserved = policy.seeds().filter(|(_, seed)| binding.is_tainting() && selects(selector, seed));
-        reserved.try_for_each(|(name, _)| check_holder(policy, name, &key, &path))
+        reserved.try_for_each(|(name, _)| check_holder(policy, name, &key, &path, |_| Ok(true)))
     };
     if let Err(Stop::Denied(denial)) = check() { Some(denial) } else { None }
 }
 
 pub(super) fn validate_deletion(review: &Review<'_>, binding: &SeedBinding) -> Result<(), Stop> {
-    if !binding.is_copy() && !binding.is_tainting() {
+    if !binding.is_copy() && protection(binding).is_none() {
         return Ok(());
     }
     let ObjectKey { namespace, name } = ObjectKey::of(&binding.metadata);
@@ -75,7 +80,23 @@ pub(super) fn validate_deletion(review: &Review<'_>, binding: &SeedBinding) -> R
         return Ok(());
     }
     reject_copy(binding)?;
-    review.require_taint_seeds(&namespace, &format!("deleting the tainting SeedBinding {name:?}"))
+    let protection = protection(binding).unwrap_or_default();
+    review.require_taint_seeds(&namespace, &format!("deleting the {protection} SeedBinding {name:?}"))
+}
+
+/// Returns the adjective that says why only operators may change a binding, or `None` if its namespace's admins may.
+pub(super) fn protection(binding: &SeedBinding) -> Option<&'static str> {
+    if binding.is_tainting() { Some("tainting") } else { binding.is_locked().then_some("locked") }
+}
+
+/// Rejects a misspelled value, which would leave the binding unprotected.
+fn check_lock(binding: &SeedBinding) -> Result<(), Stop> {
+    let Some(value) = annotation(&binding.metadata, names::LOCKED) else { return Ok(()) };
+    let path = Path::new("metadata").child("annotations").key(names::LOCKED);
+    match value {
+        "true" | "false" => Ok(()),
+        _ => Err(FieldError::not_supported(&path, value, &["true", "false"]).into()),
+    }
 }
 
 fn reject_copy(binding: &SeedBinding) -> Result<(), Stop> {
@@ -133,7 +154,7 @@ fn check_key(review: &Review<'_>, ObjectKey { namespace, name }: &ObjectKey) -> 
     review.prefetch([named.clone(), siblings.clone()].map(Lookup::Bindings))?;
     let mut same_name = review.bindings(named)?.iter().map(|binding| ObjectKey::of(&binding.metadata));
     if let Some(existing) = same_name.find(|key| key.namespace != *namespace) {
-        return Err(name_taken(&existing));
+        return Err(name_taken(&existing, may_read(review, &existing)?));
     }
     if review.bindings(siblings)?.len() >= MAX_BINDINGS {
         review.require_taint_seeds(namespace, &format!("creating more than {MAX_BINDINGS} SeedBindings"))?;
@@ -152,20 +173,34 @@ fn check_reservations(review: &Review<'_>, key: &ObjectKey, selector: &SeedSelec
     for seed in seeds.iter().filter(|seed| selects(selector, seed)) {
         let name = seed.metadata.name.as_deref().unwrap_or_default();
         policy.set_seed(name, Some(seed.clone()));
-        check_holder(&policy, name, key, path)?;
+        check_holder(&policy, name, key, path, |holder| may_read(review, holder))?;
     }
     Ok(())
 }
 
-fn check_holder(policy: &Policy, seed: &str, key: &ObjectKey, path: &Path) -> Result<(), Stop> {
+fn check_holder(
+    policy: &Policy,
+    seed: &str,
+    key: &ObjectKey,
+    path: &Path,
+    may_read: impl Fn(&ObjectKey) -> Result<bool, Stop>,
+) -> Result<(), Stop> {
     let Some(holder) = policy.holder(seed).map(|holder| &holder.key).filter(|holder| *holder != key) else {
         return Ok(());
     };
+    // Every user can see the binding's name in the Seed's taint, but not its namespace.
+    let holder = if may_read(holder)? { holder.to_string() } else { holder.name.clone() };
     let detail = format!("Seed {seed:?} is already reserved by SeedBinding {holder}; select other Seeds");
     Err(FieldError::forbidden(path, detail).into())
 }
 
-fn name_taken(existing: &ObjectKey) -> Stop {
-    let detail = format!("must be unique in all namespaces, and SeedBinding {existing} exists; choose another");
+fn may_read(review: &Review<'_>, binding: &ObjectKey) -> Result<bool, Stop> {
+    let ObjectKey { namespace, name } = binding.clone();
+    review.is_allowed(Permission { verb: "get", group: GROUP, resource: "seedbindings", namespace, name })
+}
+
+fn name_taken(existing: &ObjectKey, is_readable: bool) -> Stop {
+    let cause = if is_readable { format!("SeedBinding {existing} exists") } else { "it is taken".to_owned() };
+    let detail = format!("must be unique in all namespaces, and {cause}; choose another");
     FieldError::invalid(&Path::new("metadata").child("name"), existing.name.as_str(), detail).into()
 }

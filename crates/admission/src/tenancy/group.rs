@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names::PROVIDER_USER_PREFIX;
 use allotment_api::tenancy::{Membership, ProjectGroup, Role, names};
 use allotment_core::tenancy::{Team, TeamKind};
-use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use serde_json::json;
 
 use super::lookups::{Review, forbid, reject_any, require_mutated};
-use super::{BindingScope, Found, Lookup, Permission, Stop, team};
+use super::{Found, Lookup, Permission, Stop, team};
 use crate::change::Change;
 
 /// Name prefix of the ServiceAccounts that `allot share cluster` gives to people outside the platform.
@@ -28,6 +27,7 @@ pub(super) fn mutate(
     let old = change.old.as_ref().map(Team::from);
     let defaults = team::defaults(review.write.caller, &Team::from(&change.new), old.as_ref());
     let mut group = ProjectGroup { metadata: defaults.metadata, ..change.new.clone() };
+    team::record_adoption(review, &Team::from(&change.new), old.as_ref(), &mut group.metadata)?;
     group.spec.namespace = group.spec.namespace.filter(|name| !name.is_empty()).or(defaults.namespace);
     group.spec.owner = defaults.owner;
     group.spec.created_by = defaults.created_by;
@@ -77,22 +77,12 @@ pub(super) fn validate(
     }
     check_other_groups(review, &new, &diff)?;
     if let Some(name) = diff.removed.first()
-        && let Some(binding) = tainting_binding(review, &new.namespace)?
+        && let Some(binding) = team::protected_binding(review, &new)?
     {
-        let action = format!("removing Project {name:?} from a group with the tainting SeedBinding {binding}");
+        let action = format!("removing Project {name:?} from a group with {binding}");
         review.require_taint_seeds(&new.namespace, &action)?;
     }
     Ok(())
-}
-
-pub(super) fn validate_deletion(review: &Review<'_>, group: &ProjectGroup) -> Result<(), Stop> {
-    let group = Team::from(group);
-    match tainting_binding(review, &group.namespace)? {
-        Some(binding) if review.owner_of(&group.namespace)?.is_none_or(|owner| owner.key == group.key) => {
-            forbid(format!("the group holds the tainting SeedBinding {binding}; an operator must delete it first"))
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Returns whether the platform issued this identity for one purpose. A group would outlive its revocation.
@@ -210,15 +200,11 @@ fn check_other_groups(review: &Review<'_>, group: &Team<'_>, diff: &MembershipDi
         let (key, records) = (Team::from(other).key, other.memberships());
         for name in other.spec.projects.iter().filter(|name| diff.added.contains(*name)) {
             if records.get(name).map(|record| &record.uid) == diff.records.get(name).map(|record| &record.uid) {
-                let detail = format!("the Project already belongs to {key}; remove it from that group first");
+                let group = review.describe(&key)?;
+                let detail = format!("the Project already belongs to {group}; remove it from that group first");
                 return Err(FieldError::invalid(&Path::new("spec").child("projects"), name.as_str(), detail).into());
             }
         }
     }
     Ok(())
-}
-
-fn tainting_binding(review: &Review<'_>, namespace: &str) -> Result<Option<ObjectKey>, Stop> {
-    let bindings = review.bindings(BindingScope::Namespace(namespace.to_owned()))?;
-    Ok(bindings.iter().find(|binding| binding.is_tainting()).map(|binding| ObjectKey::of(&binding.metadata)))
 }

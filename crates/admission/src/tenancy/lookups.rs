@@ -146,6 +146,12 @@ impl<'a> Review<'a> {
         forbid(format!("{action} requires the verb {verb} on {resource} in namespace {namespace}; ask an operator"))
     }
 
+    /// Names a team for a message, unless the caller may not read it.
+    pub(super) fn describe(&self, team: &TeamKey) -> Result<String, Stop> {
+        let is_readable = self.is_allowed(Permission::on("get", team.kind, &team.name))?;
+        Ok(if is_readable { team.to_string() } else { format!("another {}", team.kind.name()) })
+    }
+
     pub(super) fn namespace(&self, name: &str) -> Result<Option<&'a Namespace>, Stop> {
         let Found::Namespace(namespace) = self.get(Lookup::Namespace(name.to_owned()))? else { return Ok(None) };
         Ok(Some(namespace))

@@ -11,7 +11,7 @@ use super::lookups::{Review, forbid, reject_any, require_mutated};
 use super::{Permission, Stop, team};
 use crate::change::Change;
 
-pub(super) fn mutate(review: &Review<'_>, change: &Change<Project>) -> Project {
+pub(super) fn mutate(review: &Review<'_>, change: &Change<Project>) -> Result<Project, Stop> {
     let old = change.old.as_ref().map(Team::from);
     let defaults = team::defaults(review.write.caller, &Team::from(&change.new), old.as_ref());
     let mut project = Project { metadata: defaults.metadata, ..change.new.clone() };
@@ -19,7 +19,8 @@ pub(super) fn mutate(review: &Review<'_>, change: &Change<Project>) -> Project {
     project.spec.owner = defaults.owner;
     project.spec.created_by = defaults.created_by;
     project.spec.tolerations = with_stored_binding_tolerations(change);
-    project
+    team::record_adoption(review, &Team::from(&change.new), old.as_ref(), &mut project.metadata)?;
+    Ok(project)
 }
 
 pub(super) fn validate(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {

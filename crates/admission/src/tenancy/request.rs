@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::lookups::Review;
-use super::{LookupResults, Stop, binding, group, project};
+use super::{LookupResults, Stop, binding, group, project, team};
 use crate::change::{Change, decode};
 use crate::{Config, Denial, Operation, Stage, Write, warnings};
 
@@ -34,6 +34,7 @@ enum Subject {
     Project(Box<Change<Project>>),
     Group(Box<Change<ProjectGroup>>),
     Binding(Box<Change<SeedBinding>>),
+    ProjectDeletion(Box<Project>),
     GroupDeletion(Box<ProjectGroup>),
     BindingDeletion(Box<SeedBinding>),
 }
@@ -53,7 +54,7 @@ impl<'a> ParsedRequest<'a> {
             _ if !write.subresource.is_empty() || (is_own && !is_mutation) => return Ok(None),
             ("SeedBinding", _) | (_, Operation::Delete) if is_mutation => return Ok(None),
             ("Project", Operation::Update) if is_own => return Ok(None),
-            ("Project", Operation::Delete) => return Ok(None),
+            ("Project", Operation::Delete) => decode(write.old).map(Subject::ProjectDeletion),
             ("ProjectGroup", Operation::Delete) => decode(write.old).map(Subject::GroupDeletion),
             ("SeedBinding", Operation::Delete) => decode(write.old).map(Subject::BindingDeletion),
             ("Project", _) => decode_change(write).map(Subject::Project),
@@ -76,14 +77,15 @@ impl<'a> ParsedRequest<'a> {
         let review = &Review { write: self.write, results, is_privileged: self.is_privileged };
         let (mut patch, mut warnings) = (None, Vec::new());
         match (&self.subject, self.stage) {
-            (Subject::Project(change), Stage::Mutate) => patch = patch_to(change, &project::mutate(review, change)),
+            (Subject::Project(change), Stage::Mutate) => patch = patch_to(change, &project::mutate(review, change)?),
             (Subject::Group(change), Stage::Mutate) => {
                 patch = patch_to(change, &group::mutate(review, change, &mut warnings)?);
             }
             (Subject::Project(change), _) => project::validate(review, change, &mut warnings)?,
             (Subject::Group(change), _) => group::validate(review, change, &mut warnings)?,
             (Subject::Binding(change), _) => binding::validate(review, change, &mut warnings)?,
-            (Subject::GroupDeletion(old), _) => group::validate_deletion(review, old)?,
+            (Subject::ProjectDeletion(old), _) => team::validate_deletion(review, &old.as_ref().into())?,
+            (Subject::GroupDeletion(old), _) => team::validate_deletion(review, &old.as_ref().into())?,
             (Subject::BindingDeletion(old), _) => binding::validate_deletion(review, old)?,
         }
         Ok(Outcome { patch, warnings: warnings::bounded(warnings, 0, "") })

@@ -1,14 +1,15 @@
 //! The rules that Projects and ProjectGroups share: names, namespaces, owners and members.
 
-use allotment_api::tenancy::{Role, Subject, names};
-use allotment_core::metadata::has_finalizer;
-use allotment_core::tenancy::Team;
+use allotment_api::tenancy::{Role, SeedBinding, Subject, names};
+use allotment_core::metadata::{annotation, has_finalizer};
+use allotment_core::tenancy::{Team, TeamKind};
+use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::lookups::{Review, forbid, reject_any, require_mutated};
-use super::{Permission, Stop};
+use super::{BindingScope, Permission, Stop, binding};
 use crate::Caller;
 
 const MAX_NAMESPACE_LENGTH: usize = 63;
@@ -40,6 +41,53 @@ pub(super) fn defaults(caller: &Caller, new: &Team<'_>, old: Option<&Team<'_>>) 
     Defaults { metadata, namespace, owner, created_by }
 }
 
+/// Records in `metadata` whether the namespace existed before the team, and so must outlive it.
+pub(super) fn record_adoption(
+    review: &Review<'_>,
+    new: &Team<'_>,
+    old: Option<&Team<'_>>,
+    metadata: &mut ObjectMeta,
+) -> Result<(), Stop> {
+    if adopts_namespace(review, new, old)? {
+        metadata.annotations.get_or_insert_default().insert(names::ADOPTED_NAMESPACE.to_owned(), "true".to_owned());
+    } else if let Some(annotations) = &mut metadata.annotations {
+        annotations.remove(names::ADOPTED_NAMESPACE);
+    }
+    Ok(())
+}
+
+fn adopts_namespace(review: &Review<'_>, new: &Team<'_>, old: Option<&Team<'_>>) -> Result<bool, Stop> {
+    Ok(match old {
+        Some(old) => is_adopter(old),
+        None => review.namespace(&new.namespace)?.is_some_and(|it| it.metadata.deletion_timestamp.is_none()),
+    })
+}
+
+fn is_adopter(team: &Team<'_>) -> bool {
+    annotation(team.metadata, names::ADOPTED_NAMESPACE).is_some()
+}
+
+/// Denies a deletion that would remove a binding which only operators may remove.
+pub(super) fn validate_deletion(review: &Review<'_>, team: &Team<'_>) -> Result<(), Stop> {
+    let noun = if team.key.kind == TeamKind::Group { "group" } else { "project" };
+    match protected_binding(review, team)? {
+        Some(binding) if review.owner_of(&team.namespace)?.is_none_or(|owner| owner.key == team.key) => {
+            forbid(format!("the {noun} holds {binding}; an operator must delete it first"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Describes one of the team's locked bindings, or one of a group's tainting bindings.
+pub(super) fn protected_binding(review: &Review<'_>, team: &Team<'_>) -> Result<Option<String>, Stop> {
+    let describe = |binding: &SeedBinding| {
+        let protection =
+            binding::protection(binding).filter(|_| team.key.kind == TeamKind::Group || binding.is_locked());
+        Some(format!("the {} SeedBinding {}", protection?, ObjectKey::of(&binding.metadata)))
+    };
+    Ok(review.bindings(BindingScope::Namespace(team.namespace.clone()))?.iter().find_map(describe))
+}
+
 pub(super) fn validate(
     review: &Review<'_>,
     new: &Team<'_>,
@@ -49,6 +97,7 @@ pub(super) fn validate(
     reject_any([name_errors(new, old), member_errors(new, warnings)].concat())?;
     require_mutated(new.created_by == defaults(review.write.caller, new, old).created_by.as_ref(), "spec.createdBy")?;
     let Some(old) = old else { return check_namespace(review, new, warnings) };
+    require_mutated(is_adopter(new) == is_adopter(old), names::ADOPTED_NAMESPACE)?;
     // Without the finalizer, the namespace would outlive the object, and no binding would restrict its Shoots.
     let is_guarded = |team: &Team<'_>| has_finalizer(team.metadata, names::FINALIZER);
     if is_guarded(old) && !is_guarded(new) && !review.is_privileged {
@@ -166,12 +215,14 @@ fn check_namespace(review: &Review<'_>, new: &Team<'_>, warnings: &mut Vec<Strin
         // The API server reports that the object exists.
         Some(owner) if owner.key == new.key => return Ok(()),
         Some(owner) => {
-            let detail = format!("belongs to {}; choose another namespace", owner.key);
+            let detail = format!("belongs to {}; choose another namespace", review.describe(&owner.key)?);
             return Err(FieldError::invalid(&Path::new("spec").child("namespace"), name.as_str(), detail).into());
         }
         None => {}
     }
-    let Some(namespace) = review.namespace(name)? else { return Ok(()) };
+    let Some(namespace) = review.namespace(name)? else {
+        return require_mutated(!is_adopter(new), names::ADOPTED_NAMESPACE);
+    };
     // Labels do not prove ownership, because any user can create a group with the name that they contain.
     let (verb, resource) = ("update", "namespaces");
     if !review.is_allowed(Permission { verb, group: "", resource, namespace: name.clone(), name: name.clone() })? {

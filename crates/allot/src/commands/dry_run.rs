@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::dry_run::{DryRun, collect_into};
+use allotment_client::dry_run::{DryRun, ask_for_all_findings, collect_into};
 use allotment_system::exit::Outcome;
 
 use super::{explain, request_spec};
@@ -12,7 +12,10 @@ use crate::output;
 
 /// Previews the request described by the flags or the file.
 pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
-    let manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?;
+    let mut manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?;
+    if !matches!(arguments.output, ExplainFormat::Text) {
+        ask_for_all_findings(&mut manifest);
+    }
     let received = Arc::default();
     let platform = PlatformClient::connect_with_warnings(target, collect_into(&received)).await?;
 

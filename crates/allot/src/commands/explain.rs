@@ -9,6 +9,7 @@ pub(crate) mod shoot;
 
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::dry_run::complete_findings;
 use allotment_client::errors;
 use allotment_system::exit::Outcome;
 use allotment_views::rejection::Rejections;
@@ -36,7 +37,8 @@ pub(super) async fn explain_existing(
     let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let grants = Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), namespace);
     let (request, grant) = futures::future::join(requests.get(name), grants.get_opt(name)).await;
-    let request = request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?;
+    let mut request =
+        request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?;
     // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -49,6 +51,9 @@ pub(super) async fn explain_existing(
             return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", errors::explain(&error)).into());
         }
     };
+    if !matches!(format, ExplainFormat::Text) {
+        complete_findings(platform, &mut request).await;
+    }
     match format {
         ExplainFormat::Json => output::data(&output::json(&as_value(&request, &grant))?),
         ExplainFormat::Yaml => output::data(&output::yaml(&as_value(&request, &grant))?),

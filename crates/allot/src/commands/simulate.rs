@@ -1,5 +1,7 @@
 //! `allot simulate`: runs the scheduler from `allotment_core` on a snapshot of the platform. It writes nothing.
 
+mod garden;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,7 +58,8 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
 
     let deadline = i64::try_from(arguments.provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
     let progress = Progress::start();
-    let read = read(&platform, Snapshot::with_provisioning_deadline(deadline), &progress).await?;
+    let empty = Snapshot::with_provisioning_deadline(deadline).with_shoot_names(allotment_controllers::shoot_name_of);
+    let read = read(&platform, empty, &progress).await?;
     let CurrentState { snapshot, terminating } = read;
     if manifest.is_some() {
         check_namespace(&snapshot, &terminating, &namespace)?;
@@ -202,6 +205,7 @@ async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress
         })
         .await?;
     reader.load::<Cluster, _>(|cluster: Cluster| Object::Cluster(Arc::new(without_managed_fields(cluster)))).await?;
+    garden::load(platform, &mut reader.snapshot).await?;
     Ok(CurrentState { snapshot: reader.snapshot, terminating })
 }
 

@@ -12,11 +12,21 @@ use crate::superset::check_superset;
 
 /// Asserts that every route in `file` serves its recorded content.
 pub(crate) async fn assert_routes(fixture: &Fixture, file: &str) {
-    let routes = fixture.json_lines(file);
+    let mut routes = fixture.json_lines(file);
+    routes.iter_mut().for_each(remove_cluster_findings);
     let clients = clients(fixture, &routes).await;
     for route in &routes {
         // A controller may report another status for a moment after it starts.
         eventually(async || check_response(&clients[kubeconfig(route)], route).await).await;
+    }
+}
+
+/// Removes the findings about Clusters from recorded ClusterRequests. Since version 0.3, a status only counts most of
+/// them, because they name other teams' Clusters. `commands.jsonl` checks that administrators still get them all.
+fn remove_cluster_findings(route: &mut Value) {
+    let items = route.pointer_mut("/body/items").and_then(Value::as_array_mut).into_iter().flatten();
+    for findings in items.filter_map(|item| item.pointer_mut("/status/findings")?.as_array_mut()) {
+        findings.retain(|finding| finding.get("cluster").is_none());
     }
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn check(output: &Output, code: i32, expected_parts: &[&str]) {
 }
 
 /// Dry-runs a create and returns the `Warning` headers.
-async fn warnings(client: &Client, namespace: &str, request: &Value) -> Vec<String> {
+pub(crate) async fn warnings(client: &Client, namespace: &str, request: &Value) -> Vec<String> {
     let path = format!("/apis/cluster.openmcp.cloud/v1alpha1/namespaces/{namespace}/clusterrequests?dryRun=All");
     let body = serde_json::to_vec(request).expect("JSON");
     let request = http::Request::post(path).header("content-type", "application/json").body(body.into());
@@ -129,8 +129,14 @@ async fn dry_run_predicts_the_actual_decision() {
         } else {
             assert_eq!(summary, format!("would be {}: {}", status.status.expect("decided"), status.reason));
             assert_eq!(report["message"], json!(status.message), "{spec}");
-            assert_eq!(report["findings"], json!(status.findings), "{spec}");
-            assert_eq!(report["findingsOmitted"], json!(status.findings_omitted.unwrap_or(0)), "{spec}");
+            let listed = warned.iter().filter(|text| text.starts_with("finding: ")).count();
+            assert_eq!(listed, status.findings.len(), "{spec}: {warned:?}");
+            // An administrator's JSON output also has the findings that the status omits.
+            let explained = run_json(&env, &["explain", "request", &name, "-n", "team", "-o", "json"]);
+            let all = report["findings"].as_array().expect("findings");
+            assert!(status.findings.iter().all(|finding| all.contains(&json!(finding))), "{spec}: {report}");
+            assert_eq!(json!(all.len() - listed), json!(status.findings_omitted.unwrap_or(0)), "{spec}");
+            assert_eq!(explained["findings"], report["findings"], "{spec}");
         }
     }
     // For an existing request, a changed spec is previewed and an unchanged one shows the current status.

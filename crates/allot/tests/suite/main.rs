@@ -62,6 +62,7 @@ mod shares;
 mod steady_state;
 mod strict_defaults;
 mod tenancy;
+mod tenant_limits;
 mod undecodable;
 mod updater;
 mod volumes;

@@ -256,6 +256,7 @@ async fn shared_purposes_confine_everyone_but_administrators() {
         code(access.patch(name, &PatchParams::default(), &patch).await)
     };
     for purpose in ["onboarding", "platform"] {
+        request_cluster(&admin, &format!("first-{purpose}"), json!({"purposes": [purpose]})).await;
         request_cluster(&jane, purpose, json!({"purposes": [purpose], "prefix": "bbb-"})).await;
         grant_access(&jane, purpose, purpose, everything(Some("bbb-app"))).await;
         assert_eq!(widen(purpose, None).await, 200);
@@ -315,6 +316,7 @@ async fn upgrade_adds_a_ceiling_only_to_unedited_default_purposes() {
 
     let server = Server::start(&env).await;
     server.wait_for_log("tenants of Purpose onboarding can request access").await;
+    server.wait_for_log("Purpose platform lacks a limit for tenants").await;
     let purposes = Api::<Purpose>::all(client(&env.kubeconfig()).await);
     for (name, has_ceiling) in [("platform", true), ("onboarding", false)] {
         assert_eq!(purposes.get(name).await.expect("a Purpose").spec.permission_ceiling.is_some(), has_ceiling);

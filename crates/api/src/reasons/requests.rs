@@ -17,8 +17,8 @@ string_enums! {
         Success,
         /// Denied: a requested Purpose does not exist. List the Purposes with `kubectl get purposes`.
         UnknownPurpose,
-        /// Denied: the `allowedNamespaces` of a Purpose, or of the matching profiles, does not select the request's
-        /// namespace. Ask an operator to label the namespace.
+        /// Denied: a Purpose or the matching profiles do not allow the request's namespace, or the profiles use Seeds
+        /// that are reserved for other projects. Ask an operator to allow the namespace.
         NamespaceNotAllowed,
         /// Denied: with TraitEquivalences applied, the request both requires and excludes a trait. Fix `spec.traits`.
         ConflictingTraits,
@@ -33,10 +33,10 @@ string_enums! {
         VersionNotOffered,
         /// Denied: all matching versions are deprecated. Request another version, or specify the full version.
         OnlyDeprecatedVersions,
-        /// Pending: the scheduler has not processed the request yet.
+        /// Pending: the scheduler has not processed the request yet, or the message says what blocks it.
         Scheduling,
         /// Pending: no Cluster has capacity, and a Purpose or every matching profile has reached its `maxClusters`. The
-        /// request is granted when capacity becomes available.
+        /// request is granted when capacity becomes available. If the message names a mismatch, change the request.
         MaxClustersReached,
     }
 
@@ -58,7 +58,8 @@ string_enums! {
         PurposesNotCovered,
         /// The Cluster is or was dedicated to another request.
         Dedicated,
-        /// The Cluster was created manually and accepts no requests because `spec.dedicated` is unset.
+        /// The Cluster was created manually without `spec.dedicated`, its profile needs an opt-in trait, or only
+        /// operators can create the Purpose's Clusters.
         NotOpened,
         /// The Cluster has no capacity for another tenant.
         Full,

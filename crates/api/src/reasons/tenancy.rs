@@ -31,7 +31,7 @@ string_enums! {
         NamespaceTerminating,
         /// The deletion of the Project waits for its Shoots. Delete them.
         ShootsRemain,
-        /// The deletion of the group waits for its tainting bindings. Ask an operator to delete them.
+        /// The deletion waits for locked bindings, or for a group's tainting bindings. Ask an operator to delete them.
         TaintingBindingsRemain,
         /// The group's copies, tolerations and taints are being removed.
         Unsharing,

@@ -129,8 +129,8 @@ pub struct Profile {
     /// The issuer that the profile's clusters trust. Required for `OIDC` access if the platform creates the identities.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcIssuer>,
-    /// One of the supported traits. If set, new Clusters use this profile only if the request or its Purposes ask for
-    /// this trait or list the profile.
+    /// One of the supported traits. If set, a request gets a new or existing Cluster of this profile only if it or its
+    /// Purposes ask for this trait or list the profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub opt_in_trait: Option<String>,

@@ -94,6 +94,14 @@ pub struct ClusterRequestStatus {
     pub findings_omitted: Option<i64>,
 }
 
+impl ClusterRequestStatus {
+    /// Returns whether the request is pending for a cause that waiting does not remove. A finding without a candidate
+    /// states that cause.
+    pub fn is_blocked(&self) -> bool {
+        self.status == Some(Verdict::Pending) && self.findings.iter().any(|finding| finding.provider.is_empty())
+    }
+}
+
 /// A requirement that a candidate does not meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {

@@ -12,6 +12,12 @@ pub const COPIED_FROM: &str = "projectgroup.gardener.cloud/copied-from";
 pub const MEMBER_RBAC: &str = "allotment.dev/member-rbac";
 /// ProjectGroup annotation that maps project names to [`Membership`](super::Membership) records, as JSON.
 pub const PROJECT_UIDS: &str = "projectgroup.gardener.cloud/project-uids";
+/// SeedBinding annotation: `"true"` if only operators can change, widen or remove the restriction.
+pub const LOCKED: &str = "allotment.dev/locked";
+/// Gardener's Namespace annotation: whether the namespace outlives its Project or ProjectGroup.
+pub const KEEP_NAMESPACE: &str = "namespace.gardener.cloud/keep-after-project-deletion";
+/// Annotation that admission sets on a Project or ProjectGroup whose namespace existed before it.
+pub const ADOPTED_NAMESPACE: &str = "allotment.dev/adopted-namespace";
 /// Finalizer of Projects and ProjectGroups.
 pub const FINALIZER: &str = "allotment.dev/tenancy";
 
@@ -24,7 +30,7 @@ pub const TAINT_PREFIX: &str = "seedbinding.allotment.dev/";
 
 /// Verb on a Project and on a ProjectGroup. Changing a membership requires both.
 pub const ASSIGN_PROJECTS: &str = "assign-projects";
-/// Verb on SeedBindings that allows reserving and releasing Seeds.
+/// Verb on SeedBindings that allows reserving and releasing Seeds, and locking bindings.
 pub const TAINT_SEEDS: &str = "taint-seeds";
 /// Verb on a Project that allows changing `spec.tolerations.whitelist`.
 pub const MODIFY_WHITELIST: &str = "modify-spec-tolerations-whitelist";

@@ -130,6 +130,11 @@ impl SeedBinding {
         self.taint_seed.or_else(|| self.spec.as_ref()?.taint_seed).unwrap_or(false)
     }
 
+    /// Returns whether only operators can change, widen or remove the restriction.
+    pub fn is_locked(&self) -> bool {
+        self.annotations().get(names::LOCKED).is_some_and(|value| value == "true")
+    }
+
     /// Returns whether this is a copy of a group's binding. Copies have no effect on placement.
     pub fn is_copy(&self) -> bool {
         self.labels().contains_key(names::COPIED_FROM)

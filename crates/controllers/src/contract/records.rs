@@ -23,6 +23,12 @@ pub(crate) fn uid_hash(cluster_uid: &str) -> String {
     allotment_pki::sha256(cluster_uid.as_bytes()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// Returns the name of the Shoot that the provider `gardener` creates for a Cluster.
+#[doc(hidden)]
+pub fn shoot_name_of(cluster_uid: &str) -> String {
+    allotment_core::providers::gardener::shoot_name(&uid_hash(cluster_uid))
+}
+
 /// Returns the metadata for a Cluster's record.
 pub(crate) fn metadata(name: String, context: &ClusterContext) -> ObjectMeta {
     ObjectMeta {

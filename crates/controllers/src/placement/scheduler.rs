@@ -18,6 +18,7 @@ use crate::framework::{
     Cache, Env, Executor, LogThrottle, MAX_CONCURRENCY, Next, ObjectKey, Operation, Reconcile, ReconcileError,
     is_conflict, is_not_found, log_failure,
 };
+use crate::requests::cache::RequestsCache;
 
 /// Maximum number of Shoots per batch.
 const MAX_BATCH: usize = 1000;
@@ -30,9 +31,13 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 const RACE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before retrying a Shoot whose bind failed.
 const ERROR_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval for reading the tenants of pending Shoots again. Their changes do not reach this area's watches.
+const TENANTS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct ShootScheduler {
     pub(super) cache: Arc<Cache<State>>,
+    /// The requests area, if its provider `gardener` creates Shoots.
+    pub(super) requests: Option<Arc<RequestsCache>>,
     pub(super) client: Client,
     pub(super) executor: Executor<State>,
     pub(super) env: Env,
@@ -46,7 +51,16 @@ impl Reconcile for ShootScheduler {
     }
 
     async fn reconcile(&self, _: &ObjectKey) -> Result<Next, ReconcileError> {
+        if let Some(requests) = &self.requests {
+            requests.barrier.wait().await;
+        }
+        let waiting = Vec::from_iter(self.cache.read().snapshot.shoots_with_tenants().cloned());
+        for key in self.refresh_tenants(waiting) {
+            // The status controller returns the Shoot if it now has a feasible Seed.
+            self.cache.queues.shoots.add(key);
+        }
         let batch = self.cache.write().take_due(MAX_BATCH);
+        self.refresh_tenants(batch.iter().map(|shoot| shoot.key.clone()));
         self.cache.write().is_scheduling = true;
         let result = self.schedule(&batch).await;
         let mut state = self.cache.write();
@@ -55,11 +69,23 @@ impl Reconcile for ShootScheduler {
         if state.has_due() {
             self.cache.queues.scheduler.add(all_shoots());
         }
-        Ok(Next::Change)
+        let has_tenants = state.snapshot.shoots_with_tenants().next().is_some();
+        Ok(if has_tenants { Next::After(TENANTS_REFRESH_INTERVAL) } else { Next::Change })
     }
 }
 
 impl ShootScheduler {
+    /// Reads which namespaces use these Shoots, and returns the Shoots for which that has changed. A request can be
+    /// granted before a Seed is reserved, and its Shoot must not get that Seed afterwards.
+    fn refresh_tenants(&self, shoots: impl IntoIterator<Item = ObjectKey>) -> Vec<ObjectKey> {
+        let Some(requests) = &self.requests else { return Vec::new() };
+        let refresh = |key: &ObjectKey| {
+            let tenants = requests.read().snapshot.tenants_of_shoot(&key.name);
+            self.cache.write().snapshot.set_tenants(key, tenants)
+        };
+        shoots.into_iter().filter(refresh).collect()
+    }
+
     async fn schedule(&self, batch: &[Arc<ShootEntry>]) -> Result<(), kube::Error> {
         let (assigned, unschedulable) = self.assign(batch);
         let binds = batch.len() - unschedulable.len();

@@ -17,24 +17,28 @@ use super::shoots::{PolicyAudit, ShootStatusController};
 use super::{Binder, FIELD_MANAGER};
 use crate::catalog::{PAGE_SIZE, PRIVATE_PAGE_SIZE};
 use crate::framework::{Cache, Controllers, Executor, LogThrottle, Registry, WatchOptions};
+use crate::requests::cache::watch_placement;
 
 pub(crate) fn register(registry: &mut Registry, strategy: Strategy) {
     let cache = registry.add_cache(State::new(strategy));
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
-    registry.watch_with(&cache, WatchOptions::<SeedBinding>::default().labels(&originals()), identity);
+    let bindings = || WatchOptions::<SeedBinding>::default().labels(&originals());
+    registry.watch_with(&cache, bindings(), identity);
     registry.watch_with(&cache, WatchOptions::<ConfigMap>::default().namespace(GARDEN_NAMESPACE), identity);
     // With the catalog's options, these three share its connections.
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), ReducedProfile::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), ReducedPrivateProfile::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), ReducedShoot::new);
+    let requests = watch_placement(registry, bindings(), WatchOptions::default().page_size(PAGE_SIZE));
 
     let Some(env) = registry.env.clone() else { return };
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let executor = || Executor::new(client.clone(), FIELD_MANAGER, cache.clone());
     let scheduler = ShootScheduler {
         cache: cache.clone(),
+        requests,
         client: client.clone(),
         executor: executor(),
         env: env.clone(),

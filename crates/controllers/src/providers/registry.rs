@@ -98,8 +98,10 @@ impl ProviderRegistry {
 
     /// Adds the provider `gardener` and its watches, if it is enabled.
     pub(crate) fn register_gardener(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
-        if let Some(env) = registry.env.clone().filter(|_| self.has_gardener) {
-            self.providers.push(Gardener::register(registry, cache, env));
+        if self.has_gardener {
+            Gardener::watch_configs(registry, cache);
+            self.providers
+                .extend(registry.env.clone().map(|env| Gardener::register(registry, cache, env) as Arc<dyn Provider>));
         }
         self
     }

@@ -33,7 +33,10 @@ pub(crate) fn register(
     let cache = registry.add_cache(State::new(settings.provisioning_deadline));
     register_watches(registry, &cache);
 
-    let env = registry.env.clone()?;
+    let Some(env) = registry.env.clone() else {
+        providers.register_gardener(registry, &cache);
+        return None;
+    };
     cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());

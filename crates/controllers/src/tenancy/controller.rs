@@ -7,7 +7,7 @@ use allotment_api::catalog::Shoot;
 use allotment_api::placement::Seed;
 use allotment_api::reasons::TenancyReason;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
-use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot};
+use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot, asks_to_be_kept};
 use allotment_macros::async_impl;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -86,6 +86,14 @@ impl Controller {
         }
     }
 
+    /// Deletes a namespace, unless it has just got the annotation that keeps it. The cache may lack that change.
+    async fn delete_namespace(&self, key: &ObjectKey, uid: &str) -> Result<(), kube::Error> {
+        let current = with_timeout(Api::<Namespace>::all(self.client.clone()).get_metadata_opt(&key.name)).await?;
+        let Some(current) = current.filter(|it| asks_to_be_kept(&it.metadata) != Some(true)) else { return Ok(()) };
+        let operation = Operation::Delete { uid, resource_version: current.metadata.resource_version.as_deref() };
+        operation.send::<Namespace>(&self.client, self.name, key).await.map(drop)
+    }
+
     /// Sends the write, and returns whether the cache reflects it.
     async fn write(&self, plan: &Plan) -> Result<bool, kube::Error> {
         let operation = &match &plan.action {
@@ -97,11 +105,11 @@ impl Controller {
         };
         let (executor, key) = (&self.executor, &plan.key);
         match plan.resource {
-            // A Namespace has its finalizers in its spec, so the cache would mistake the response for a deleted object.
-            Resource::Namespace if matches!(plan.action, Action::Delete(_)) => {
-                operation.send::<Namespace>(&self.client, self.name, key).await.map(|_| false)
-            }
-            Resource::Namespace => executor.write::<Namespace>(key, operation).await,
+            Resource::Namespace => match &plan.action {
+                // A Namespace has its finalizers in its spec, so the cache would mistake the response for a deleted one.
+                Action::Delete(uid) => self.delete_namespace(key, uid).await.map(|()| false),
+                _ => executor.write::<Namespace>(key, operation).await,
+            },
             Resource::Project => executor.write::<Project>(key, operation).await,
             Resource::ProjectGroup => executor.write::<ProjectGroup>(key, operation).await,
             Resource::SeedBinding => executor.write::<SeedBinding>(key, operation).await,

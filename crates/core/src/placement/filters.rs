@@ -7,7 +7,7 @@ use allotment_api::tenancy::names::TAINT_PREFIX;
 
 use super::rejection::Rejection;
 use super::selector::{matches_labels, matches_provider, selects};
-use super::{Binding, Policy, Refusal, ShootEntry, Snapshot, Sources, Strategy, Usage};
+use super::{Binding, Policy, Refusal, ShootEntry, Snapshot, Source, Sources, Strategy, Usage};
 
 /// The number of zones in which an etcd quorum survives the loss of one.
 pub const MIN_ZONES: usize = 3;
@@ -25,6 +25,9 @@ pub enum Choice {
 pub(super) struct Rule<'a> {
     shoot: &'a ShootEntry,
     pub(super) sources: Sources<'a>,
+    policy: &'a Policy,
+    /// The namespaces whose requests use the Shoot.
+    tenants: &'a [String],
     profile: Option<(&'a str, &'a SeedSelector)>,
     needs_region: bool,
 }
@@ -47,9 +50,9 @@ const FILTERS: [Filter; 14] = [
     |_, target| target.seed.metadata.deletion_timestamp.is_some().then_some(Rejection::Terminating),
     |_, target| (!target.seed.is_visible()).then_some(Rejection::NotVisible),
     |_, target| (!target.is_ready).then_some(Rejection::NotReady),
-    |rule, target| rule.sources.group.as_ref().filter(|group| group.excludes(target.seed)).map(Rejection::Excluded),
-    |rule, target| rule.sources.project.as_ref().filter(|own| own.excludes(target.seed)).map(Rejection::Excluded),
-    |rule, target| target.holder.filter(|holder| !rule.sources.contains(holder)).map(Rejection::Reserved),
+    |rule, target| excluded(rule, &rule.sources.group, target),
+    |rule, target| excluded(rule, &rule.sources.project, target),
+    reserved,
     profile_selector,
     shoot_selector,
     provider,
@@ -66,6 +69,8 @@ impl<'a> Rule<'a> {
         Rule {
             shoot,
             sources: snapshot.policy.sources(&shoot.key.namespace),
+            policy: &snapshot.policy,
+            tenants: snapshot.tenants(&shoot.key),
             profile: snapshot.root_profile(shoot),
             needs_region: same_region && choice == Choice::Scheduler,
         }
@@ -104,6 +109,18 @@ impl<'a> Candidate<'a> {
         let is_counted = shoot.occupies(self.name) || self.usage.pending.contains_key(&shoot.uid);
         self.usage.shoots.saturating_sub(usize::from(is_counted))
     }
+}
+
+fn excluded<'a>(rule: &'a Rule<'a>, sources: &'a [Source<'a>], target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let source = sources.iter().find(|source| source.excludes(target.seed))?;
+    Some(if rule.sources.is_locked(source) { Rejection::Locked(source) } else { Rejection::Excluded(source) })
+}
+
+/// A reserved Seed is closed to other projects' Shoots, and to Shoots that serve other projects' requests.
+fn reserved<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    let holder = target.holder?;
+    let is_member = |namespace: &String| rule.policy.is_within(namespace, &holder.key.namespace);
+    (!rule.sources.contains(holder) || !rule.tenants.iter().all(is_member)).then_some(Rejection::Reserved(holder))
 }
 
 fn profile_selector<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {

@@ -24,6 +24,8 @@ pub struct Policy {
     projects: BTreeMap<String, ProjectEntry>,
     groups: BTreeMap<String, GroupEntry>,
     bindings: BTreeMap<ObjectKey, Binding>,
+    /// The bindings that only operators can change.
+    locked: BTreeSet<ObjectKey>,
     /// Projects by namespace.
     project_namespaces: Claims<String>,
     /// Groups by namespace.
@@ -52,11 +54,13 @@ pub struct Binding {
 }
 
 /// The bindings that apply to the Shoots of one namespace.
+///
+/// The locked bindings of a project or group are a source of their own, so its other bindings cannot widen them.
 #[derive(Clone, Debug)]
 pub struct Sources<'a> {
     policy: &'a Policy,
-    pub(super) group: Option<Source<'a>>,
-    pub(super) project: Option<Source<'a>>,
+    pub(super) group: Vec<Source<'a>>,
+    pub(super) project: Vec<Source<'a>>,
 }
 
 /// A project or group that has bindings. At least one of them must select a Seed.
@@ -139,7 +143,8 @@ impl Policy {
     /// Stores a SeedBinding. Copies and terminating bindings count as absent.
     pub fn set_binding(&mut self, key: &ObjectKey, binding: Option<&SeedBinding>) -> bool {
         let original = binding.filter(|binding| !binding.is_copy() && binding.metadata.deletion_timestamp.is_none());
-        self.set_binding_entry(key, original.map(|binding| Binding::new(key, binding, created(&binding.metadata))))
+        let entry = original.map(|binding| Binding::new(key, binding, created(&binding.metadata)));
+        self.set_locked(key, original.is_some_and(SeedBinding::is_locked)) | self.set_binding_entry(key, entry)
     }
 
     /// Stores a group as if its manifest were applied now. Unknown projects do not become members.
@@ -158,6 +163,7 @@ impl Policy {
     /// Stores a binding as if its manifest were applied at `key` now.
     pub fn assume_binding(&mut self, key: &ObjectKey, binding: &SeedBinding) {
         let created = self.bindings.get(key).map_or(Some(Timestamp::MAX), |stored| stored.created);
+        self.set_locked(key, binding.is_locked());
         self.set_binding_entry(key, Some(Binding::new(key, binding, created)));
     }
 
@@ -204,10 +210,11 @@ impl Policy {
         self.groups.get(group).map(|entry| entry.namespace.as_str())
     }
 
-    /// Returns a project's group. A terminating group counts only while tainting bindings hold up its deletion.
+    /// Returns a project's group. A terminating group counts only while bindings hold up its deletion.
     pub fn group_of(&self, project: &str) -> Option<&str> {
         let shares = |group: &GroupEntry| {
-            !group.terminating || self.bindings_in(&group.namespace).any(|binding| binding.tainting)
+            let mut bindings = self.bindings_in(&group.namespace);
+            !group.terminating || bindings.any(|binding| binding.tainting || self.locked.contains(&binding.key))
         };
         let mut groups = self.memberships.oldest_first(&self.projects.get(project)?.uid).map(String::as_str);
         groups.find(|name| self.groups.get(*name).is_some_and(shares))
@@ -236,10 +243,16 @@ impl Policy {
         let group = project.and_then(|project| {
             let name = self.group_of(project)?;
             let namespace = self.group_namespace(name).filter(|namespace| self.group_in(namespace) == Some(name))?;
-            self.source("ProjectGroup", name, namespace)
+            Some(self.sources_in("ProjectGroup", name, namespace))
         });
-        let project = project.and_then(|name| self.source("Project", name, &self.projects.get(name)?.namespace));
-        Sources { policy: self, group, project }
+        let project =
+            project.and_then(|name| Some(self.sources_in("Project", name, &self.projects.get(name)?.namespace)));
+        Sources { policy: self, group: group.unwrap_or_default(), project: project.unwrap_or_default() }
+    }
+
+    /// Returns whether `namespace` belongs to the project or group that keeps its bindings in `source`.
+    pub(crate) fn is_within(&self, namespace: &str, source: &str) -> bool {
+        namespace == source || self.sources(namespace).iter().any(|it| it.namespace == source)
     }
 
     /// Iterates over the bindings of a namespace that have an effect.
@@ -249,9 +262,15 @@ impl Policy {
         within.filter(|binding| self.owns_name(&binding.key))
     }
 
-    fn source<'a>(&'a self, kind: &'static str, name: &'a str, namespace: &'a str) -> Option<Source<'a>> {
-        let bindings: Vec<_> = self.bindings_in(namespace).collect();
-        (!bindings.is_empty()).then_some(Source { kind, name, namespace, bindings })
+    fn sources_in<'a>(&'a self, kind: &'static str, name: &'a str, namespace: &'a str) -> Vec<Source<'a>> {
+        let (locked, others): (Vec<_>, Vec<_>) =
+            self.bindings_in(namespace).partition(|binding| self.locked.contains(&binding.key));
+        let parts = [locked, others].into_iter().filter(|bindings| !bindings.is_empty());
+        parts.map(|bindings| Source { kind, name, namespace, bindings }).collect()
+    }
+
+    fn set_locked(&mut self, key: &ObjectKey, is_locked: bool) -> bool {
+        if is_locked { self.locked.insert(key.clone()) } else { self.locked.remove(key) }
     }
 
     fn owns_name(&self, key: &ObjectKey) -> bool {
@@ -323,6 +342,10 @@ impl<'a> Sources<'a> {
 
     pub(super) fn contains(&self, binding: &Binding) -> bool {
         self.iter().any(|source| source.namespace == binding.key.namespace)
+    }
+
+    pub(super) fn is_locked(&self, source: &Source<'_>) -> bool {
+        source.bindings.iter().any(|binding| self.policy.locked.contains(&binding.key))
     }
 }
 

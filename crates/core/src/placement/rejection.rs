@@ -38,15 +38,23 @@ pub(super) enum Rejection<'a> {
     NotVisible,
     NotReady,
     Excluded(&'a Source<'a>),
+    /// Like `Excluded`, by bindings that only operators can change.
+    Locked(&'a Source<'a>),
     Reserved(&'a Binding),
     ProfileSelector(&'a str, &'a SeedSelector),
     ShootSelector(&'a SeedSelector),
-    Provider { profile: &'a str, actual: &'a str },
+    Provider {
+        profile: &'a str,
+        actual: &'a str,
+    },
     AccessRestriction(&'a str),
     Zones(usize),
     Taint(&'a Taint),
     Full(usize),
-    Region { wanted: &'a str, actual: &'a str },
+    Region {
+        wanted: &'a str,
+        actual: &'a str,
+    },
 }
 
 impl Rejection<'_> {
@@ -55,7 +63,7 @@ impl Rejection<'_> {
             Self::Terminating => PlacementReason::NoReadySeed,
             Self::NotVisible => PlacementReason::SeedNotVisible,
             Self::NotReady => PlacementReason::SeedNotReady,
-            Self::Excluded(_) => PlacementReason::BindingSelectsNoSeed,
+            Self::Excluded(_) | Self::Locked(_) => PlacementReason::BindingSelectsNoSeed,
             Self::Reserved(_) => PlacementReason::SeedReserved,
             Self::ProfileSelector(..) | Self::ShootSelector(_) => PlacementReason::SelectorMismatch,
             Self::Provider { .. } => PlacementReason::ProviderMismatch,
@@ -78,7 +86,7 @@ impl Rejection<'_> {
             Self::Terminating => "is being deleted".to_owned(),
             Self::NotVisible => "is hidden from scheduling".to_owned(),
             Self::NotReady => "is not ready".to_owned(),
-            Self::Excluded(source) => {
+            Self::Excluded(source) | Self::Locked(source) => {
                 let names = join_truncated(source.bindings.iter().map(|binding| &binding.key.name), MAX_NAMES);
                 format!("is not selected by the SeedBindings of {} {} ({names})", source.kind, source.name)
             }
@@ -104,6 +112,7 @@ impl Rejection<'_> {
             Self::NotVisible => "ask an operator to set its spec.settings.scheduling.visible".to_owned(),
             Self::NotReady => "see its Ready condition, which an externally managed Seed's operator writes".to_owned(),
             Self::Excluded(source) => format!("select it with a SeedBinding in namespace {}", source.namespace),
+            Self::Locked(_) => "use a selected Seed, or ask an operator to change the locked binding".to_owned(),
             Self::Reserved(_) => "use a project to which that binding applies".to_owned(),
             Self::ProfileSelector(..) => "ask an operator to label the Seed, or use another profile".to_owned(),
             Self::ShootSelector(_) => "change or remove spec.seedSelector".to_owned(),

@@ -27,6 +27,8 @@ pub struct Snapshot {
     /// The parent of each PrivateCloudProfile.
     parents: BTreeMap<ObjectKey, String>,
     shoots: BTreeMap<ObjectKey, Arc<ShootEntry>>,
+    /// The namespaces whose requests use a pending Shoot.
+    tenants: BTreeMap<ObjectKey, Vec<String>>,
     /// The resourceVersion of each Shoot, by UID.
     versions: BTreeMap<String, u64>,
     /// The UIDs of the most recently deleted Shoots.
@@ -56,6 +58,9 @@ impl Snapshot {
 
     /// Stores a Shoot.
     pub fn set_shoot(&mut self, key: &ObjectKey, shoot: Option<Arc<ShootEntry>>) {
+        if shoot.as_ref().is_none_or(|shoot| !shoot.is_pending()) {
+            self.tenants.remove(key);
+        }
         if let Some(old) = replace(&mut self.shoots, key.clone(), shoot.clone()) {
             if shoot.as_ref().is_none_or(|new| new.uid != old.uid) {
                 self.versions.remove(&old.uid);
@@ -73,6 +78,24 @@ impl Snapshot {
                 *self.bound.entry(seed.to_owned()).or_default() += 1;
             }
         }
+    }
+
+    /// Stores the namespaces whose requests use a pending Shoot. Returns whether they have changed.
+    #[doc(hidden)]
+    pub fn set_tenants(&mut self, key: &ObjectKey, namespaces: Vec<String>) -> bool {
+        let is_pending = self.shoots.get(key).is_some_and(|shoot| shoot.is_pending());
+        let new = (is_pending && !namespaces.is_empty()).then_some(namespaces);
+        replace(&mut self.tenants, key.clone(), new.clone()) != new
+    }
+
+    /// Iterates over the pending Shoots that requests use.
+    #[doc(hidden)]
+    pub fn shoots_with_tenants(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.tenants.keys()
+    }
+
+    pub(super) fn tenants(&self, key: &ObjectKey) -> &[String] {
+        self.tenants.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// Takes the number of Shoots on each Seed from its usage record, for a client that does not list all Shoots.

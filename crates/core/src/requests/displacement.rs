@@ -108,7 +108,10 @@ impl<'a> Spares<'a> {
         let lacks_namespace = requirements.namespace.as_ref().is_some_and(|name| !snapshot.has_namespace(name));
         let purposes = request.spec.purposes.iter().cloned().collect();
         let search = Search { purposes: &purposes, requirements: &requirements, from, now };
-        if lacks_namespace || snapshot.best_existing(&search).is_some() {
+        if lacks_namespace
+            || snapshot.purpose_needing_operator(request).is_some()
+            || snapshot.best_existing(&search).is_some()
+        {
             return None;
         }
         let full_profiles: Vec<_> = snapshot.full_profiles(&requirements, from).collect();

@@ -1,8 +1,10 @@
 //! Collects the unmet requirements of scheduling candidates for a request's status.
 //!
-//! Candidates are sorted by their number of unmet requirements, then by name. The list is truncated.
+//! Candidates are sorted by their number of unmet requirements, then by name. The [`Audience`] decides which of them
+//! are listed, and the others are counted.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use allotment_api::reasons::FindingReason;
@@ -13,6 +15,18 @@ use crate::write::ObjectKey;
 
 /// Maximum number of findings in a status. It shows the closest candidates and keeps the object small.
 pub const MAX_FINDINGS: usize = 32;
+
+/// Maximum number of candidates that a requester sees. More would repeat the same cause.
+const MAX_NEAREST: usize = 5;
+
+/// The readers of the findings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience<'a> {
+    /// The users of the request's namespace. They see only the nearest candidates, and no Cluster of another namespace.
+    Namespace(&'a str),
+    /// A user who can read every object.
+    Administrator,
+}
 
 /// The reason and detail of an unmet requirement, such as the trait, version or Purpose as written.
 pub(crate) type Unmet = (FindingReason, String);
@@ -48,14 +62,16 @@ impl<'a, S> Group<'a, S> {
         }
     }
 
-    /// Returns the candidates in sorted order.
-    fn candidates(&self, group: usize) -> impl Iterator<Item = Candidate<'a>> {
+    /// Returns the candidates in sorted order, without the Clusters whose name does not start with `prefix`.
+    fn candidates(&self, group: usize, prefix: &str) -> impl Iterator<Item = Candidate<'a>> {
         let (profile_itself, one, all) = match self.clusters {
             Clusters::None => (Some(None), None, None),
             Clusters::One(name) => (None, Some(name), None),
             Clusters::All(members) => (None, None, Some(members)),
         };
-        let named = one.into_iter().chain(all.into_iter().flat_map(BTreeMap::keys)).map(Some);
+        let from_prefix = all.map(|members| members.range::<str, _>((Bound::Included(prefix), Bound::Unbounded)));
+        let names = one.into_iter().chain(from_prefix.into_iter().flatten().map(|(name, _)| name));
+        let named = names.take_while(move |name| name.starts_with(prefix)).map(Some);
         let (provider, profile) = (self.provider, self.profile);
         profile_itself.into_iter().chain(named).map(move |cluster| Candidate { provider, profile, cluster, group })
     }
@@ -76,11 +92,28 @@ struct Candidate<'a> {
 #[derive(Debug)]
 pub(crate) struct Candidates<'a, S> {
     groups: Vec<Group<'a, S>>,
+    /// The number of findings that the audience must not see.
+    hidden: usize,
 }
 
 impl<'a, S> Candidates<'a, S> {
     pub(crate) fn with_capacity(groups: usize) -> Self {
-        Candidates { groups: Vec::with_capacity(groups) }
+        Candidates { groups: Vec::with_capacity(groups), hidden: 0 }
+    }
+
+    /// Counts findings that are never listed.
+    pub(crate) fn add_hidden(&mut self, count: usize) {
+        self.hidden += count;
+    }
+
+    /// Counts all candidates that were added so far, instead of listing them.
+    pub(crate) fn hide_all(&mut self) {
+        self.hidden = self.total();
+        self.groups.clear();
+    }
+
+    fn total(&self) -> usize {
+        self.hidden + self.groups.iter().map(|group| group.len() * group.count).sum::<usize>()
     }
 
     /// Adds a profile. Candidates that meet all requirements are skipped.
@@ -112,13 +145,18 @@ impl<'a, S> Candidates<'a, S> {
     }
 
     /// Builds the truncated findings. `unmet` must return as many requirements as the group was added with.
-    pub(crate) fn bounded(self, unmet: impl Fn(&S) -> Vec<Unmet>) -> Findings {
+    pub(crate) fn bounded(self, audience: Audience<'_>, unmet: impl Fn(&S) -> Vec<Unmet>) -> Findings {
+        let (prefix, limit) = match audience {
+            Audience::Namespace(namespace) => (format!("{namespace}/"), MAX_NEAREST),
+            Audience::Administrator => (String::new(), MAX_FINDINGS),
+        };
+        let wants_more = |listed: usize| listed == 0 || (audience == Audience::Administrator && listed < limit);
         let mut findings = Findings::default();
         // The most recently listed group and its index in `findings.mismatches`.
         let mut last: Option<(usize, usize)> = None;
         let mut count = self.groups.iter().map(|group| group.count).min();
-        while let Some(unmet_count) = count.filter(|_| findings.listed.len() < MAX_FINDINGS) {
-            for candidate in self.first(unmet_count, MAX_FINDINGS - findings.listed.len()) {
+        while let Some(unmet_count) = count.filter(|_| wants_more(findings.listed.len())) {
+            for candidate in self.first(unmet_count, limit - findings.listed.len(), &prefix) {
                 let index = match last.filter(|(group, _)| *group == candidate.group) {
                     Some((_, index)) => index,
                     None => {
@@ -135,19 +173,18 @@ impl<'a, S> Candidates<'a, S> {
             }
             count = self.groups.iter().map(|group| group.count).filter(|count| *count > unmet_count).min();
         }
-        let total: usize = self.groups.iter().map(|group| group.len() * group.count).sum();
         let found: usize = findings.candidates().map(|(mismatch, _)| mismatch.unmet.len()).sum();
-        findings.omitted = total - found.min(MAX_FINDINGS);
+        findings.omitted = self.total() - found.min(MAX_FINDINGS);
         findings
     }
 
     /// Returns the first `limit` candidates that have exactly `unmet_count` unmet requirements.
-    fn first(&self, unmet_count: usize, limit: usize) -> Vec<Candidate<'a>> {
+    fn first(&self, unmet_count: usize, limit: usize, prefix: &str) -> Vec<Candidate<'a>> {
         let mut first: Vec<Candidate<'a>> = Vec::with_capacity(limit);
         for (index, group) in self.groups.iter().enumerate().filter(|(_, group)| group.count == unmet_count) {
             // Groups are sorted. Once a candidate sorts after all selected ones, the rest of its group does too.
             let mut sorts_last = false;
-            for candidate in group.candidates(index) {
+            for candidate in group.candidates(index, prefix) {
                 sorts_last = sorts_last || first.last().is_none_or(|last| *last < candidate);
                 if sorts_last {
                     if first.len() == limit {
@@ -231,7 +268,7 @@ impl Findings {
     pub(crate) fn without_candidate(unmet: Vec<Unmet>) -> Self {
         let mut candidates = Candidates::with_capacity(1);
         candidates.add_profile("", "", unmet.len(), unmet);
-        candidates.bounded(Clone::clone)
+        candidates.bounded(Audience::Administrator, Clone::clone)
     }
 
     /// Returns the findings as API types.
@@ -336,7 +373,7 @@ mod tests {
                 false => collected.add(provider, profile, name, unmet.len(), unmet),
             }
         }
-        collected.bounded(|unmet| (*unmet).clone())
+        collected.bounded(Audience::Administrator, |unmet| (*unmet).clone())
     }
 
     #[test]

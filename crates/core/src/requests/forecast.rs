@@ -12,6 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::aggregate::Aggregated;
 use super::binding::Binding;
 use super::displacement::Room;
+use super::findings::Audience;
 use super::prefixes;
 use super::select::{Placement, Refusal};
 use super::snapshot::Snapshot;
@@ -104,6 +105,17 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
             let prefix = not_honored(request, &requirements, &[]);
             Forecast::NewCluster { provider, profile, version, prefix }
         }
+    }
+}
+
+/// Works like [`forecast`], but the findings name the candidates of all namespaces. Only administrators may see them.
+#[doc(hidden)]
+pub fn forecast_with_all_findings(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Forecast {
+    let predicted = forecast(snapshot, request, now);
+    let (Forecast::Refused(_), Ok(requirements)) = (&predicted, snapshot.resolve(request)) else { return predicted };
+    match snapshot.place_for(request, &requirements, now, Audience::Administrator) {
+        Placement::None(refusal) => Forecast::Refused(refusal),
+        Placement::Existing { .. } | Placement::New { .. } => predicted,
     }
 }
 

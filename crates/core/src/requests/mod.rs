@@ -20,6 +20,7 @@ mod displacement;
 mod expressions;
 mod findings;
 mod forecast;
+mod limits;
 mod new_cluster;
 mod plan;
 mod prefixes;
@@ -41,7 +42,8 @@ pub use cluster::{STORES_LANDSCAPE, decide_cluster, end_quarantine, quarantined}
 pub use deprecated::*;
 pub use expressions::{Constancy, Equivalences, Expression, format_entry};
 pub use findings::{Findings, MAX_FINDINGS};
-pub use forecast::{Forecast, forecast};
+pub use forecast::{Forecast, forecast, forecast_with_all_findings};
+pub use limits::NamespaceUsage;
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
 pub use prefixes::{is_canonical, is_well_formed, owns};
 pub use queue::{QueueOrder, Rank};

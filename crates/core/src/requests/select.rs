@@ -1,6 +1,7 @@
 //! Selects a Cluster or profile for a request: filter the candidates with reasons, rank them and take the best.
 
 mod explain;
+mod mismatch;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,7 @@ use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
 use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
-use super::findings::{Findings, Unmet};
+use super::findings::{Audience, Findings, Unmet};
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{ChosenVersion, Version};
 use crate::conditions::is_true;
@@ -145,6 +146,18 @@ impl Snapshot {
 
     /// Selects an existing Cluster or a profile for an unbound request.
     pub fn place(&self, request: &ClusterRequest, requirements: &Aggregated, now: Timestamp) -> Placement {
+        let from = request.metadata.namespace.as_deref().unwrap_or_default();
+        self.place_for(request, requirements, now, Audience::Namespace(from))
+    }
+
+    /// Works like [`Snapshot::place`], with the findings for `audience`.
+    pub(crate) fn place_for(
+        &self,
+        request: &ClusterRequest,
+        requirements: &Aggregated,
+        now: Timestamp,
+        audience: Audience<'_>,
+    ) -> Placement {
         let purposes: BTreeSet<String> = request.spec.purposes.iter().cloned().collect();
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
         let search = Search { purposes: &purposes, requirements, from, now };
@@ -153,26 +166,43 @@ impl Snapshot {
         }
         let full = purposes.iter().find_map(|name| self.purpose_is_full(name));
         match (self.best_profile(requirements, Consumer::Request(from), &[]), full) {
-            (Some((provider, profile, chosen)), None) => Placement::New { provider, profile, version: chosen.text },
+            (Some((provider, profile, chosen)), None) => match self.purpose_needing_operator(request) {
+                None => Placement::New { provider, profile, version: chosen.text },
+                Some(purpose) => {
+                    let message = format!(
+                        "no existing Cluster can accept the request, and only operators can create the Clusters of \
+                         Purpose {purpose:?}; ask an operator to request one"
+                    );
+                    let (finding, reason) = (FindingReason::NotOpened, RequestReason::Scheduling);
+                    Placement::None(Refusal::of_purposes(finding, reason, message, &[purpose.as_str()]))
+                }
+            },
             (Some(_), Some((purpose, count))) => {
-                let message = format!(
-                    "no existing Cluster can accept the request, and Purpose {purpose:?} has reached its \
-                     maxClusters limit (current count: {count}); wait for capacity or ask an operator to raise \
-                     the limit"
-                );
-                let detail = Some((FindingReason::MaxClustersReached, purpose));
-                let reason = RequestReason::MaxClustersReached;
-                Placement::None(self.refusal(&search, reason, message, detail))
+                let (message, mismatch) = self.lasting_mismatch(&search).unwrap_or_else(|| {
+                    let message = format!(
+                        "no existing Cluster can accept the request, and Purpose {purpose:?} has reached its \
+                         maxClusters limit (current count: {count}); wait for capacity or ask an operator to raise \
+                         the limit"
+                    );
+                    (message, Vec::new())
+                });
+                let findings = self.findings(&search, audience, Some(&purpose), mismatch);
+                Placement::None(Refusal { reason: RequestReason::MaxClustersReached, message, findings })
             }
             (None, _) if self.full_profiles(requirements, from).next().is_some() => {
                 let reason = RequestReason::MaxClustersReached;
                 let message = "no existing Cluster can accept the request, and every matching profile has reached its \
                  maxClusters limit; waiting for a Cluster to be deleted";
-                Placement::None(self.refusal(&search, reason, message.to_owned(), None))
+                let findings = self.findings(&search, audience, None, Vec::new());
+                Placement::None(Refusal { reason, message: message.to_owned(), findings })
             }
             (None, _) => {
                 let (reason, message) = self.closest_mismatch(requirements, from);
-                Placement::None(self.refusal(&search, reason, message, None))
+                Placement::None(Refusal {
+                    reason,
+                    message,
+                    findings: self.findings(&search, audience, None, Vec::new()),
+                })
             }
         }
     }
@@ -229,7 +259,7 @@ impl Snapshot {
             return None;
         }
         let profile = self.profiles.get(&shape.provider)?.get(&shape.profile)?;
-        if !self.profile_allows(profile, from) {
+        if !opts_in(requirements, &shape.provider, profile) || !self.may_enter(profile, &shape.reservations, from) {
             return None;
         }
         let version = matching_version(&shape.version, requirements)?;
@@ -278,6 +308,7 @@ impl Snapshot {
                 version: running_version(cluster).to_owned(),
                 spare: true,
                 manual_namespace: manual_namespace(cluster),
+                reservations: self.cluster_reservations(cluster),
             };
             let rank = self.rank_shape(&shape, search)?;
             Some((!fleet::is_usable(cluster), rank, key))
@@ -290,16 +321,16 @@ impl Snapshot {
         let providers = self.profiles.iter();
         let all =
             providers.flat_map(|(provider, list)| list.iter().map(move |(name, profile)| (provider, name, profile)));
-        all.filter(|(provider, name, profile)| {
-            let Some(without) = &profile.traits_without_opt_in else { return true };
-            let mut expressions = requirements.demands.iter().map(|demand| &demand.expression);
-            expressions.any(|expression| expression.holds(&profile.traits) && !expression.holds(without))
-                || position(requirements, provider, name) != usize::MAX
-        })
+        all.filter(|(provider, _, profile)| opts_in(requirements, provider, profile))
+    }
+
+    /// Returns whether restrictions or reserved Seeds keep some namespaces from a profile.
+    pub(crate) fn is_limited(&self, profile: &ProfileEntry) -> bool {
+        !profile.allowed_namespaces.is_empty() || !self.profile_reservations(profile).is_empty()
     }
 
     /// Returns whether `consumer` may get a new Cluster of a profile. A spare has no namespace to check, so it uses a
-    /// restricted profile only if its Purpose lists the profile.
+    /// limited profile only if its Purpose lists the profile.
     pub(crate) fn may_use(
         &self,
         consumer: Consumer<'_>,
@@ -310,8 +341,7 @@ impl Snapshot {
         match consumer {
             Consumer::Request(namespace) => self.profile_allows(profile, namespace),
             Consumer::Pool => {
-                profile.allowed_namespaces.is_empty()
-                    || position(requirements, provider, &profile.profile.name) != usize::MAX
+                !self.is_limited(profile) || position(requirements, provider, &profile.profile.name) != usize::MAX
             }
         }
     }
@@ -384,6 +414,14 @@ impl Snapshot {
         let freed = freed.iter().filter(|cluster| has_profile(cluster, provider, name)).count();
         self.clusters_of_profile(provider, name).saturating_sub(freed) >= limit
     }
+}
+
+/// Returns whether a profile needs no opt-in, or the requirements ask for its opt-in trait or list it.
+pub(crate) fn opts_in(requirements: &Aggregated, provider: &str, profile: &ProfileEntry) -> bool {
+    let Some(without) = &profile.traits_without_opt_in else { return true };
+    let mut expressions = requirements.demands.iter().map(|demand| &demand.expression);
+    expressions.any(|expression| expression.holds(&profile.traits) && !expression.holds(without))
+        || position(requirements, provider, &profile.profile.name) != usize::MAX
 }
 
 /// Returns whether a Cluster was created from the given profile.

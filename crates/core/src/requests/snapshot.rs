@@ -7,6 +7,7 @@
 mod change;
 mod cluster_classes;
 mod clusters;
+mod garden;
 mod key_map;
 mod object;
 mod open;
@@ -32,6 +33,8 @@ use crate::write::ObjectKey;
 
 pub(crate) use cluster_classes::{ClusterClass, Origin};
 pub use clusters::same_for_provider;
+use garden::Garden;
+pub(crate) use garden::Reservation;
 pub(crate) use key_map::KeyMap;
 pub use object::{Object, ObjectKind};
 pub(crate) use open::Shape;
@@ -75,6 +78,10 @@ pub(crate) struct ProfileEntry {
     pub(crate) versions: SupportedVersions,
     /// The selectors that a request's namespace must match, from the ClusterProvider's `spec.restrictions`.
     pub(crate) allowed_namespaces: Vec<LabelSelector>,
+    /// Whether one of those restrictions names the profile or its ProviderConfig.
+    pub(crate) is_restricted_by_name: bool,
+    /// The ClusterProvider and ProviderConfig of a profile of the provider `gardener`.
+    pub(crate) gardener_config: Option<(String, String)>,
     pub(crate) profile: Profile,
 }
 
@@ -88,6 +95,8 @@ pub struct Snapshot {
     pub(crate) namespaces: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) clusters: KeyMap<ObjectKey, Arc<Cluster>>,
     pub(crate) requests: KeyMap<ObjectKey, Arc<ClusterRequest>>,
+    /// The keys of `requests`, in order.
+    pub(crate) request_keys: BTreeSet<ObjectKey>,
     pub(crate) grants: KeyMap<ObjectKey, Arc<ClusterRequestGrant>>,
     pub(crate) access: BTreeMap<ObjectKey, Arc<AccessRequest>>,
     pub(crate) policies: BTreeMap<ObjectKey, Arc<AccessPolicy>>,
@@ -139,6 +148,7 @@ pub struct Snapshot {
     deleted_clusters: VecDeque<String>,
     /// Purposes with a positive `spec.warm`.
     warm: BTreeSet<String>,
+    garden: Garden,
     pub(crate) provisioning_deadline_secs: i64,
 }
 
@@ -164,6 +174,7 @@ impl Snapshot {
             namespaces: BTreeMap::new(),
             clusters: KeyMap::new(),
             requests: KeyMap::new(),
+            request_keys: BTreeSet::new(),
             grants: KeyMap::new(),
             access: BTreeMap::new(),
             policies: BTreeMap::new(),
@@ -195,6 +206,7 @@ impl Snapshot {
             dirty_purposes: BTreeSet::new(),
             deleted_clusters: VecDeque::new(),
             warm: BTreeSet::new(),
+            garden: Garden::default(),
             provisioning_deadline_secs: seconds,
         }
     }
@@ -256,6 +268,7 @@ impl Snapshot {
 
     /// Returns and clears the set of objects that need reconciling.
     pub fn take_dirty(&mut self) -> DirtyKeys {
+        self.reindex_garden();
         let purposes = std::mem::take(&mut self.dirty_waiting_for);
         if std::mem::take(&mut self.all_waiting_dirty) {
             self.dirty_requests.extend(self.waiting.representatives().cloned());
@@ -408,9 +421,14 @@ impl Snapshot {
         purpose.allowed_namespaces.as_ref().is_none_or(|selector| selects(selector, labels))
     }
 
-    /// Returns whether the profile serves requests from the namespace. A restricted profile denies a namespace that is
-    /// not cached yet, because a selector such as `NotIn` would match its missing labels.
+    /// Returns whether requests from the namespace can get a new Cluster of the profile.
     pub(crate) fn profile_allows(&self, profile: &ProfileEntry, namespace: &str) -> bool {
+        self.may_enter(profile, &self.profile_reservations(profile), namespace)
+    }
+
+    /// Returns whether the profile's restrictions select the namespace. They deny a namespace that is not cached yet,
+    /// because a selector such as `NotIn` would match its missing labels.
+    pub(crate) fn restrictions_allow(&self, profile: &ProfileEntry, namespace: &str) -> bool {
         let is_selected = |selector| self.namespaces.get(namespace).is_some_and(|labels| selects(selector, labels));
         profile.allowed_namespaces.iter().all(is_selected)
     }
@@ -443,7 +461,10 @@ pub fn is_provisioned(cluster: &Cluster) -> bool {
     is_true(cluster, ConditionType::Provisioned) || is_true(cluster, ConditionType::ClusterHealthy)
 }
 
-fn in_namespace<'a>(keys: &'a BTreeSet<ObjectKey>, namespace: &'a str) -> impl Iterator<Item = &'a ObjectKey> {
+pub(super) fn in_namespace<'a>(
+    keys: &'a BTreeSet<ObjectKey>,
+    namespace: &'a str,
+) -> impl Iterator<Item = &'a ObjectKey> {
     keys.range(ObjectKey::new(namespace, "")..).take_while(move |key| key.namespace == namespace)
 }
 

@@ -23,7 +23,7 @@ use super::displacement::is_claimed;
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::PurposePlan;
 use super::request::{create, to_value};
-use super::select::{Consumer, unmet_traits};
+use super::select::{Consumer, opts_in, unmet_traits};
 use super::snapshot::Snapshot;
 use crate::conditions::DesiredCondition;
 use crate::fleet;
@@ -168,7 +168,7 @@ fn pool_state(
         let message = "cannot create a spare Cluster: no profile of a ready ClusterProvider both matches the Purpose and has \
          capacity";
         let mut profiles = snapshot.profiles.values().flat_map(BTreeMap::values);
-        let hint = match profiles.any(|profile| !profile.allowed_namespaces.is_empty()) {
+        let hint = match profiles.any(|profile| snapshot.is_limited(profile)) {
             true => "; to use a profile that is limited to some namespaces, list it in spec.profiles",
             false => "",
         };
@@ -271,6 +271,7 @@ fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated,
     let fits = snapshot.profile_of(cluster).is_none_or(|profile| {
         let provider = &cluster.spec.cluster_provider_ref.name;
         unmet_traits(profile, requirements).is_empty()
+            && opts_in(requirements, provider, profile)
             && snapshot.may_use(Consumer::Pool, requirements, provider, profile)
     });
     if !fits || cluster.spec.dedicated != Some(requirements.dedicated) || snapshot.is_overdue(cluster, now) {

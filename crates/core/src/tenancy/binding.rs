@@ -23,9 +23,9 @@ pub fn decide_binding(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> O
         let effects = Effects::observe(snapshot, key, binding);
         (effects.status(), effects.conditions(binding.is_tainting()))
     } else {
-        let message = format!("this binding has no effect, because {owner} is older; recreate it with another name");
-        let not_ready = ready(TenancyReason::NameTaken, &message);
-        let taken = problem(ConditionType::NameTaken, TenancyReason::NameTaken, message);
+        let message = "this binding has no effect, because an older one has its name; recreate it with another name";
+        let not_ready = ready(TenancyReason::NameTaken, message);
+        let taken = problem(ConditionType::NameTaken, TenancyReason::NameTaken, message.to_owned());
         (SeedBindingStatus::default(), vec![not_ready, taken])
     };
     let (old, generation) = (binding.status.as_ref(), binding.metadata.generation);

@@ -35,6 +35,8 @@ trait Shareable: Serialize + Sized + 'static {
     fn metadata(&self) -> &ObjectMeta;
     /// Returns whether an original is in effect, and so should be copied.
     fn is_effective(snapshot: &Snapshot, key: &ObjectKey) -> bool;
+    /// Returns the annotations that affect the object's meaning, which a copy has too.
+    fn shared_annotations(&self) -> Option<BTreeMap<String, String>>;
     /// Returns whether two objects are equal except for their metadata and status.
     fn has_content_of(&self, other: &Self) -> bool;
     /// Plans the status of a copy.
@@ -55,6 +57,10 @@ impl Shareable for SeedBinding {
 
     fn is_effective(snapshot: &Snapshot, key: &ObjectKey) -> bool {
         snapshot.policy.name_owner(&key.name).is_some_and(|owner| owner.key == *key)
+    }
+
+    fn shared_annotations(&self) -> Option<BTreeMap<String, String>> {
+        self.is_locked().then(|| [(names::LOCKED.to_owned(), "true".to_owned())].into())
     }
 
     fn has_content_of(&self, other: &Self) -> bool {
@@ -104,6 +110,7 @@ fn decide_copy<K: Shareable>(group: &Group, project: &Team<'_>, original: &K, co
         name: Some(name.clone()),
         namespace: Some(project.namespace.clone()),
         labels: Some([(names::COPIED_FROM.to_owned(), group.name.clone())].into()),
+        annotations: original.shared_annotations(),
         ..ObjectMeta::default()
     };
     let Some(copy) = copy else {
@@ -111,8 +118,11 @@ fn decide_copy<K: Shareable>(group: &Group, project: &Team<'_>, original: &K, co
         let event = join_event(group, project, original);
         return Some(Plan { event, ..Plan::new(K::RESOURCE, &metadata(), action) });
     };
-    if !copy.has_content_of(original) || source_group(copy.metadata()) != Some(&group.name) {
-        let patch = merge_diff(&manifest(copy, &ObjectMeta::default()), &manifest(original, &metadata()))?;
+    let annotations = copy.shared_annotations();
+    let is_current = copy.has_content_of(original) && annotations == original.shared_annotations();
+    if !is_current || source_group(copy.metadata()) != Some(&group.name) {
+        let stored = ObjectMeta { annotations, ..ObjectMeta::default() };
+        let patch = merge_diff(&manifest(copy, &stored), &manifest(original, &metadata()))?;
         return Some(Plan::patch(K::RESOURCE, copy.metadata(), patch));
     }
     copy.decide_status(CopiedFrom { group: group.name.clone(), namespace, name })

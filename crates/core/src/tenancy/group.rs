@@ -12,7 +12,7 @@ use super::copies::observe_copies;
 use super::lifecycle::Lifecycle;
 use super::plan::{MAX_MESSAGE_NAMES, problem, ready};
 use super::roles::decide_leftover_roles;
-use super::snapshot::{Group, in_namespace};
+use super::snapshot::Group;
 use super::taints::decide_tolerations;
 use super::{Plan, Precondition, Resource, Snapshot, TeamKind, decide_taints};
 use crate::conditions::DesiredCondition;
@@ -84,8 +84,10 @@ impl Survey {
         let name = &lifecycle.team.key.name;
         let winner = snapshot.policy.group_of(name);
         let rival = snapshot.groups_listing(name).find(|it| it.name != group.name && it.has_record_of(project));
-        if let (Some(rival), Some(winner)) = (rival, winner) {
-            self.membership_conflicts.push(format!("{name} (also in {}; {winner} applies)", rival.name));
+        if let (Some(_), Some(winner)) = (rival, winner) {
+            // This group's members may not be able to read the other one.
+            let applies = if winner == group.name { "this one applies" } else { "that one applies" };
+            self.membership_conflicts.push(format!("{name} (also in another group; {applies})"));
         }
         let copies = observe_copies(snapshot, &lifecycle);
         let is_syncing = copies.next_write.is_some() || decide_tolerations(snapshot, project).is_some();
@@ -129,11 +131,8 @@ fn deletion_blocker(snapshot: &Snapshot, lifecycle: &Lifecycle<'_>, survey: &Sur
     if !lifecycle.team.is_terminating() || !lifecycle.has_namespace() {
         return None;
     }
-    let tainting = in_namespace(&snapshot.bindings, &lifecycle.team.namespace).filter(|(_, it)| it.is_tainting());
-    let tainting = join_truncated(tainting.map(|(key, _)| key), MAX_MESSAGE_NAMES);
-    if !tainting.is_empty() {
-        let message = format!("ask an operator to delete these tainting SeedBindings: {tainting}");
-        return Some(ready(TenancyReason::TaintingBindingsRemain, message));
+    if let Some(blocker) = lifecycle.blocking_bindings(|binding| binding.is_tainting() || binding.is_locked()) {
+        return Some(blocker);
     }
     // A deleted binding's taint does not name its group, so the deletion waits for all outdated taints.
     let is_busy = survey.is_syncing || snapshot.policy.seeds().any(|(seed, _)| decide_taints(snapshot, seed).is_some());

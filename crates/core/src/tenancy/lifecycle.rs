@@ -1,17 +1,21 @@
 //! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
 
 use allotment_api::reasons::{ProjectPhase, TenancyReason};
-use allotment_api::tenancy::names::FINALIZER;
+use allotment_api::tenancy::SeedBinding;
+use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
+use allotment_machinery::text::join_truncated;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use super::plan::ready;
+use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::{decide_roles, render_expiring_role, render_namespace_roles, render_object_roles};
+use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
 use crate::conditions::DesiredCondition;
-use crate::metadata::has_finalizer;
+use crate::metadata::{annotation, has_finalizer};
+use crate::write::ObjectKey;
 
 /// A team and the state of its namespace.
 pub(super) struct Lifecycle<'a> {
@@ -28,12 +32,21 @@ enum NamespaceState<'a> {
     Foreign(String),
 }
 
+/// Returns whether a namespace's annotation asks to keep it after its team is deleted, or `None` if it has none.
+///
+/// Like Gardener, it accepts the spellings of Go's `strconv.ParseBool`.
+#[doc(hidden)]
+pub fn asks_to_be_kept(namespace: &ObjectMeta) -> Option<bool> {
+    annotation(namespace, KEEP_NAMESPACE).map(|value| matches!(value, "1" | "t" | "T" | "true" | "True" | "TRUE"))
+}
+
 impl<'a> Lifecycle<'a> {
     pub(super) fn observe(snapshot: &'a Snapshot, team: Team<'a>) -> Self {
         let name = &team.namespace;
         let namespace = match (snapshot.owner_of(name), snapshot.namespaces.get(name)) {
             (Some(owner), _) if *owner != team.key => NamespaceState::Foreign(format!(
-                "namespace {name} belongs to {owner}; recreate this object with another spec.namespace"
+                "namespace {name} belongs to an older {}; recreate this object with another spec.namespace",
+                owner.kind.name()
             )),
             (_, None) => NamespaceState::Missing,
             (_, Some(namespace)) => match team.key.adoption_obstacle(namespace) {
@@ -68,17 +81,43 @@ impl<'a> Lifecycle<'a> {
     /// Plans the deletion of the namespace, the roles and the finalizer, in that order. Roles go before the object, so
     /// that its members cannot change a later object with the same name.
     pub(super) fn decide_teardown(&self, now: Timestamp) -> Option<Plan> {
+        let release = || {
+            decide_roles(self.snapshot, &self.team.key, &render_expiring_role(&self.team, now))
+                .or_else(|| has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false)))
+        };
         match self.namespace {
             NamespaceState::Active(namespace) => {
-                let precondition = Some(Precondition::NoShoots(self.team.namespace.clone()));
-                Some(Plan { precondition, ..Plan::delete(Resource::Namespace, &namespace.metadata) })
+                let plan = if self.keeps(namespace) {
+                    let copy = self.bindings().find(|it| it.is_copy() && it.metadata.deletion_timestamp.is_none());
+                    copy.map(|copy| Plan::delete(Resource::SeedBinding, &copy.metadata)).or_else(release)?
+                } else {
+                    Plan::delete(Resource::Namespace, &namespace.metadata)
+                };
+                Some(Plan { precondition: Some(Precondition::NoShoots(self.team.namespace.clone())), ..plan })
             }
             NamespaceState::Terminating => self.decide_setup(),
-            NamespaceState::Missing | NamespaceState::Foreign(_) => {
-                decide_roles(self.snapshot, &self.team.key, &render_expiring_role(&self.team, now))
-                    .or_else(|| has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false)))
-            }
+            NamespaceState::Missing | NamespaceState::Foreign(_) => release(),
         }
+    }
+
+    /// Returns the condition of a deletion that waits for an operator to delete the original bindings that `blocks`.
+    pub(super) fn blocking_bindings(&self, blocks: fn(&SeedBinding) -> bool) -> Option<DesiredCondition> {
+        let blocking = self.bindings().filter(|binding| !binding.is_copy() && blocks(binding));
+        let names = join_truncated(blocking.map(|binding| ObjectKey::of(&binding.metadata)), MAX_MESSAGE_NAMES);
+        let message = format!("ask an operator to delete these SeedBindings: {names}");
+        (!names.is_empty()).then(|| ready(TenancyReason::TaintingBindingsRemain, message))
+    }
+
+    fn bindings(&self) -> impl Iterator<Item = &SeedBinding> {
+        in_namespace(&self.snapshot.bindings, &self.team.namespace).map(|(_, binding)| binding.as_ref())
+    }
+
+    /// Returns whether the namespace outlives the team. By default, it does if the platform did not create it.
+    fn keeps(&self, namespace: &Namespace) -> bool {
+        let (own, team) = (&namespace.metadata, self.team.metadata);
+        // A team from an earlier release has no annotation.
+        let is_older = own.creation_timestamp.is_some() && own.creation_timestamp < team.creation_timestamp;
+        asks_to_be_kept(own).unwrap_or(is_older || annotation(team, ADOPTED_NAMESPACE).is_some())
     }
 
     pub(super) fn phase(&self) -> ProjectPhase {

@@ -16,9 +16,10 @@ mod team;
 
 pub use binding::decide_binding;
 pub use group::decide_group;
+pub use lifecycle::asks_to_be_kept;
 pub use plan::{Action, JoinEvent, Plan, Precondition, Resource};
 pub use project::decide_project;
-pub use roles::RbacObject;
+pub use roles::{RbacObject, owner_binding_name};
 pub use snapshot::{Affected, Snapshot};
 pub use taints::{decide_taints, is_binding_key, with_binding_tolerations};
 pub use team::{Team, TeamKey, TeamKind};

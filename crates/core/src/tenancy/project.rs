@@ -1,7 +1,7 @@
 //! Reconciles a Project, including what it receives from its group. The projects of a group thus update concurrently.
 
 use allotment_api::reasons::TenancyReason;
-use allotment_api::tenancy::ProjectStatus;
+use allotment_api::tenancy::{ProjectStatus, SeedBinding};
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 
@@ -41,6 +41,9 @@ pub fn decide_project(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> O
 fn deletion_blocker(snapshot: &Snapshot, lifecycle: &Lifecycle<'_>) -> Option<DesiredCondition> {
     if !lifecycle.team.is_terminating() || !lifecycle.has_namespace() {
         return None;
+    }
+    if let Some(blocker) = lifecycle.blocking_bindings(SeedBinding::is_locked) {
+        return Some(blocker);
     }
     let shoots = join_truncated(snapshot.shoots_in(&lifecycle.team.namespace).map(|(key, _)| key), MAX_MESSAGE_NAMES);
     (!shoots.is_empty()).then(|| ready(TenancyReason::ShootsRemain, format!("delete these Shoots first: {shoots}")))

@@ -87,6 +87,12 @@ pub(super) fn team_of(object_name: &str) -> Option<TeamKey> {
     TeamKind::ALL.into_iter().find(|kind| kind.singular() == singular).map(|kind| kind.named(name))
 }
 
+/// Returns the name of the ClusterRoleBinding through which the owners of a deleted team can still read its name.
+#[doc(hidden)]
+pub fn owner_binding_name(team: &TeamKey) -> String {
+    object_name(team, Role::Owner)
+}
+
 /// Plans the next write towards `desired`. It revokes before it grants.
 pub(super) fn decide_roles(snapshot: &Snapshot, team: &TeamKey, desired: &[RbacObject]) -> Option<Plan> {
     let existing = snapshot.rbac.get(team);
@@ -177,10 +183,14 @@ fn subjects(team: &Team<'_>, roles: &[Role]) -> Option<Vec<Subject>> {
 
 fn metadata(team: &Team<'_>, role: Role) -> ObjectMeta {
     ObjectMeta {
-        name: Some(format!("{NAME_PREFIX}{}:{}:{}", team.key.kind.singular(), team.key.name, role.as_str())),
+        name: Some(object_name(&team.key, role)),
         labels: Some([(names::MEMBER_RBAC.to_owned(), "true".to_owned())].into()),
         ..ObjectMeta::default()
     }
+}
+
+fn object_name(team: &TeamKey, role: Role) -> String {
+    format!("{NAME_PREFIX}{}:{}:{}", team.kind.singular(), team.name, role.as_str())
 }
 
 fn role_ref(name: &str) -> RoleRef {

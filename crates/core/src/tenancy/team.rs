@@ -101,10 +101,7 @@ impl TeamKey {
 
 impl fmt::Display for TeamKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.kind {
-            TeamKind::Project => write!(formatter, "Project {:?}", self.name),
-            TeamKind::Group => write!(formatter, "ProjectGroup {:?}", self.name),
-        }
+        write!(formatter, "{} {:?}", self.kind.name(), self.name)
     }
 }
 
@@ -115,6 +112,14 @@ impl TeamKind {
     /// Returns the key of the object with this name.
     pub fn named(self, name: &str) -> TeamKey {
         TeamKey { kind: self, name: name.to_owned() }
+    }
+
+    /// Returns the name of the kind.
+    pub const fn name(self) -> &'static str {
+        match self {
+            TeamKind::Project => "Project",
+            TeamKind::Group => "ProjectGroup",
+        }
     }
 
     /// Returns the singular resource name.

@@ -338,7 +338,7 @@ fn withdrawn_cluster_keeps_tenants_but_accepts_no_more() {
     assert_eq!(store.get("ClusterRequest", "team", "r").expect("exists")["status"]["status"], "Granted");
     let denied = &store.get("ClusterRequest", "team", "new").expect("exists")["status"];
     assert_eq!((&denied["status"], &denied["reason"]), (&json!("Denied"), &json!("NoReadyProvider")));
-    assert_eq!(denied["findings"][0]["reason"], "Withdrawn");
+    assert_eq!(crate::store::all_findings(&scheduler, &store, "team", "new")[0].reason, "Withdrawn");
 }
 
 #[test]

@@ -33,3 +33,24 @@ fn opt_in_profile_needs_its_trait_or_a_listing() {
         assert!(outcome.as_str().is_some_and(|text| text.ends_with(expected)), "{traits} {version}: {outcome}");
     }
 }
+
+#[test]
+fn existing_clusters_of_an_opt_in_profile_serve_only_requests_that_opt_in() {
+    let mut store = landscape();
+    let profile = json!({"name": "real", "optInTrait": "x/real",
+        "supportedVersions": [{"version": "1.36.9"}], "supportedTraits": [{"trait": "x/real"}]});
+    store.put(provider("real", json!([profile])));
+    store.put(json!({"kind": "Cluster", "metadata": {"name": "unused", "namespace": "team"},
+        "spec": {"clusterProviderRef": {"name": "real", "profile": "real"}, "purposes": ["mcp"], "dedicated": true}}));
+    let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
+    for (name, purpose, traits, expected) in [
+        ("first", "workload", json!([{"trait": "x/real"}]), "real"),
+        ("shared", "workload", json!([]), "local"),
+        ("dedicated", "mcp", json!([]), "local"),
+    ] {
+        store.put(request("team", name, json!({"purposes": [purpose], "traits": traits})));
+        converge(&mut store, &mut scheduler, &mut names);
+        let host = store.all("Cluster").find(|(_, cluster)| cluster["spec"]["tenants"][0]["name"] == name);
+        assert_eq!(host.expect(name).1["spec"]["clusterProviderRef"]["name"], expected, "{name}");
+    }
+}

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::store::{Names, Scheduler, Store, converge, landscape, provider, purpose, request};
+use crate::store::{Names, Scheduler, Store, all_findings, converge, landscape, provider, purpose, request};
 
 struct Fixture {
     store: Store,
@@ -94,12 +94,14 @@ fn shared_cluster_is_closed_until_the_namespace_is_allowed() {
     assert_eq!([fixture.request("blue", &[]), fixture.request("red", &[])], ["garden", "NamespaceNotAllowed"]);
     let status = fixture.status("red");
     let message = status["message"].as_str().expect("a message");
-    let expect =
-        "profile garden/aws-workerless does not allow namespace \"red\"; use a namespace whose labels match team=blue";
-    assert!(message.starts_with(expect), "{message}");
-    let findings = status["findings"].as_array().expect("findings").iter();
-    let denied = findings.filter(|finding| finding["reason"] == "NamespaceNotAllowed");
-    assert_eq!(denied.map(|finding| finding.get("cluster").is_some()).collect::<Vec<_>>(), [false, true], "{status}");
+    assert!(
+        message.contains("is limited to other namespaces; ask an operator to allow namespace \"red\""),
+        "{message}"
+    );
+    assert!(["garden", "aws-workerless", "blue"].iter().all(|name| !status.to_string().contains(name)), "{status}");
+    let findings = all_findings(&fixture.scheduler, &fixture.store, "red", "r");
+    let denied = findings.iter().filter(|finding| finding.reason == "NamespaceNotAllowed");
+    assert_eq!(denied.map(|finding| finding.cluster.is_empty()).collect::<Vec<_>>(), [true, false], "{findings:?}");
 
     fixture.store.edit("Namespace", "", "red", &json!({"metadata": {"labels": {"team": "blue"}}}));
     fixture.converge();

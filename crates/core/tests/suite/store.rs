@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use allotment_api::requests::Finding;
 use allotment_core::requests::{
-    ClusterPlan, Object, ObjectKind, Plan, Snapshot, decide_cluster, decide_purpose, decide_request, schedule_batch,
+    ClusterPlan, Forecast, Object, ObjectKind, Plan, Snapshot, decide_cluster, decide_purpose, decide_request,
+    forecast_with_all_findings, schedule_batch,
 };
 use allotment_core::write::{Kind, ObjectKey, Write, merge_apply};
 use k8s_openapi::jiff::Timestamp;
@@ -391,6 +393,15 @@ pub(crate) fn converge(store: &mut Store, scheduler: &mut Scheduler, names: &mut
         }
     }
     panic!("the store did not converge: {requests:?} {clusters:?} {purposes:?}");
+}
+
+/// Returns the findings that an administrator gets for a request that is not granted.
+pub(crate) fn all_findings(scheduler: &Scheduler, store: &Store, namespace: &str, name: &str) -> Vec<Finding> {
+    let request = scheduler.snapshot.request(&ObjectKey::new(namespace, name)).expect("the request");
+    match forecast_with_all_findings(&scheduler.snapshot, request, store.time()) {
+        Forecast::Refused(refusal) => refusal.findings.listed(),
+        other => panic!("{other}"),
+    }
 }
 
 pub(crate) fn is_done(plan: &Plan) -> bool {

@@ -2,7 +2,7 @@
 
 mod fixture;
 
-use allotment_api::tenancy::names::PROJECT_UIDS;
+use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, KEEP_NAMESPACE, LOCKED, PROJECT_UIDS};
 use allotment_core::tenancy::Resource::{
     ClusterRole, ClusterRoleBinding, Namespace, Project, ProjectGroup, RoleBinding, Seed, SeedBinding,
 };
@@ -135,8 +135,8 @@ fn older_membership_applies_and_both_groups_report_it() {
     check(|api| {
         api.put(ProjectGroup, "another", group("loans", 2021));
         api.converge();
-        for name in ["bank", "another"] {
-            assert_reports(api.get(ProjectGroup, name), "MembershipConflict", "bank applies");
+        for (name, text) in [("bank", "this one applies"), ("another", "that one applies")] {
+            assert_reports(api.get(ProjectGroup, name), "MembershipConflict", text);
         }
         assert!(api.get(SeedBinding, COPY).is_object());
     });
@@ -149,7 +149,7 @@ fn younger_group_gets_nothing_from_a_taken_namespace() {
         thief["spec"]["namespace"] = json!("gardenprojectgroup-bank");
         api.put(ProjectGroup, "another", thief);
         assert!(api.converge().iter().all(|it| matches!(it.resource, ProjectGroup | ClusterRole | ClusterRoleBinding)));
-        assert_reports(api.get(ProjectGroup, "another"), "Ready", "belongs to ProjectGroup");
+        assert_reports(api.get(ProjectGroup, "another"), "Ready", "belongs to an older ProjectGroup;");
         api.is_later = true;
         api.delete(ProjectGroup, "another");
         api.converge();
@@ -163,7 +163,7 @@ fn younger_binding_with_a_taken_name_has_no_effect() {
         api.delete(SeedBinding, COPY);
         api.put(SeedBinding, COPY, binding(true, "common"));
         api.converge();
-        assert_reports(api.get(SeedBinding, COPY), "NameTaken", ORIGINAL);
+        assert_reports(api.get(SeedBinding, COPY), "NameTaken", "an older one has its name");
         assert_reports(api.get(ProjectGroup, "bank"), "NameConflict", COPY);
         assert_eq!(taint_of(api, "common"), Value::Null);
         api.delete(SeedBinding, ORIGINAL);
@@ -205,5 +205,61 @@ fn only_shoots_outside_their_policy_cause_work() {
         api.put(ProjectGroup, "bank", group("rival", 2021));
         api.converge();
         assert_reports(api.get(SeedBinding, ORIGINAL), "OutOfPolicy", "garden-rival/inside");
+    });
+}
+
+#[test]
+fn annotated_namespace_outlives_its_project_without_roles_and_copies() {
+    check(|api| {
+        api.put(Namespace, "garden-loans", json!({"metadata": {"annotations": {KEEP_NAMESPACE: "True"}}}));
+        api.put(SeedBinding, "garden-loans/own", binding(false, "private"));
+        api.delete(Project, "loans");
+        api.is_later = true;
+        api.converge();
+        assert!(api.get(Project, "loans").is_null() && api.get(SeedBinding, COPY).is_null());
+        assert!(api.get(Namespace, "garden-loans").is_object() && api.get(SeedBinding, "garden-loans/own").is_object());
+        assert!(!api.objects.keys().any(|(_, key)| key.name.contains(":loans:")));
+    });
+}
+
+#[test]
+fn adopted_namespace_is_kept_unless_its_annotation_says_otherwise() {
+    check(|api| {
+        api.put(Project, "loans", json!({"metadata": {"annotations": {ADOPTED_NAMESPACE: "true"}}}));
+        for name in ["garden-rival", "gardenprojectgroup-bank"] {
+            api.put(Namespace, name, json!({"metadata": {"creationTimestamp": "1970-01-01T00:00:00Z"}}));
+        }
+        api.put(Namespace, "gardenprojectgroup-bank", json!({"metadata": {"annotations": {KEEP_NAMESPACE: "false"}}}));
+        api.delete(SeedBinding, ORIGINAL);
+        for (resource, name) in [(Project, "loans"), (Project, "rival"), (ProjectGroup, "bank")] {
+            api.delete(resource, name);
+            api.converge();
+            assert!(api.get(resource, name).is_null(), "{name}");
+        }
+        let left = api.objects.keys().filter(|(resource, _)| *resource == Namespace).map(|(_, key)| key.name.as_str());
+        assert_eq!(left.collect::<Vec<_>>(), ["garden-loans", "garden-rival"]);
+    });
+}
+
+#[test]
+fn locked_binding_is_copied_as_locked_and_blocks_the_deletion_of_its_team() {
+    check(|api| {
+        let lock = |value: Value| json!({"taintSeed": false, "metadata": {"annotations": {LOCKED: value}}});
+        api.put(SeedBinding, "garden-rival/own", binding(false, "common"));
+        for value in [json!("true"), Value::Null, json!("true")] {
+            api.put(SeedBinding, ORIGINAL, lock(value.clone()));
+            api.converge();
+            assert_eq!(api.get(SeedBinding, COPY)["metadata"]["annotations"][LOCKED], value);
+        }
+        api.put(SeedBinding, "garden-rival/own", lock(json!("true")));
+        api.delete(ProjectGroup, "bank");
+        api.delete(Project, "rival");
+        api.converge();
+        assert_reports(api.get(ProjectGroup, "bank"), "Ready", ORIGINAL);
+        assert_reports(api.get(Project, "rival"), "Ready", "garden-rival/own");
+        assert!(api.get(SeedBinding, COPY).is_object(), "the binding still applies");
+        api.delete(Project, "loans");
+        api.converge();
+        assert!(api.get(Project, "loans").is_null(), "a copy blocks nothing");
     });
 }

@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 
 /// Timeout for one plugin's lookups in one stage: half of the webhook timeout.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Limit that stops rules which never run out of lookups. The current rules need at most six rounds.
-const MAX_ROUNDS: usize = 8;
+/// Limit that stops rules which never run out of lookups. The current rules need at most nine rounds.
+const MAX_ROUNDS: usize = 12;
 /// Objects per page of a list. One private profile can be a hundred kilobytes.
 const PAGE_SIZE: u32 = 100;
 
@@ -80,7 +80,12 @@ pub(super) async fn resolve_all<R: Resolver>(
         }
         Err(LookupError::TooManyRounds)
     };
-    tokio::time::timeout(LOOKUP_TIMEOUT, rounds).await.unwrap_or(Err(LookupError::TimedOut))
+    with_timeout(rounds).await
+}
+
+/// Runs lookups, or fails after [`LOOKUP_TIMEOUT`].
+pub(super) async fn with_timeout<T>(lookups: impl Future<Output = Result<T, LookupError>>) -> Result<T, LookupError> {
+    tokio::time::timeout(LOOKUP_TIMEOUT, lookups).await.unwrap_or(Err(LookupError::TimedOut))
 }
 
 /// The result of [`get_latest`].

@@ -6,6 +6,7 @@
 mod bundled_roles;
 pub(crate) mod catalog;
 mod chain;
+mod claims;
 mod context;
 pub(crate) mod controlplanes;
 pub(crate) mod event_rate;
@@ -15,8 +16,10 @@ mod locks;
 mod lookup;
 pub(crate) mod placement;
 pub(crate) mod releases;
+pub(crate) mod request_limits;
 pub(crate) mod requests;
 pub(crate) mod signatures;
+pub(crate) mod team_creation;
 pub(crate) mod tenancy;
 
 pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};

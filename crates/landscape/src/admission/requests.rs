@@ -155,7 +155,7 @@ fn dedicated_of(object: &json::Value) -> Option<bool> {
     object.at(&["spec", "dedicated"]).and_then(json::Value::as_bool)
 }
 
-fn purposes_of(object: &json::Value) -> Vec<String> {
+pub(super) fn purposes_of(object: &json::Value) -> Vec<String> {
     let purposes = object.at(&["spec", "purposes"]).and_then(json::Value::as_array).unwrap_or_default();
     purposes.iter().filter_map(json::Value::as_str).map(str::to_owned).collect()
 }

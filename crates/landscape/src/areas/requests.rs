@@ -7,7 +7,9 @@ use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebh
 use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
+use crate::admission::Chain;
 use crate::admission::event_rate::EVENT_GROUPS;
+use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
 use crate::error::LandscapeError;
 
@@ -29,7 +31,10 @@ pub(crate) const AREA: Area = Area {
         resources: ANY,
         verbs: ANY,
     }],
-    admission: |context| Box::new(RequestsAdmission::new(context)),
+    admission: |context| {
+        let rules = Box::new(RequestsAdmission::new(context.clone()));
+        Box::new(Chain::new(vec![rules, Box::new(RequestLimits::new(context))]))
+    },
     // Every AccessRequest needs `spec.requestedBy`, including those that the platform creates.
     mutates_platform_writes: &["accessrequests"],
     extra_webhooks: provider_webhooks,

@@ -11,6 +11,7 @@ use super::rbac::{bind_to_authenticated, cluster_role, policy_rule};
 use super::{Area, Ownership, Roles, catalog};
 use crate::admission::Chain;
 use crate::admission::placement::PlacementAdmission;
+use crate::admission::team_creation::TeamCreation;
 use crate::admission::tenancy::TenancyAdmission;
 use crate::error::LandscapeError;
 
@@ -59,7 +60,8 @@ pub(crate) const AREA: Area = Area {
     ],
     admission: |context| {
         let tenancy = Box::new(TenancyAdmission::new(context.clone()));
-        Box::new(Chain::new(vec![tenancy, Box::new(PlacementAdmission::new(context))]))
+        let creation = Box::new(TeamCreation::new(context.clone()));
+        Box::new(Chain::new(vec![tenancy, creation, Box::new(PlacementAdmission::new(context))]))
     },
     mutates_platform_writes: &["shoots"],
     extra_webhooks: |_| Vec::new(),

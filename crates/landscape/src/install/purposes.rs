@@ -1,4 +1,5 @@
-//! Adds permission ceilings to default Purposes that an earlier version created without one.
+//! Adds permission ceilings to default Purposes that an earlier version created without one, and warns about the limits
+//! that they lack.
 
 use allotment_api::requests::{Purpose, PurposeSpec};
 use allotment_controllers::framework::is_not_found;
@@ -15,10 +16,18 @@ pub(super) async fn upgrade(client: &Client, manager: &str, defaults: Vec<Manife
     let api = Api::<Purpose>::all(client.clone());
     let defaults = defaults.into_iter().filter(|manifest| manifest.resource.kind == "Purpose");
     let defaults: Vec<Purpose> = defaults.filter_map(|manifest| manifest.object.try_parse().ok()).collect();
-    for default in defaults.iter().filter(|default| default.spec.permission_ceiling.is_some()) {
+    for default in &defaults {
         let name = default.name_any();
         let stored = api.get_opt(&name).await.map_err(|error| call_failed(format!("read Purpose {name}"), error))?;
-        let Some(stored) = stored.filter(|stored| is_unprotected(&stored.spec)) else { continue };
+        let Some(stored) = stored else { continue };
+        for (key, value) in default.annotations().iter().filter(|(key, _)| !stored.annotations().contains_key(*key)) {
+            warn!(
+                "Purpose {name} lacks a limit for tenants; to add it, run `kubectl annotate purpose {name} {key}={value}`"
+            );
+        }
+        if default.spec.permission_ceiling.is_none() || !is_unprotected(&stored.spec) {
+            continue;
+        }
         let unedited = PurposeSpec { permission_ceiling: None, ..default.spec.clone() };
         if stored.metadata.generation != Some(1) || stored.spec != unedited {
             warn!("tenants of Purpose {name} can request access to each other's objects; set spec.permissionCeiling");

@@ -9,11 +9,11 @@ use allotment_core::conditions;
 use allotment_machinery::yaml;
 use allotment_system::exit::Outcome;
 use anyhow::{Context as _, anyhow};
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::{Steps, release, request_cluster, use_cluster, wait_until};
+use super::{NAMESPACE, Steps, release, request_cluster, use_cluster, wait_until};
 
 const LANDSCAPE: &str = include_str!("../../../embedded/gardener/landscape.yaml");
 const BINDING: &str = include_str!("../../../embedded/gardener/binding.yaml");
@@ -66,6 +66,12 @@ async fn add_provider(client: &Client, release: &FleetRelease, steps: &mut Steps
     })
     .await?;
     steps.done("provider gardener offers Shoots in project ledger, with a machine type from its private cloud profile");
+    let namespaces = json!({"matchLabels": {"kubernetes.io/metadata.name": NAMESPACE}});
+    let patch = json!({"spec": {"restrictions": [{"profiles": ["ledger"], "allowedNamespaces": namespaces}]}});
+    Api::<ClusterProvider>::all(client.clone())
+        .patch("gardener", &PatchParams::default(), &Patch::Merge(patch))
+        .await?;
+    steps.detail(&format!("namespace {NAMESPACE} is not in the group, so the operator allows it explicitly"));
     Ok(())
 }
 

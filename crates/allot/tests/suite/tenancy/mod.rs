@@ -2,6 +2,7 @@
 
 mod private_seed;
 mod roles;
+mod safeguards;
 mod samples;
 mod validation;
 

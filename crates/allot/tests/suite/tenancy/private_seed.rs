@@ -94,7 +94,9 @@ impl<'a> Scenario<'a> {
         self.outsider.can(Create, &second(false)).await;
         operator.cannot(Merge(json!({"taintSeed": true})), &second(false), &holder).await;
         self.outsider.can(Delete, &second(false)).await;
-        self.outsider.cannot(Create, &binding("garden-rival/vault", false, json!({})), &["unique", holder[1]]).await;
+        self.outsider
+            .cannot(Create, &binding("garden-rival/vault", false, json!({})), &["unique", "it is taken"])
+            .await;
     }
 
     async fn membership_needs_both_roles(&self) {

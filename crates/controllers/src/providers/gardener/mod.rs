@@ -65,12 +65,17 @@ impl fmt::Debug for Gardener {
 }
 
 impl Gardener {
-    /// Creates the provider and registers its watches and its controller.
-    pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, env: Env) -> Arc<Self> {
-        // An external provider can define these kinds with other fields.
+    /// Registers the watch of the ProviderConfigs. A standby replica needs it too, to predict decisions.
+    pub(super) fn watch_configs(registry: &mut Registry, cache: &Arc<RequestsCache>) {
+        cache.write().has_gardener = true;
+        // An external provider can define this kind and ClusterConfig with other fields.
         registry.watch_with(cache, WatchOptions::default(), |config: DeserializeGuard<GardenerConfig>| {
             config.0.unwrap_or_else(|foreign| GardenerConfig { metadata: foreign.metadata, spec: Default::default() })
         });
+    }
+
+    /// Creates the provider and registers its controller and its other watches.
+    pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, env: Env) -> Arc<Self> {
         registry.watch_with(cache, WatchOptions::default(), |config: DeserializeGuard<ClusterConfig>| {
             config.0.unwrap_or_else(|foreign| ClusterConfig { metadata: foreign.metadata, spec: Default::default() })
         });

@@ -9,9 +9,7 @@ use allotment_api::gardener::{ClusterConfig, GROUP, ShootTemplate};
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::Cluster;
-use allotment_core::providers::gardener::{
-    Placeholders, render_shoot, shoot_health, shoot_name, shoot_removal, without_workers,
-};
+use allotment_core::providers::gardener::{Placeholders, render_shoot, shoot_health, shoot_removal, without_workers};
 use allotment_core::providers::one_line;
 use allotment_core::requests::{SupportedVersions, Version, is_provisioned};
 use allotment_core::write::merge_diff;
@@ -254,7 +252,7 @@ fn unusable(message: String) -> Fault {
 }
 
 fn name(context: &ClusterContext) -> String {
-    shoot_name(&records::uid_hash(&context.uid))
+    records::shoot_name_of(&context.uid)
 }
 
 fn record_name(context: &ClusterContext) -> String {

@@ -14,6 +14,10 @@ impl Cached<State> for GardenerConfig {
         &mut state.gardener_configs
     }
 
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.snapshot.set_gardener_config(&change.key.name, change.after.as_ref().map(|config| &config.spec));
+    }
+
     fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
         Some(&queues.gardener_configs)
     }

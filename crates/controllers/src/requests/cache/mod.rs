@@ -6,6 +6,7 @@ mod gardener;
 mod kinds;
 mod kubeconfig;
 mod nested;
+mod placement;
 mod provider_config;
 mod writes;
 
@@ -26,9 +27,11 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
+use crate::contract::records::shoot_name_of;
 use crate::framework::{Cache, CacheState, DecisionLog, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub use kubeconfig::kubeconfig_fault;
+pub(crate) use placement::watch_placement;
 pub(crate) use provider_config::NESTED;
 pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 
@@ -81,6 +84,9 @@ pub struct State {
     /// ProviderConfigs and ClusterConfigs of provider `gardener`.
     pub(crate) gardener_configs: ObjectCache<GardenerConfig>,
     pub(crate) cluster_configs: ObjectCache<ClusterConfig>,
+    /// Whether the provider `gardener` is enabled.
+    pub(crate) has_gardener: bool,
+    placement: placement::Objects,
     pub equivalences: ObjectCache<TraitEquivalence>,
     pub access: ObjectCache<AccessRequest>,
     pub policies: ObjectCache<AccessPolicy>,
@@ -109,7 +115,7 @@ impl State {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
         let snapshot = Snapshot::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
-        State { snapshot, ..State::default() }
+        State { snapshot: snapshot.with_shoot_names(shoot_name_of), ..State::default() }
     }
 
     /// Returns the heartbeat Lease of an external provider.

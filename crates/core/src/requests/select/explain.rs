@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::{FindingReason, RequestReason};
 
-use super::{Refusal, Search, is_usable_from, matching_version, quoted, unmet_demands, unmet_traits};
+use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_demands, unmet_traits};
 use crate::requests::aggregate::Aggregated;
-use crate::requests::findings::{Candidates, Unmet};
+use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
-use crate::selectors::format_selector;
 
 /// Maximum number of alternative Purposes or versions that a message lists.
 const MAX_SUGGESTIONS: usize = 8;
@@ -52,11 +51,12 @@ impl Snapshot {
         unmet
     }
 
-    fn offered(&self, origin: &Origin, search: &Search<'_>) -> Offered<'_> {
+    pub(super) fn offered(&self, origin: &Origin, class: &ClusterClass, search: &Search<'_>) -> Offered<'_> {
         let profile = self.profiles.get(&origin.provider).and_then(|profiles| profiles.get(&origin.profile));
         Offered {
             profile,
-            allowed: profile.is_none_or(|profile| self.profile_allows(profile, search.from)),
+            allowed: profile.is_none_or(|profile| self.may_enter(profile, &class.reservations, search.from)),
+            opted_in: profile.is_none_or(|profile| opts_in(search.requirements, &origin.provider, profile)),
             fits: matching_version(&origin.version, search.requirements).is_some(),
         }
     }
@@ -97,20 +97,23 @@ impl Snapshot {
         profiles.filter(move |profile| self.profile_allows(profile, from))
     }
 
-    /// Returns a message if a profile that does not allow the namespace matches better than all that do.
+    /// Returns a message if a profile that does not allow the namespace matches better than all that do. It names
+    /// neither the profile nor the namespaces that may use it, which belong to other teams.
     fn restriction_message(&self, requirements: &Aggregated, from: &str) -> Option<String> {
         let fit = |profile: &ProfileEntry| {
             let has_traits = unmet_demands(profile, requirements).next().is_none();
             (has_traits, has_traits && profile.versions.choose(requirements.version.as_ref()).is_ok())
         };
         let denied = self.candidate_profiles(requirements).filter(|(.., profile)| !self.profile_allows(profile, from));
-        let (provider, name, profile) = denied.min_by_key(|(.., profile)| Reverse(fit(profile)))?;
+        let (.., profile) = denied.min_by_key(|(.., profile)| Reverse(fit(profile)))?;
         (Some(fit(profile)) > self.allowed_profiles(requirements, from).map(fit).max()).then(|| {
-            let selectors: Vec<String> = profile.allowed_namespaces.iter().map(format_selector).collect();
+            let cause = match self.restrictions_allow(profile, from) {
+                true => "uses Seeds that are reserved for other projects",
+                false => "is limited to other namespaces",
+            };
             format!(
-                "profile {provider}/{name} does not allow namespace {from:?}; use a namespace whose labels match {}, or \
-                 ask an operator to change spec.restrictions of ClusterProvider {provider:?}",
-                selectors.join(" and ")
+                "the profile that matches the request {cause}; ask an operator to allow namespace {from:?} in \
+                 spec.restrictions of its ClusterProvider"
             )
         })
     }
@@ -168,25 +171,36 @@ impl Snapshot {
         (reason, message)
     }
 
-    pub(super) fn refusal(
+    /// Returns the findings of all candidates. `full` is a Purpose at its `maxClusters` limit, and `mismatch` is the
+    /// reason why its Clusters cannot serve the request. A requester then sees only that.
+    pub(super) fn findings(
         &self,
         search: &Search<'_>,
-        reason: RequestReason,
-        message: String,
-        purpose_limit: Option<(FindingReason, String)>,
-    ) -> Refusal {
+        audience: Audience<'_>,
+        full: Option<&str>,
+        mismatch: Vec<Unmet>,
+    ) -> Findings {
+        let is_requester = audience != Audience::Administrator;
         let mut candidates =
             Candidates::with_capacity(self.profiles.len() + self.classes.values().map(BTreeMap::len).sum::<usize>());
         for (provider, name, profile) in self.candidate_profiles(search.requirements) {
             let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements, search.from);
-            if unmet.is_empty() {
-                unmet.extend(purpose_limit.clone());
+            unmet.extend(full.map(|purpose| (FindingReason::MaxClustersReached, purpose.to_owned())));
+            if is_requester && !self.profile_allows(profile, search.from) {
+                candidates.add_hidden(unmet.len());
+            } else {
+                candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));
             }
-            candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));
         }
         for (origin, groups) in &self.classes {
-            let (offered, Origin { provider, profile, .. }) = (self.offered(origin, search), origin);
+            let Origin { provider, profile, .. } = origin;
+            let mut unreserved = None;
             for (class, members) in groups {
+                // Most classes of an origin have no reservations, and so get the same result.
+                let offered = match class.reservations.is_empty() {
+                    true => *unreserved.get_or_insert_with(|| self.offered(origin, class, search)),
+                    false => self.offered(origin, class, search),
+                };
                 let count = |overdue| {
                     let mut count = 0;
                     unmet_in(class, overdue, offered, search, |_, _| count += 1);
@@ -205,7 +219,11 @@ impl Snapshot {
                 }
             }
         }
-        let findings = candidates.bounded(|source| match source {
+        if is_requester && !mismatch.is_empty() {
+            candidates.hide_all();
+        }
+        candidates.add_profile("", "", mismatch.len(), UnmetSource::Known(mismatch));
+        candidates.bounded(audience, |source| match source {
             UnmetSource::Known(unmet) => unmet.clone(),
             UnmetSource::Class { class, offered, overdue } => {
                 let mut unmet = Vec::new();
@@ -213,24 +231,25 @@ impl Snapshot {
                 unmet_in(class, *overdue, *offered, search, add);
                 unmet
             }
-        });
-        Refusal { reason, message, findings }
+        })
     }
 }
 
 /// The properties shared by Clusters with the same profile and version.
 #[derive(Clone, Copy)]
-struct Offered<'a> {
+pub(super) struct Offered<'a> {
     /// The profile, if it is published.
     profile: Option<&'a ProfileEntry>,
-    /// Whether the profile allows the request's namespace.
+    /// Whether the restrictions and the reserved Seeds allow the request's namespace.
     allowed: bool,
+    /// Whether the profile needs no opt-in, or the request opts in.
+    opted_in: bool,
     /// Whether the version matches the request.
     fits: bool,
 }
 
 /// Calls `report` for each requirement that the Clusters of a class do not meet.
-fn unmet_in(
+pub(super) fn unmet_in(
     class: &ClusterClass,
     overdue: bool,
     offered: Offered<'_>,
@@ -262,6 +281,9 @@ fn unmet_in(
     }
     for demand in offered.profile.into_iter().flat_map(|profile| unmet_demands(profile, requirements)) {
         report(FindingReason::NoProfileWithTrait, &demand.written);
+    }
+    if let Some(profile) = offered.profile.filter(|_| !offered.opted_in) {
+        report(FindingReason::NotOpened, profile.profile.opt_in_trait.as_deref().unwrap_or_default());
     }
     if !offered.allowed {
         report(FindingReason::NamespaceNotAllowed, from);

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::names;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ObjectRef, Profile,
     Purpose,
 };
+use allotment_api::{gardener, names};
 
 use super::waiting::needs_own_group;
 use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
 use crate::metadata::annotation;
 use crate::requests::expressions::Equivalences;
+use crate::requests::limits::is_operator_created;
 use crate::requests::versions::SupportedVersions;
 use crate::write::ObjectKey;
 
@@ -68,8 +69,9 @@ impl Snapshot {
             Some(_) | None => _ = self.warm.remove(&name),
         }
         self.dirty_purposes.insert(name.clone());
-        // Annotations and status change whenever a spare is used, and affect no other object.
-        let unchanged = self.purpose(&name) == purpose.as_ref().map(|purpose| &purpose.spec);
+        // The status and the spare's name change whenever a spare is used, and affect no other object.
+        let unchanged = self.purpose(&name) == purpose.as_ref().map(|purpose| &purpose.spec)
+            && self.purposes.get(&name).map(is_operator_created) == purpose.as_ref().map(is_operator_created);
         put(&mut self.purposes, name.clone(), purpose);
         if unchanged {
             return;
@@ -138,7 +140,14 @@ impl Snapshot {
             true => self.dirty_requests.insert(key.clone()),
             false => self.dirty_requests.remove(&key),
         };
-        let old_uid = self.requests.put(key.clone(), request).and_then(|request| request.metadata.uid.clone());
+        let exists = request.is_some();
+        let old = self.requests.put(key.clone(), request);
+        match (old.is_some(), exists) {
+            (false, true) => _ = self.request_keys.insert(key.clone()),
+            (true, false) => _ = self.request_keys.remove(&key),
+            (true, true) | (false, false) => {}
+        }
+        let old_uid = old.and_then(|request| request.metadata.uid.clone());
         self.update_waiting(&key);
         self.claims_changed(&key, old_uid, new_uid);
     }
@@ -294,8 +303,11 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
         let traits: BTreeSet<String> = traits.map(|name| equivalences.canonical(name).to_owned()).collect();
         let without = |name| traits.iter().filter(|other| *other != equivalences.canonical(name)).cloned().collect();
         let restrictions = provider.spec.restrictions.iter().filter(|restriction| restriction.applies_to(&profile));
+        let config = profile.provider_config_ref.as_ref().filter(|_| provider.spec.package == gardener::PACKAGE);
         let entry = ProfileEntry {
             ready,
+            is_restricted_by_name: restrictions.clone().any(|restriction| !restriction.profiles.is_empty()),
+            gardener_config: provider.metadata.name.clone().zip(config.map(|config| config.name.clone())),
             allowed_namespaces: restrictions.map(|restriction| restriction.allowed_namespaces.clone()).collect(),
             traits_without_opt_in: profile.opt_in_trait.as_deref().map(without),
             traits,

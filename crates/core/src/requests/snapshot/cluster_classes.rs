@@ -5,7 +5,7 @@
 use allotment_api::reasons::FindingReason;
 use allotment_api::requests::Cluster;
 
-use super::{Snapshot, is_provisioned, once_dedicated, running_version};
+use super::{Reservation, Snapshot, is_provisioned, once_dedicated, running_version};
 use crate::requests::select::manual_namespace;
 use crate::write::ObjectKey;
 
@@ -28,6 +28,7 @@ pub(crate) struct ClusterClass {
     pub(crate) never_used: bool,
     pub(crate) has_capacity: bool,
     pub(crate) manual_namespace: Option<String>,
+    pub(crate) reservations: Vec<Reservation>,
     /// Whether the Cluster has been healthy, so that the provisioning deadline no longer applies.
     pub(crate) provisioned: bool,
 }
@@ -73,6 +74,7 @@ impl Snapshot {
             never_used: spec.tenants.is_empty(),
             has_capacity: self.has_capacity(cluster),
             manual_namespace: manual_namespace(cluster),
+            reservations: self.cluster_reservations(cluster),
             provisioned: is_provisioned(cluster),
         };
         (origin, class)
@@ -92,6 +94,7 @@ mod tests {
 
     use super::*;
     use crate::requests::MAX_FINDINGS;
+    use crate::requests::findings::Audience;
     use crate::requests::select::Placement;
     use crate::requests::snapshot::{Object, live_tenants};
 
@@ -195,7 +198,15 @@ mod tests {
                 "spec": {"purposes": ["x"], "dedicated": false, "kubernetes": {"version": "1.32"}}}));
             let now: Timestamp = "2027-01-02T00:10:00Z".parse().expect("a time");
             let requirements = snapshot.resolve(&request).expect("the Purpose exists");
-            let Placement::None(refusal) = snapshot.place(&request, &requirements, now) else { panic!("nothing offers 1.32") };
+            let [refusal, own] = [Audience::Administrator, Audience::Namespace("a")].map(|audience| {
+                let placement = snapshot.place_for(&request, &requirements, now, audience);
+                let Placement::None(refusal) = placement else { panic!("nothing offers 1.32") };
+                refusal
+            });
+            let total = |findings: &crate::requests::Findings| findings.listed().len() + findings.omitted();
+            prop_assert_eq!(total(&own.findings), total(&refusal.findings));
+            let is_readable = |finding: &Finding| finding.cluster.is_empty() || finding.cluster.starts_with("a/");
+            prop_assert!(own.findings.listed().iter().all(is_readable));
 
             let mut expected: Vec<Finding> = Vec::new();
             let mut candidates: Vec<(usize, &str, String, Mismatches)> = Vec::new();

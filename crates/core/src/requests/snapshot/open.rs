@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::requests::Cluster;
 
-use super::{MAX_TENANT_RECORDS, Snapshot, live_tenants, once_dedicated, running_version, set_member};
+use super::{MAX_TENANT_RECORDS, Reservation, Snapshot, live_tenants, once_dedicated, running_version, set_member};
 use crate::requests::select::manual_namespace;
 use crate::requests::spares::is_spare;
 use crate::write::ObjectKey;
@@ -20,6 +20,7 @@ pub(crate) struct Shape {
     pub(crate) spare: bool,
     /// The Cluster's namespace, if it was created manually.
     pub(crate) manual_namespace: Option<String>,
+    pub(crate) reservations: Vec<Reservation>,
 }
 
 /// A Cluster's entry in the `shared` or `spares` index.
@@ -44,6 +45,7 @@ impl Snapshot {
     ///
     /// Returns whether the outcome of unbound requests can change. A different tenant count alone does not change it.
     pub(super) fn reindex_cluster(&mut self, key: &ObjectKey) -> bool {
+        self.index_shoot_name(key);
         let class_changed = self.update_class(key);
         let slot = self.clusters.get(key).and_then(|cluster| self.slot_of(cluster));
         if self.slots.get(key) == slot.as_ref() {
@@ -85,6 +87,7 @@ impl Snapshot {
                         version: running_version(cluster).to_owned(),
                         spare: is_spare(cluster),
                         manual_namespace: manual_namespace(cluster),
+                        reservations: self.cluster_reservations(cluster),
                     },
                     tenants,
                 })

@@ -14,6 +14,7 @@ use allotment_api::traits::TraitEntry;
 use serde::Serialize;
 
 use crate::metadata::annotation;
+use crate::requests::limits::is_from_tenant;
 use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
@@ -165,6 +166,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         dedicated: Option<bool>,
         purposes: &'a [String],
         traits: &'a [TraitEntry],
+        from_tenant: bool,
         observed: bool,
         reason: &'a str,
         message: &'a str,
@@ -180,6 +182,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         dedicated: spec.dedicated,
         purposes: &spec.purposes,
         traits: &spec.traits,
+        from_tenant: is_from_tenant(request),
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,

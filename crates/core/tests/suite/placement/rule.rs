@@ -2,7 +2,7 @@
 
 use allotment_api::placement::{CONFIG_PROFILES_ANNOTATION, CONFIG_PURPOSE_LABEL};
 use allotment_api::reasons::PlacementReason::*;
-use allotment_api::tenancy::names::COPIED_FROM;
+use allotment_api::tenancy::names::{COPIED_FROM, LOCKED};
 use allotment_core::placement::views::{Diagram, PlacementMap};
 use allotment_core::placement::{SchedulerConfig, Strategy, bound_status, pending_status, status_events};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -168,5 +168,34 @@ fn diagrams_group_seeds_and_escape_text() {
     for (text, edge) in [(diagram.to_dot(), "->"), (diagram.to_svg(), "<path")] {
         assert_eq!(text.matches(edge).count(), 2, "{text}");
         assert!(text.contains("reserved by private") && text.contains("&#60;b&#62;&#34;"), "{text}");
+    }
+}
+
+#[test]
+fn other_bindings_narrow_a_locked_binding_but_cannot_widen_it() {
+    let mut snapshot = with_seeds(&["x", "y", "z"]);
+    let locked = json!({"metadata": {"annotations": {LOCKED: "true"}},
+        "seedSelector": {"matchExpressions": [{"key": "id", "operator": "In", "values": ["x", "y"]}]}});
+    snapshot.policy.set_binding(&ObjectKey::new(GROUP, "imposed"), Some(&decode(locked)));
+    add_binding(&mut snapshot, GROUP, "own", 1, false, &["y", "z"]);
+    assert_eq!(reach(&snapshot, "garden-a"), "y");
+    let pinned = Explanation::new(&snapshot, shoot("garden-a", "s", &json!({"seedName": "z"})), false, NOW);
+    assert!(json!(pinned)["message"].as_str().is_some_and(|it| it.ends_with("change the locked binding")));
+
+    let group = json!({"metadata": {"name": "acme", "deletionTimestamp": "2026-01-02T00:00:00Z", "annotations":
+        {PROJECT_UIDS: json!({"a": {"uid": "a", "since": "2026-01-01T00:00:00.000000Z"}}).to_string()}},
+        "spec": {"projects": ["a"]}});
+    snapshot.policy.set_group("acme", Some(&decode(group)));
+    assert_eq!(reach(&snapshot, "garden-a"), "y", "a terminating group still restricts");
+}
+
+#[test]
+fn shoot_that_serves_another_project_gets_no_reserved_seed() {
+    let (mut snapshot, shoot) = (with_seeds(&["x"]), shoot("garden-a", "s", &json!({})));
+    add_binding(&mut snapshot, GROUP, "private", 1, true, &["x"]);
+    store(&mut snapshot, &shoot);
+    for (tenant, expected) in [("garden-c", Err(SeedReserved)), ("default", Err(SeedReserved)), ("garden-b", Ok("x"))] {
+        assert!(snapshot.set_tenants(&shoot.key, vec!["garden-a".to_owned(), tenant.to_owned()]));
+        assert_eq!(place(&snapshot, &shoot).map_err(|refusal| refusal.reason), expected, "{tenant}");
     }
 }

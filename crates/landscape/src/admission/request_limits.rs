@@ -1,0 +1,153 @@
+//! The admission plugin that marks the ClusterRequests of tenants and limits their number (ADR 57).
+//!
+//! An operator is a user who may update Purposes, and so could lift the limits. Every other user is a tenant.
+
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_api::names::{GROUP, MAX_REQUESTS_PER_NAMESPACE, REQUESTED_BY_TENANT};
+use allotment_api::requests::{ClusterRequest, Purpose};
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_core::requests::{NamespaceUsage, Object, Snapshot};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::patch::merge;
+use allotment_macros::async_impl;
+use kube::Api;
+
+use super::claims::{Claims, Limit};
+use super::context::{Context, caller, denial_error};
+use super::lookup::{LookupError, Permission, failed, for_each_object, is_allowed, with_timeout};
+use super::requests::purposes_of;
+
+/// Admission for the ClusterRequests of tenants.
+#[derive(Debug)]
+pub(crate) struct RequestLimits {
+    context: Arc<Context>,
+    claims: Claims,
+}
+
+#[async_impl]
+impl InProcessAdmission for RequestLimits {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        (group, resource) == (GROUP, "clusterrequests")
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if self.lacks_mark(request).await? {
+            let patch = json!({"metadata": {"annotations": {(REQUESTED_BY_TENANT): "true"}}});
+            *request.object = merge::apply(std::mem::take(request.object), patch);
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if request.operation == AdmissionOperation::Delete && !request.dry_run {
+            self.claims.release(request.namespace, name_of(request.old));
+        }
+        let denial = if self.lacks_mark(request).await? {
+            Some(format!("the platform maintains the annotation {REQUESTED_BY_TENANT}; retry without changing it"))
+        } else {
+            self.exceeded_limit(request).await?
+        };
+        denial.map_or(Ok(Vec::new()), |message| Err(denial_error(Denial::Forbidden(message), request)))
+    }
+}
+
+impl RequestLimits {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        RequestLimits { context, claims: Claims::default() }
+    }
+
+    /// Returns whether a user other than an administrator creates or updates the request.
+    fn applies_to(&self, request: &AdmissionRequest<'_>) -> bool {
+        matches!(request.operation, AdmissionOperation::Create | AdmissionOperation::Update)
+            && request.subresource.is_empty()
+            && !self.context.config.is_platform(&caller(request.user))
+    }
+
+    /// Returns whether a tenant writes the spec without the annotation, or removes the annotation.
+    async fn lacks_mark(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+        let is_marked = |object: &Value| {
+            object.at(&["metadata", "annotations", REQUESTED_BY_TENANT]).and_then(Value::as_str).is_some()
+        };
+        let is_missing = self.applies_to(request)
+            && !is_marked(request.object)
+            && (is_marked(request.old) || request.object.get("spec") != request.old.get("spec"));
+        Ok(is_missing && !self.is_operator(request).await?)
+    }
+
+    async fn is_operator(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+        let client = self.context.client().ok_or(LookupError::NoClient)?;
+        let permission = Permission { verb: "update", group: GROUP, resource: "purposes", namespace: "", name: "" };
+        match with_timeout(is_allowed(client, request.user, permission)).await {
+            // Without the catalog, the platform may lack the permission to review access.
+            Err(LookupError::Request { source: kube::Error::Api(status), .. }) if status.code == 403 => Ok(false),
+            result => result,
+        }
+    }
+
+    /// Claims room under the limits of the Purposes that a tenant adds to a request. Returns the denial if it has none.
+    async fn exceeded_limit(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
+        if !self.applies_to(request) {
+            return Ok(None);
+        }
+        let (before, mut added) = (purposes_of(request.old), purposes_of(request.object));
+        added.retain(|purpose| !before.contains(purpose));
+        let namespace = request.namespace;
+        let usages = with_timeout(self.usages(namespace, &added)).await?;
+        // Released Clusters get an allowance of their own, so that deleting a request makes room at once.
+        let is_churning =
+            |usage: &NamespaceUsage| usage.requests.len() + usage.idle_clusters >= usage.limit.saturating_mul(2);
+        let churning = usages.iter().find(|(_, usage)| usage.requests.len() < usage.limit && is_churning(usage));
+        let denial = if let Some((purpose, NamespaceUsage { idle_clusters, limit, .. })) = churning {
+            format!(
+                "{idle_clusters} Clusters of Purpose {purpose:?} that namespace {namespace:?} has released still exist, \
+                 and its limit is {limit} requests; retry after the Purpose's idleGrace"
+            )
+        } else {
+            let limit =
+                |(name, usage): (String, NamespaceUsage)| Limit { name, max: usage.limit, stored: usage.requests };
+            let limits: Vec<Limit> = usages.into_iter().map(limit).collect();
+            let Err(Limit { name, max, .. }) =
+                self.claims.claim(namespace, name_of(request.object), &limits, request.dry_run)
+            else {
+                return Ok(None);
+            };
+            format!(
+                "namespace {namespace:?} has reached the limit of {max} requests for Purpose {name:?}; delete one, or ask \
+                 an operator to raise the Purpose's annotation {MAX_REQUESTS_PER_NAMESPACE}"
+            )
+        };
+        Ok((!self.is_operator(request).await?).then_some(denial))
+    }
+
+    /// Returns the usage of each Purpose that has a limit. Without a cache, it counts only the stored requests.
+    async fn usages(&self, namespace: &str, purposes: &[String]) -> Result<Vec<(String, NamespaceUsage)>, LookupError> {
+        if purposes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let read = |snapshot: &Snapshot| {
+            let usage = |purpose: &String| Some((purpose.clone(), snapshot.namespace_usage(namespace, purpose)?));
+            purposes.iter().filter_map(usage).collect()
+        };
+        if let Some(controllers) = self.context.controllers.with_complete_snapshot() {
+            return Ok(controllers.with_snapshot(read));
+        }
+        let (client, mut snapshot) = (self.context.client().ok_or(LookupError::NoClient)?, Snapshot::new());
+        let add_purpose = |purpose: Purpose| snapshot.apply(Object::Purpose(Arc::new(purpose)));
+        for_each_object(&Api::all(client.clone()), add_purpose).await.map_err(failed("Purposes"))?;
+        if purposes.iter().any(|purpose| snapshot.request_limit(purpose).is_some()) {
+            let add_request = |request: ClusterRequest| snapshot.apply(Object::Request(Arc::new(request)));
+            let requests = Api::namespaced(client.clone(), namespace);
+            for_each_object(&requests, add_request).await.map_err(failed("ClusterRequests"))?;
+        }
+        Ok(read(&snapshot))
+    }
+}
+
+/// Returns an object's name. The request has none for `generateName` and for the deletion of a collection.
+pub(super) fn name_of(object: &Value) -> &str {
+    object.at(&["metadata", "name"]).and_then(Value::as_str).unwrap_or_default()
+}
