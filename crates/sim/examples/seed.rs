@@ -1,11 +1,11 @@
 //! Runs one seed and prints its trace and invariant violations:
 //! `cargo run -p allotment-sim --example seed -- SEED [BUG]`.
 //!
-//! Pass `catalog` or a catalog bug as `BUG` to run the catalog scenario, or `placement` for the placement scenario.
+//! Pass `catalog` or a catalog bug as `BUG` to run the catalog scenario, or `placement` or `chain` for those.
 
 use std::process::ExitCode;
 
-use allotment_sim::{Bug, simulate, simulate_catalog, simulate_placement};
+use allotment_sim::{Bug, simulate, simulate_catalog, simulate_chain, simulate_placement};
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "this example prints its results")]
 fn main() -> ExitCode {
@@ -17,7 +17,8 @@ fn main() -> ExitCode {
     let argument = arguments.next();
     let is_catalog = argument.as_deref() == Some("catalog");
     let is_placement = argument.as_deref() == Some("placement");
-    let bug = match argument.filter(|_| !is_catalog && !is_placement) {
+    let is_chain = argument.as_deref() == Some("chain");
+    let bug = match argument.filter(|_| !is_catalog && !is_placement && !is_chain) {
         None => None,
         Some(name) => match Bug::ALL.into_iter().find(|bug| format!("{bug:?}") == name) {
             Some(bug) => Some(bug),
@@ -30,6 +31,8 @@ fn main() -> ExitCode {
     let is_catalog = is_catalog || bug.is_some_and(Bug::affects_catalog);
     let outcome = if is_placement {
         simulate_placement(seed, bug)
+    } else if is_chain {
+        simulate_chain(seed, bug)
     } else if is_catalog {
         simulate_catalog(seed, bug)
     } else {

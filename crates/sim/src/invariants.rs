@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::names;
-use allotment_api::reasons::Verdict;
+use allotment_api::reasons::{RequestReason, Verdict};
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_machinery::env::Clock;
 use allotment_machinery::rbac::{PolicyRule, uncovered};
@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::{Namespace, Secret};
 use serde_json::Value;
 
 use crate::model::{Change, Model, change};
+use crate::placement::chain_invariants;
 use crate::trace::Trace;
 
 /// Maximum age of the cached state behind a decision, given late watches and retries. An invariant that no
@@ -107,6 +108,7 @@ fn check_write(model: &mut Model, event: &Event, now: Timestamp, violations: &mu
             _ => model.catalog.apply(event, now, violations).and(model.placement.apply(event, now, violations)),
         };
     violations.extend(outcome.err());
+    chain_invariants::check(model, event, now, violations);
 }
 
 fn record_purpose(model: &mut Model, change: &Change<Purpose>, now: Timestamp) {
@@ -166,7 +168,10 @@ fn check_cluster(model: &mut Model, change: &Change<Cluster>, now: Timestamp, vi
     }
     let mut has_new_tenants = false;
     for tenant in &after.spec.tenants {
-        has_new_tenants |= before.iter().all(|old| old.request_uid != tenant.request_uid);
+        if before.iter().all(|old| old.request_uid != tenant.request_uid) {
+            has_new_tenants = true;
+            violations.extend(chain_invariants::check_opt_in(model, after, tenant));
+        }
         model.tenancies.insert((uid.clone(), tenant.request_uid.clone()));
     }
     if after.spec.dedicated == Some(true) && model.tenancies.iter().filter(|(cluster, _)| *cluster == uid).count() > 1 {
@@ -240,6 +245,15 @@ fn check_request(model: &Model, change: &Change<ClusterRequest>, violations: &mu
     let Some(status) = &after.status else { return };
     let before = change.before.as_ref().and_then(|before| before.status.as_ref());
     check_reason("ClusterRequest", key, status.status, &status.reason, violations);
+    // The other messages name the Cluster of the request's own Grant.
+    let is_refusal = ![RequestReason::Success, RequestReason::Scheduling].iter().any(|it| it.as_str() == status.reason);
+    let mut foreign = model.clusters.keys().filter(|cluster| is_refusal && cluster.namespace != key.namespace);
+    let is_foreign = |name: &str| name.split_once('/').is_some_and(|(namespace, _)| namespace != key.namespace);
+    if status.findings.iter().any(|finding| is_foreign(&finding.cluster))
+        || foreign.any(|cluster| status.message.contains(&cluster.name))
+    {
+        violations.push(format!("the status of ClusterRequest {key} names a Cluster in another namespace"));
+    }
     let newly_granted =
         status.status == Some(Verdict::Granted) && before.is_none_or(|before| before.status != Some(Verdict::Granted));
     if !newly_granted {

@@ -28,7 +28,7 @@ mod workload;
 pub use bugs::Bug;
 pub use deprecated::*;
 pub use rng::{Rng, SeededEntropy};
-pub use simulation::{Outcome, simulate, simulate_catalog, simulate_placement};
+pub use simulation::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement};
 pub use thread::run;
 pub use time::SimulatedClock;
 pub use trace::Trace;

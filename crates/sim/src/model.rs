@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::catalog::CatalogModel;
 use crate::placement::PlacementModel;
+use crate::placement::chain_invariants::ChainModel;
 
 /// An object before and after a write.
 pub(crate) struct Change<T> {
@@ -56,6 +57,8 @@ pub(crate) struct Model {
     pub(crate) catalog: CatalogModel,
     /// Seeds, SeedBindings and the placement of Shoots.
     pub(crate) placement: PlacementModel,
+    /// The Seeds that requests have reached.
+    pub(crate) chain: ChainModel,
     /// UIDs of Grants that were forged.
     pub(crate) forged: BTreeSet<String>,
 }

@@ -66,6 +66,8 @@ pub(crate) enum Scenario {
     Requests,
     Catalog,
     Placement,
+    /// Placement, and the provider `gardener`.
+    Chain,
 }
 
 /// One instance of the controllers.
@@ -190,7 +192,11 @@ impl SimulatedPlatform {
             programs: Arc::new(NoPrograms),
         };
         let landscape = Landscape::serve(config).await.ok()?;
-        let landscape = if self.scenario == Scenario::Placement { landscape.with_tenancy() } else { landscape };
+        let landscape = match self.scenario {
+            Scenario::Requests | Scenario::Catalog => landscape,
+            Scenario::Placement => landscape.with_tenancy(),
+            Scenario::Chain => landscape.with_tenancy().with_gardener(),
+        };
         if landscape.ensure().await.is_err() {
             landscape.server().stopping().cancel();
             crashed.cancel();
@@ -230,6 +236,12 @@ impl SimulatedPlatform {
         let process = self.process.as_ref().expect("the process was started");
         let user = UserInfo::in_process("admin", &[GROUP_MASTERS]);
         client_of(process.landscape.server(), &Tenant::platform(), user)
+    }
+
+    /// Returns a client for a user who has only the roles that are bound to it.
+    pub(crate) fn user(&self, name: &str) -> Client {
+        let process = self.process.as_ref().expect("the process was started");
+        client_of(process.landscape.server(), &Tenant::platform(), UserInfo::in_process(name, &[]))
     }
 
     /// Returns whether all controllers are synced and idle.

@@ -22,6 +22,8 @@ const WORKLOAD_STREAM: u64 = 6;
 const CATALOG_STREAM: u64 = 7;
 /// Random stream of the placement workload.
 const PLACEMENT_STREAM: u64 = 8;
+/// Random stream of the chain workload.
+const CHAIN_STREAM: u64 = 9;
 /// Number of workload steps: slightly more than a Cluster's lifecycle, because more seeds are cheaper than more steps.
 const STEPS: usize = 30;
 /// Time without writes that counts as convergence. The longest retry delay is 30 seconds.
@@ -66,6 +68,15 @@ pub fn simulate_placement(seed: u64, bug: Option<Bug>) -> Outcome {
     thread::run(seed, move || async move {
         let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Placement).await;
         let violations = placement::run_scenario(&mut platform, Rng::new(seed, PLACEMENT_STREAM)).await;
+        outcome(platform, violations)
+    })
+}
+
+/// Runs the scenario that follows ClusterRequests to their Seeds for one seed.
+pub fn simulate_chain(seed: u64, bug: Option<Bug>) -> Outcome {
+    thread::run(seed, move || async move {
+        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Chain).await;
+        let violations = placement::chain::run_scenario(&mut platform, Rng::new(seed, CHAIN_STREAM)).await;
         outcome(platform, violations)
     })
 }

@@ -23,7 +23,7 @@ const RACE_WINDOW: SignedDuration = SignedDuration::from_secs(1);
 pub(crate) struct PlacementModel {
     pub(super) seeds: BTreeMap<ObjectKey, Seed>,
     pub(super) shoots: BTreeMap<ObjectKey, Shoot>,
-    groups: BTreeMap<ObjectKey, ProjectGroup>,
+    pub(super) groups: BTreeMap<ObjectKey, ProjectGroup>,
     bindings: BTreeMap<ObjectKey, SeedBinding>,
     /// The last policy change before which a waiting Shoot was permitted on a Seed.
     last_permitted: BTreeMap<(ObjectKey, String), Timestamp>,
@@ -110,23 +110,30 @@ impl PlacementModel {
 
     fn allows(&self, shoot: &ObjectKey, seed: &Seed) -> bool {
         let mut applying = self.originals().filter(|(key, _)| self.is_source(shoot, &key.namespace));
-        applying.all(|(source, _)| self.selecting(seed).any(|(key, _)| key.namespace == source.namespace))
+        applying.all(|(source, binding)| {
+            let mut selecting = self.selecting(seed);
+            selecting.any(|(key, other)| key.namespace == source.namespace && other.is_locked() == binding.is_locked())
+        })
     }
 
     fn is_usable(&self, shoot: &ObjectKey, seed: &Seed) -> bool {
-        let tainting = self.selecting(seed).filter(|(_, binding)| binding.is_tainting());
-        let holder = tainting.min_by_key(|(_, binding)| (binding.creation_timestamp(), binding.name_any()));
-        holder.is_none_or(|(key, _)| self.is_source(shoot, &key.namespace))
+        self.holder(seed).is_none_or(|key| self.is_source(shoot, &key.namespace))
     }
 
-    fn is_source(&self, shoot: &ObjectKey, namespace: &str) -> bool {
+    pub(super) fn holder(&self, seed: &Seed) -> Option<&ObjectKey> {
+        let tainting = self.originals().filter(|(_, binding)| binding.is_tainting());
+        let reserving = tainting.filter(|(_, binding)| binding.selector().is_some_and(|it| selects(it, seed)));
+        reserving.min_by_key(|(_, binding)| (binding.creation_timestamp(), binding.name_any())).map(|(key, _)| key)
+    }
+
+    pub(super) fn is_source(&self, shoot: &ObjectKey, namespace: &str) -> bool {
         let project = shoot.namespace.trim_start_matches(PROJECT_NAMESPACE_PREFIX).to_owned();
         let is_own_group =
             |group: &ProjectGroup| group.spec.projects.contains(&project) && group.namespace_name() == namespace;
         namespace == shoot.namespace || self.groups.values().any(is_own_group)
     }
 
-    fn originals(&self) -> impl Iterator<Item = (&ObjectKey, &SeedBinding)> {
+    pub(super) fn originals(&self) -> impl Iterator<Item = (&ObjectKey, &SeedBinding)> {
         self.bindings.iter().filter(|(_, binding)| !binding.is_copy() && binding.metadata.deletion_timestamp.is_none())
     }
 
@@ -134,7 +141,7 @@ impl PlacementModel {
         self.originals().filter(move |(_, binding)| binding.selector().is_some_and(|selector| selects(selector, seed)))
     }
 
-    fn seed_of(&self, shoot: &Shoot) -> Option<&Seed> {
+    pub(super) fn seed_of(&self, shoot: &Shoot) -> Option<&Seed> {
         self.seeds.get(&ObjectKey::cluster_wide(shoot.spec.seed_name.as_ref()?))
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Binds follow each policy change at once, so they run ahead of the watches, the copies and the taints.
 
+pub(crate) mod chain;
+pub(crate) mod chain_invariants;
 mod invariants;
 
 use std::time::Duration;

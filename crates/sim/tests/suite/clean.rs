@@ -1,6 +1,6 @@
 //! Runs without injected bugs: all invariants hold, and each seed reproduces its trace.
 
-use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_placement};
+use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement};
 
 /// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
 const SEEDS: u64 = 6;
@@ -64,6 +64,18 @@ fn placement_invariants_hold_under_faults() {
 fn placement_invariants_hold_for_thousands_of_seeds() {
     let from = env_number("FROM", 1);
     check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_placement(seed, None));
+}
+
+#[test]
+fn chain_invariants_hold_under_faults() {
+    check_seeds(1..=SEEDS / 2, |seed| simulate_chain(seed, None));
+}
+
+#[test]
+#[ignore = "soak(seeds): takes hours"]
+fn chain_invariants_hold_for_thousands_of_seeds() {
+    let from = env_number("FROM", 1);
+    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_chain(seed, None));
 }
 
 #[test]
