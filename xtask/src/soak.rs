@@ -85,7 +85,7 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
     plan.jobs.extend(jobs);
     let jobs = plan.jobs.split_off(first_job).into_iter().map(|mut job| {
         job.name += " (soak)";
-        job.command.env("ALLOTMENT_SOAK", "1");
+        job.command.env("ALLOTMENT_SOAK", "1").env_remove("PROPTEST_RNG_SEED");
         job.timeout_minutes(JOB_TIMEOUT_MINUTES)
     });
     plan.jobs.extend(jobs);

@@ -248,36 +248,55 @@ fn placements(store: &Store) -> BTreeSet<BTreeMap<String, String>> {
     store.all("Cluster").map(|(_, cluster)| tenants(cluster)).collect()
 }
 
+/// Runs the steps, and checks the invariants after each one, after convergence, and after all statuses are wiped.
+fn check_stale_schedulers(steps: &[Step]) -> Result<(), TestCaseError> {
+    let mut store = start();
+    let mut names = Names::default();
+    let mut schedulers: Vec<Scheduler> = (0..SCHEDULERS).map(|_| Scheduler::default()).collect();
+    let mut bound = BTreeMap::new();
+    for step in steps {
+        run(&mut store, &mut schedulers, &mut names, step);
+        check_invariants(&store, &mut bound)?;
+    }
+    store.collect_garbage();
+    let mut last = Scheduler::default();
+    converge(&mut store, &mut last, &mut names);
+    check_invariants(&store, &mut bound)?;
+    check_converged(&store)?;
+    // Reconciling is idempotent.
+    for name in PURPOSES {
+        prop_assert!(decide_purpose(&last.snapshot, name, store.time(), &mut names).write().is_none());
+    }
+    for (key, _) in store.all("ClusterRequest") {
+        prop_assert!(is_done(&decide_request(&last.snapshot, key, store.time(), &mut names)));
+    }
+    // The Grants survive a restart with all statuses wiped.
+    let before = bindings(&store);
+    wipe(&mut store);
+    converge(&mut store, &mut Scheduler::default(), &mut names);
+    prop_assert_eq!(bindings(&store), before);
+    check_converged(&store)
+}
+
+/// A stale scheduler creates the Grant of a deleted request, while its successor already has capacity.
+#[test]
+fn late_grant_of_a_deleted_request_does_not_block_its_successor() {
+    let observe = |scheduler, events| Step::Observe { scheduler, events };
+    let write = |scheduler| Step::Request { scheduler, request: 0 };
+    let create = Step::Create { request: 0, purpose: 0 };
+    let first = [create.clone(), observe(0, 9), observe(2, 1), Step::Batch { scheduler: 0 }, observe(2, 9)];
+    let deletion = [Step::Batch { scheduler: 2 }, Step::Warm { purpose: 0, warm: 0 }, Step::Delete { request: 0 }];
+    let release = [observe(0, 4), write(0), observe(0, 1), write(0), observe(2, 4), observe(1, 6)];
+    let second = [create, observe(1, 3), observe(2, 2), write(2), observe(1, 2), observe(2, 1), write(2), write(1)];
+    check_stale_schedulers(&[&first[..], &deletion, &release, &second].concat()).expect("the invariants hold");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
     #[test]
     fn stale_schedulers_never_exceed_capacity_or_move_grants(steps in steps()) {
-        let mut store = start();
-        let mut names = Names::default();
-        let mut schedulers: Vec<Scheduler> = (0..SCHEDULERS).map(|_| Scheduler::default()).collect();
-        let mut bound = BTreeMap::new();
-        for step in &steps {
-            run(&mut store, &mut schedulers, &mut names, step);
-            check_invariants(&store, &mut bound)?;
-        }
-        let mut last = Scheduler::default();
-        converge(&mut store, &mut last, &mut names);
-        check_invariants(&store, &mut bound)?;
-        check_converged(&store)?;
-        // Reconciling is idempotent.
-        for name in PURPOSES {
-            prop_assert!(decide_purpose(&last.snapshot, name, store.time(), &mut names).write().is_none());
-        }
-        for (key, _) in store.all("ClusterRequest") {
-            prop_assert!(is_done(&decide_request(&last.snapshot, key, store.time(), &mut names)));
-        }
-        // The Grants survive a restart with all statuses wiped.
-        let before = bindings(&store);
-        wipe(&mut store);
-        converge(&mut store, &mut Scheduler::default(), &mut names);
-        prop_assert_eq!(bindings(&store), before);
-        check_converged(&store)?;
+        check_stale_schedulers(&steps)?;
     }
 
     #[test]

@@ -99,6 +99,18 @@ impl Store {
         }
     }
 
+    /// Deletes the objects that were created after their owner was deleted, as the garbage collector does.
+    pub(crate) fn collect_garbage(&mut self) {
+        let exists = |owner: &Value| self.objects.values().any(|object| object["metadata"]["uid"] == owner["uid"]);
+        let is_orphan = |object: &Value| {
+            object["metadata"]["ownerReferences"].as_array().is_some_and(|owners| !owners.iter().any(exists))
+        };
+        let orphans: Vec<_> = self.objects.iter().filter(|(_, it)| is_orphan(it)).map(|(id, _)| id.clone()).collect();
+        for id in orphans {
+            self.delete(&id);
+        }
+    }
+
     pub(crate) fn delete(&mut self, id: &ObjectId) {
         let Some(mut object) = self.objects.get(id).cloned() else { return };
         if object["metadata"].get("deletionTimestamp").is_none() {
