@@ -20,6 +20,7 @@ const END_TO_END: &[&str] = &[
     "arrivals",
     "quota",
     "watches",
+    "neighbor",
     "memory",
     "definitions",
     "tenants",

@@ -123,7 +123,8 @@ impl Client {
         bail!("{} {}: still throttled after {MAX_ATTEMPTS} attempts", request.method, request.path)
     }
 
-    async fn attempt(&mut self, request: &Request) -> Result<Response> {
+    /// Sends a request once.
+    pub(crate) async fn attempt(&mut self, request: &Request) -> Result<Response> {
         let exchange = async {
             let response = self.start_request(request).await?;
             let (parts, body) = response.into_parts();
@@ -177,7 +178,9 @@ impl Client {
         headers.insert("host", HeaderValue::from_str(&self.target.address.to_string())?);
         headers.insert("user-agent", HeaderValue::from_static(USER_AGENT));
         headers.insert("accept", HeaderValue::from_static("application/json"));
-        headers.insert("authorization", HeaderValue::from_str(&format!("Bearer {}", self.target.token))?);
+        if !self.target.token.is_empty() {
+            headers.insert("authorization", HeaderValue::from_str(&format!("Bearer {}", self.target.token))?);
+        }
         if body.is_some() {
             headers.insert("content-type", HeaderValue::from_static("application/json"));
         }

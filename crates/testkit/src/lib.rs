@@ -16,6 +16,7 @@ pub mod generate;
 pub mod issuer;
 mod known_differences;
 pub mod kubernetes;
+pub mod neighbor;
 pub mod payload;
 pub mod ports;
 mod process;

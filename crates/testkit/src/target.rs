@@ -17,7 +17,7 @@ pub struct Target {
     pub address: SocketAddr,
     /// TLS configuration, or `None` for plain HTTP.
     pub tls: Option<TlsConnector>,
-    /// The administrator's token.
+    /// The caller's token. It is empty if `tls` has a client certificate.
     pub token: Arc<str>,
 }
 

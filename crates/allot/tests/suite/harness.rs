@@ -179,7 +179,11 @@ pub(crate) fn running_pid(path: &Path) -> Option<u32> {
 
 /// Returns an `allot` command that is isolated from the user's files.
 pub(crate) fn allot(env: &TestEnv) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_allot"));
+    isolated(env, env!("CARGO_BIN_EXE_allot"))
+}
+
+fn isolated(env: &TestEnv, program: &str) -> Command {
+    let mut command = Command::new(program);
     command.env("HOME", env.path()).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
     // Fake executables in `bin` take precedence.
     let path = std::env::var("PATH").unwrap_or_default();
@@ -212,21 +216,34 @@ impl Server {
     }
 
     pub(crate) async fn start_with(env: &TestEnv, flags: &[&str]) -> Server {
+        Server::start_as(env, allot(env), flags).await
+    }
+
+    /// Starts a server under the resource limits that these arguments of `prlimit` set.
+    pub(crate) async fn start_limited(env: &TestEnv, limits: &[&str]) -> Server {
+        let mut command = isolated(env, "prlimit");
+        command.args(limits).arg(env!("CARGO_BIN_EXE_allot"));
+        Server::start_as(env, command, &[]).await
+    }
+
+    async fn start_as(env: &TestEnv, mut command: Command, flags: &[&str]) -> Server {
         if is_external() {
             env.shorten_lease().await;
-            let server = Server::replica(env, "log", flags).await;
+            let server = Server::replica_as(env, command, "log", flags).await;
             server.wait_for_log(LEADER_MESSAGE).await;
             return server;
         }
-        let mut command = allot(env);
         command.arg("up").arg("--kubeconfig").arg(env.kubeconfig()).args(flags);
         Server::launch(env, command, "log").await
     }
 
     /// Starts an `allot controllers` replica in either mode. Replicas in one test share a data directory.
     pub(crate) async fn replica(env: &TestEnv, log: &str, flags: &[&str]) -> Server {
+        Server::replica_as(env, allot(env), log, flags).await
+    }
+
+    async fn replica_as(env: &TestEnv, mut command: Command, log: &str, flags: &[&str]) -> Server {
         env.kubernetes().await;
-        let mut command = allot(env);
         command.arg("controllers").arg("--kubeconfig").arg(env.controller_kubeconfig()).args(flags);
         Server::launch(env, command, log).await
     }

@@ -37,6 +37,7 @@ mod gardener_manifests;
 mod harness;
 mod high_availability;
 mod identities;
+mod hostile_neighbor;
 mod kind;
 mod kube_rs;
 mod kubeconfigs;

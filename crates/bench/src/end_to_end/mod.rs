@@ -13,6 +13,7 @@ mod files;
 mod fleet;
 mod groups;
 mod logical;
+mod neighbor;
 mod operators;
 mod payload;
 mod placement;
@@ -73,6 +74,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "files" => files::run(binary),
         "fleet" => fleet::run(binary).await,
         "many" => many(binary).await,
+        "neighbor" => neighbor::run(binary).await,
         "request" => request(binary).await,
         "spare" => spare::run(binary).await,
         "tenants" => tenants(binary).await,
@@ -109,9 +111,13 @@ impl Server {
     }
 
     async fn start_with(binary: &Path, dir: &Path, flags: &[&str]) -> Result<Server> {
+        Server::start_as(Command::new(binary), dir, flags).await
+    }
+
+    async fn start_as(mut command: Command, dir: &Path, flags: &[&str]) -> Result<Server> {
         let kubeconfig = dir.join("kubeconfig");
         let _ = std::fs::remove_file(&kubeconfig);
-        let mut child = Command::new(binary)
+        let mut child = command
             .args(["up", "--listen", "127.0.0.1:0", "--data-dir"])
             .arg(dir.join("data"))
             .arg("--kubeconfig")

@@ -1,0 +1,45 @@
+//! One user takes all that it can get, while a neighbor and the administrator use the same server.
+
+use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario};
+
+use crate::harness::{Server, TestEnv, embedded_only, is_external};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn server_serves_everyone_else() {
+    embedded_only!("the long form runs in both modes");
+    check(1, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): takes minutes"]
+async fn server_serves_everyone_else_for_many_seeds() {
+    for seed in 2..6 {
+        check(seed, 50).await;
+    }
+}
+
+/// Applies each load in turn and then all at once, kills the server, and restarts it with the same limits.
+async fn check(seed: u64, rounds: usize) {
+    let env = TestEnv::new();
+    let server = Server::start_limited(&env, &SERVER_LIMITS).await;
+    let scenario = Scenario::set_up(&env.kubeconfig()).await.expect("both users get their clusters");
+    let run = async |server: &Server, loads: &[Load]| match scenario.run(loads, seed, rounds).await {
+        Ok(report) => report,
+        Err(error) => panic!("under {loads:?} with seed {seed}: {error:#}\n{}", server.log()),
+    };
+    let loads: Vec<Load> = Load::ALL.into_iter().filter(|it| !(is_external() && it.needs_embedded_mode())).collect();
+    for load in &loads {
+        let statuses = &run(&server, &[*load]).await.statuses[load];
+        let was_limited = statuses.contains_key(&403) || statuses.contains_key(&429);
+        assert!(was_limited || !load.is_counted(), "{load:?} reached no limit: {statuses:?}");
+        let is_expected = |status: &u16| [200, 201, 403, 409, 422, 429].contains(status);
+        assert!(statuses.keys().all(is_expected), "{load:?} got an unexpected response: {statuses:?}");
+    }
+    run(&server, &loads).await;
+
+    server.kill();
+    let server = Server::start_limited(&env, &SERVER_LIMITS).await;
+    scenario.wait_until_served().await.expect("all clusters return");
+    run(&server, &[]).await;
+    scenario.remove_hostile_user().await.expect("the administrator can delete everything");
+}
