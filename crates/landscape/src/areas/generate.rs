@@ -1,14 +1,12 @@
-//! Generates the RBAC rules of the manifests and the Helm chart from the areas, and fails if the files differ.
+//! Generates the embedded CRDs, and the RBAC rules of the manifests and the Helm chart. The tests fail if a file differs.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use allotment_machinery::text::join_and;
 
 use super::permissions::METRICS_RULES;
 use super::{ALL, CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES, requests};
-
-const UPDATE_COMMAND: &str = "ALLOTMENT_UPDATE_GENERATED=1 cargo test -p allotment-landscape --lib rbac_is_current";
 
 /// The lines around each generated part of a file.
 const BEGIN: &str = "# BEGIN rules generated from crates/landscape/src/areas by `cargo xtask fix`\n";
@@ -16,6 +14,24 @@ const END: &str = "# END generated rules\n";
 
 /// Maximum number of list items on one line.
 const MAX_INLINE_ITEMS: usize = 7;
+
+#[test]
+fn crd_file_of_each_area_is_current() {
+    use allotment_api::{catalog, controlplanes, gardener, placement, requests, tenancy};
+    let areas = [
+        ("requests", requests::crds()),
+        ("catalog", catalog::crds()),
+        ("tenancy", [tenancy::crds(), placement::crds()].concat()),
+        ("controlplanes", controlplanes::crds()),
+        ("gardener", gardener::crds()),
+    ];
+    assert_eq!(areas.iter().map(|(_, crds)| crds.len()).sum::<usize>(), allotment_api::crds().len());
+    for (area, crds) in areas {
+        let lines: String = crds.iter().map(|crd| serde_json::to_string(crd).expect("JSON") + "\n").collect();
+        assert!(super::parse_crds(&lines) == crds, "the CRDs of {area} change when they are parsed");
+        ensure_content(&format!("crates/landscape/embedded/crds/{area}.jsonl"), &lines);
+    }
+}
 
 #[test]
 fn manifest_rbac_is_current() {
@@ -116,8 +132,7 @@ fn render_list(items: &[&str]) -> String {
 
 /// Compares the generated parts of a file with `parts`, or replaces them if the environment asks for an update.
 fn check(file: &str, parts: &[String]) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file);
-    let actual = fs::read_to_string(&path).expect(file);
+    let actual = fs::read_to_string(in_repository(file)).expect(file);
     let (mut expected, mut rest) = (String::new(), actual.as_str());
     for part in parts {
         let (before, after) = rest.split_once(BEGIN).expect("a BEGIN line");
@@ -125,10 +140,19 @@ fn check(file: &str, parts: &[String]) {
         rest = after.split_once(END).expect("an END line").1;
     }
     expected.push_str(rest);
-    if expected == actual {
+    ensure_content(file, &expected);
+}
+
+fn in_repository(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file)
+}
+
+fn ensure_content(file: &str, expected: &str) {
+    let path = in_repository(file);
+    if fs::read_to_string(&path).expect(file) == expected {
         return;
     }
     let is_update = std::env::var_os("ALLOTMENT_UPDATE_GENERATED").is_some_and(|value| value == "1");
-    assert!(is_update, "{file} is out of date; run `{UPDATE_COMMAND}`");
+    assert!(is_update, "{file} is out of date; run `cargo xtask fix`");
     fs::write(&path, expected).expect(file);
 }

@@ -4,19 +4,17 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 
 use crate::areas::{self, Area};
 
-/// The platform's CRDs, generated from the API types.
-///
-/// Generating them takes a third of the startup time, so a caller can do it on another thread while the store opens.
+/// The platform's CRDs. A caller can load them on another thread while the store opens.
 #[derive(Debug)]
 pub struct Definitions(pub(super) Vec<Vec<CustomResourceDefinition>>);
 
 impl Definitions {
-    /// Generates the CRDs of all areas.
+    /// Loads the CRDs of all areas.
     pub fn generate() -> Self {
         Definitions::of(areas::ALL)
     }
 
-    /// Generates one list of CRDs for each of `areas`.
+    /// Loads one list of CRDs for each of `areas`.
     pub(crate) fn of(areas: &[Area]) -> Self {
         Definitions(areas.iter().map(|area| (area.crds)()).collect())
     }
