@@ -20,7 +20,7 @@ use crate::run::{info, root, target_dir};
 /// The skips that CI accepts.
 const EXPECTED_SKIPS: &str = "tests/expected-skips.txt";
 
-/// What a run consists of.
+/// The jobs and skipped tests of a run.
 #[derive(Default)]
 pub(crate) struct Plan {
     pub(crate) jobs: Vec<Job>,

@@ -131,7 +131,7 @@ struct List {
     requests: Request,
     is_metadata: bool,
     page_size: u32,
-    /// What is listed, for errors.
+    /// The resource and namespace, for error messages.
     target: String,
 }
 

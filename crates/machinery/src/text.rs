@@ -5,6 +5,13 @@ pub fn truncate(text: &str, max_bytes: usize) -> &str {
     &text[..text.floor_char_boundary(max_bytes)]
 }
 
+/// Formats an error of `serde_json` without its position, for JSON that the user never saw.
+#[doc(hidden)]
+pub fn without_position(error: &dyn std::error::Error) -> String {
+    let text = error.to_string();
+    text.rsplit_once(" at line ").map_or(&*text, |(message, _)| message).to_owned()
+}
+
 /// Truncates `text` like [`truncate`], and appends `marker` if that removed anything.
 pub fn truncate_with(text: impl Into<String> + AsRef<str>, max_bytes: usize, marker: &str) -> String {
     if text.as_ref().len() <= max_bytes { text.into() } else { [truncate(text.as_ref(), max_bytes), marker].concat() }

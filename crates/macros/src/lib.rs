@@ -19,7 +19,7 @@ use syn::{
 /// parameters, elide all lifetimes, and do not name associated types through `Self`.
 ///
 /// ```
-/// use futures::FutureExt as _;
+/// use std::task::{Context, Poll, Waker};
 ///
 /// #[async_trait::async_trait]
 /// trait Greeter: Sync {
@@ -36,7 +36,8 @@ use syn::{
 /// }
 ///
 /// let greeter: &dyn Greeter = &Formal("Hello");
-/// assert_eq!(greeter.greet("reader", None).now_or_never().as_deref(), Some("Hello, dear reader"));
+/// let greeting = greeter.greet("reader", None).as_mut().poll(&mut Context::from_waker(Waker::noop()));
+/// assert_eq!(greeting, Poll::Ready("Hello, dear reader".to_owned()));
 /// ```
 #[proc_macro_attribute]
 pub fn async_impl(_: TokenStream, item: TokenStream) -> TokenStream {

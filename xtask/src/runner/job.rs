@@ -128,7 +128,7 @@ pub(super) struct Finished {
     /// When the job started, relative to the run.
     pub(super) offset: Duration,
     pub(super) wall: Duration,
-    /// Omits processes that nobody waited for, such as daemons.
+    /// Omits processes that outlive their parent, such as daemons.
     pub(super) cpu: Duration,
 }
 

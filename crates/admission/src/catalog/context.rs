@@ -57,9 +57,7 @@ impl<S: DeserializeOwned> Specs<S> {
 fn parse<S: DeserializeOwned>(object: &Value) -> Result<S, FieldError> {
     let text = object.get("spec").filter(|spec| !spec.is_null()).map_or_else(|| "{}".to_owned(), Value::to_string);
     serde_json::from_str(&text).map_err(|error| {
-        let detail = error.to_string();
-        // The position refers to re-encoded JSON, which the user never sees.
-        let detail = detail.split(" at line ").next().unwrap_or_default().to_owned();
+        let detail = allotment_machinery::text::without_position(&error);
         FieldError::invalid(&Path::new("spec"), BadValue::raw("object"), detail)
     })
 }

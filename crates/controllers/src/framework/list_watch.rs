@@ -46,8 +46,7 @@ pub fn watch_events<K>(api: Api<K>, config: Config) -> BoxStream<'static, Result
 where
     K: Resource + DeserializeOwned + Send + 'static,
 {
-    let events = ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new)).events();
-    events.map(|event| event.map(downcast)).boxed()
+    ListWatch::of_kind(api, config).events().map(|event| event.map(downcast)).boxed()
 }
 
 /// Returns the state of one object at the start and after each change. `None` means that it does not exist.
@@ -140,6 +139,11 @@ impl ListWatch {
         let (collection, metadata_only) = (Request::new(api.resource_url()), K::metadata_api());
         let source = Source { client: api.into_client(), collection, config, metadata_only, decode };
         ListWatch { source, state: State::Unlisted }
+    }
+
+    /// Creates a watch that decodes whole objects.
+    pub(super) fn of_kind<K: Resource + DeserializeOwned + Send + 'static>(api: Api<K>, config: Config) -> Self {
+        ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new))
     }
 
     pub(super) fn events(self) -> BoxStream<'static, Result<Event<AnyObject>, Error>> {

@@ -15,7 +15,6 @@ use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 
 use super::LogThrottle;
-use super::decode::decode;
 use super::list_watch::{AnyObject, ListWatch, downcast};
 
 /// Delay after the first watch failure.
@@ -98,7 +97,7 @@ async fn run_typed<K>(api: Api<K>, config: watcher::Config, synced: Synced, mut 
 where
     K: Resource<DynamicType = ()> + DeserializeOwned + Send + 'static,
 {
-    let watch = ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new));
+    let watch = ListWatch::of_kind(api, config);
     run_watcher(watch, K::plural(&()).into_owned(), synced, Box::new(move |event| sink(downcast(event)))).await;
 }
 

@@ -210,8 +210,7 @@ pub(crate) fn unquoted_error((path, value): &(Path, Value)) -> String {
 
 /// Formats a decoding error without its position, which refers to internal JSON rather than the user's file.
 pub(crate) fn decode_error(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let text = text.split(" at line ").next().unwrap_or_default();
+    let text = allotment_machinery::text::without_position(error);
     let unquoted = text.starts_with("invalid type: ") && text.ends_with("expected a string");
-    if unquoted { format!("{text}: put it in quotes") } else { text.to_owned() }
+    if unquoted { format!("{text}: put it in quotes") } else { text }
 }

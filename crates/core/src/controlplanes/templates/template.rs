@@ -125,11 +125,7 @@ pub(super) fn encode(object: &impl Serialize) -> Result<Value, String> {
 
 pub(super) fn decode<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
     // Watches also decode from `&str`, so they share this code.
-    serde_json::from_str(&value.to_string()).map_err(|error| {
-        // The position refers to text that the user never saw.
-        let position = format!(" at line {} column {}", error.line(), error.column());
-        error.to_string().trim_end_matches(&position).to_owned()
-    })
+    serde_json::from_str(&value.to_string()).map_err(|error| allotment_machinery::text::without_position(&error))
 }
 
 /// Decodes `value`, and rejects fields that decoding would silently drop.
