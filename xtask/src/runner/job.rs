@@ -71,6 +71,8 @@ impl Job {
             shell.args(["nice", "-n", "19"]);
         }
         shell.arg(self.command.get_program()).args(self.command.get_args());
+        // Collecting garbage less often saves a third of the CPU time of a kubectl command.
+        shell.envs([("GOGC", "800"), ("GOMEMLIMIT", "1GiB")]);
         for (name, value) in self.command.get_envs() {
             match value {
                 Some(value) => shell.env(name, value),
