@@ -1,34 +1,35 @@
 //! One user takes all that it can get, while a neighbor and the administrator use the same server.
 
-use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario};
+use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario, Size};
 
 use crate::harness::{Server, TestEnv, embedded_only, is_external};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_serves_everyone_else() {
     embedded_only!("the long form runs in both modes");
-    check(1, 2).await;
+    check(1, Size::Short, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(slow): takes minutes"]
 async fn server_serves_everyone_else_for_many_seeds() {
     for seed in 2..6 {
-        check(seed, 50).await;
+        check(seed, Size::Long, seed % 2 == 0).await;
     }
 }
 
-/// Applies each load in turn and then all at once, kills the server, and restarts it with the same limits.
-async fn check(seed: u64, rounds: usize) {
+/// Applies all loads at once, kills the server, and restarts it with the same limits. With `in_turn`, it first applies
+/// each load alone, which leaves the user's storage full.
+async fn check(seed: u64, size: Size, in_turn: bool) {
     let env = TestEnv::new();
     let server = Server::start_limited(&env, &SERVER_LIMITS).await;
     let scenario = Scenario::set_up(&env.kubeconfig()).await.expect("both users get their clusters");
-    let run = async |server: &Server, loads: &[Load]| match scenario.run(loads, seed, rounds).await {
+    let run = async |server: &Server, loads: &[Load]| match scenario.run(loads, seed, size).await {
         Ok(report) => report,
         Err(error) => panic!("under {loads:?} with seed {seed}: {error:#}\n{}", server.log()),
     };
     let loads: Vec<Load> = Load::ALL.into_iter().filter(|it| !(is_external() && it.needs_embedded_mode())).collect();
-    for load in &loads {
+    for load in loads.iter().filter(|_| in_turn) {
         let statuses = &run(&server, &[*load]).await.statuses[load];
         let was_limited = statuses.contains_key(&403) || statuses.contains_key(&429);
         assert!(was_limited || !load.is_counted(), "{load:?} reached no limit: {statuses:?}");

@@ -3,14 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario};
+use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario, Size};
 use anyhow::{Context as _, Result};
 use tempfile::tempdir;
 
 use super::{Server, report, status_field};
 
 const SEED: u64 = 1;
-const ROUNDS: usize = 30;
 
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
@@ -21,7 +20,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let each = Load::ALL.iter().map(|load| (format!("{load:?}"), std::slice::from_ref(load)));
     let phases = [("quiet".to_owned(), &[][..])].into_iter().chain(each).chain([("all".to_owned(), &Load::ALL[..])]);
     for (name, loads) in phases {
-        let mut observed = scenario.run(loads, SEED, ROUNDS).await.with_context(|| format!("{name} failed"))?;
+        let mut observed = scenario.run(loads, SEED, Size::Long).await.with_context(|| format!("{name} failed"))?;
         report(&format!("{name}, neighbor"), &mut observed.latencies);
         report(&format!("{name}, revocation"), &mut observed.revocations);
         println!("{name}: peak RSS {} MiB, {:?}", status_field(server.child.id(), "VmHWM:")? / 1024, observed.statuses);

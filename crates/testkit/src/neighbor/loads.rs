@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
+use super::Size;
 use super::caller::Caller;
 use super::manifests;
 use super::users::{User, cluster_request};
@@ -30,6 +31,7 @@ const CONNECTIONS: usize = 520;
 const LARGE_OBJECTS: usize = 1400;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const CLUSTER_ROLES: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
 const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 /// One way to take what tenants share.
@@ -102,7 +104,7 @@ impl Load {
         matches!(self, Load::PlatformWatches | Load::PlatformStorage)
     }
 
-    pub(super) async fn start(self, user: &User, mut rng: Rng) -> Result<Running> {
+    pub(super) async fn start(self, user: &User, size: Size, mut rng: Rng) -> Result<Running> {
         let mut running = Running::default();
         let [lists, patterns, policies, roles] = &user.dedicated[..] else { bail!("a cluster is missing") };
         match self {
@@ -128,18 +130,18 @@ impl Load {
             }
             Load::YamlLists => {
                 let (path, object) = running.define_entries(lists, &mut rng).await;
-                running.create(lists, &path, &object, 6 + rng.below(4)).await;
+                running.create(lists, &path, &object, size.pick(3, 30) + rng.below(3)).await;
                 let headers = vec![("accept".to_owned(), "application/yaml".to_owned())];
                 running.repeat(lists, &Request { headers, ..lists.request("GET", &path, None) }, 16).await;
             }
             Load::Patterns => running.use_patterns(patterns, &mut rng).await,
             Load::Policies => running.use_policies(policies, &mut rng).await,
             Load::Aggregation => {
-                let path = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
                 for _ in 0..15 {
-                    running.create(roles, path, &manifests::aggregated_role(rng.below(1 << 30)), 1).await;
+                    running.create(roles, CLUSTER_ROLES, &manifests::aggregated_role(rng.below(1 << 30)), 1).await;
                 }
-                running.create(roles, path, &manifests::aggregating_role(), 2000 + rng.below(2000)).await;
+                let count = size.pick(100, 2000);
+                running.create(roles, CLUSTER_ROLES, &manifests::aggregating_role(), count + rng.below(count)).await;
             }
             Load::Clusters => {
                 let request = cluster_request(json!({"generateName": "more-"}), json!({"purposes": ["mcp"]}));
@@ -147,13 +149,21 @@ impl Load {
             }
             Load::PlatformStorage => running.fill_groups(&user.platform, &mut rng).await?,
             Load::ClusterStorage => {
-                let secret = manifests::random_secret(&mut rng);
+                let map = manifests::random_config_map(&mut rng);
                 for cluster in user.dedicated.iter().chain([&user.shared]) {
-                    running.create(cluster, &cluster.core("secrets"), &secret, LARGE_OBJECTS).await;
+                    running.create(cluster, &cluster.core("configmaps"), &map, LARGE_OBJECTS).await;
                 }
             }
         }
         Ok(running)
+    }
+
+    /// Deletes the objects that would leave no storage for the following loads.
+    pub(super) async fn clean_up(self, user: &User) -> Result<()> {
+        if let (Load::Aggregation, Some(roles)) = (self, user.dedicated.last()) {
+            roles.expect("DELETE", &format!("{CLUSTER_ROLES}?labelSelector=sum"), None).await?;
+        }
+        Ok(())
     }
 }
 
@@ -282,24 +292,24 @@ impl Running {
             self.create(caller, &format!("{group}/validatingadmissionpolicies"), &policy, 1).await;
             self.create(caller, &format!("{group}/validatingadmissionpolicybindings"), &binding, 1).await;
         }
-        let map = json!({"metadata": {"generateName": "m-"}}).to_string();
-        let request = caller.request("POST", &caller.core("configmaps?dryRun=All"), Some(map.into()));
+        let account = json!({"metadata": {"generateName": "a-"}}).to_string();
+        let request = caller.request("POST", &caller.core("serviceaccounts?dryRun=All"), Some(account.into()));
         self.repeat(caller, &request, 30 + rng.below(20)).await;
     }
 
     async fn fill_groups(&mut self, platform: &Caller, rng: &mut Rng) -> Result<()> {
-        let secret = manifests::random_secret(rng);
+        let map = manifests::random_config_map(rng);
         for _ in 0..100 {
             let name = format!("g{}", rng.below(1 << 30));
-            let group = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "ProjectGroup", "metadata": {"name": name}});
+            let group = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "ProjectGroup", "metadata": {"name": name}, "spec": {}});
             if !self.create(platform, "/apis/core.gardener.cloud/v1beta1/projectgroups", &group, 1).await {
                 break;
             }
             let owner = platform.clone().in_namespace(&format!("gardenprojectgroup-{name}"));
-            owner.wait_for(&owner.core("secrets"), |status, _| status == 200).await?;
-            self.create(&owner, &owner.core("secrets"), &secret, LARGE_OBJECTS).await;
+            owner.wait_for(&owner.core("configmaps"), |status, _| status == 200).await?;
+            self.create(&owner, &owner.core("configmaps"), &map, LARGE_OBJECTS).await;
         }
-        self.create(platform, &platform.core("secrets"), &secret, LARGE_OBJECTS).await;
+        self.create(platform, &platform.core("configmaps"), &map, LARGE_OBJECTS).await;
         Ok(())
     }
 }

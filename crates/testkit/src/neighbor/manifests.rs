@@ -4,11 +4,11 @@ use serde_json::{Map, Value, json};
 
 use crate::rng::Rng;
 
-/// Returns a Secret with up to 1 MB of JSON that does not compress.
-pub(super) fn random_secret(rng: &mut Rng) -> Value {
-    const BASE64: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let length = 4 * (200_000 + rng.below(50_000));
-    let data: String = (0..length).map(|_| char::from(*rng.pick(BASE64))).collect();
+/// Returns a ConfigMap of up to 1 MB that does not compress.
+pub(super) fn random_config_map(rng: &mut Rng) -> Value {
+    const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    let length = 800_000 + rng.below(200_000);
+    let data: String = (0..length).map(|_| char::from(*rng.pick(ALPHABET))).collect();
     json!({"metadata": {"generateName": "random-"}, "data": {"random": data}})
 }
 
@@ -51,11 +51,12 @@ pub(super) fn many_patterns(fields: usize, salt: usize) -> (Value, Value) {
     (json!({"type": "object", "properties": properties}), spec.into())
 }
 
-/// Returns a policy for ConfigMaps with nested loops, and its binding.
+/// Returns a policy for ServiceAccounts with nested loops, and its binding.
 pub(super) fn slow_policy(name: &str, rng: &mut Rng) -> (Value, Value) {
     let list = json!((0..35 + rng.below(11)).collect::<Vec<_>>());
     let validation = json!({"expression": format!("{list}.all(x, {list}.all(y, {list}.all(z, x + y + z >= 0)))")});
-    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]});
+    let rule =
+        json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["serviceaccounts"]});
     let spec = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": vec![validation; 10]});
     let binding = json!({"policyName": name, "validationActions": ["Deny"]});
     (json!({"metadata": {"name": name}, "spec": spec}), json!({"metadata": {"name": name}, "spec": binding}))
@@ -70,5 +71,5 @@ pub(super) fn aggregated_role(salt: usize) -> Value {
 
 pub(super) fn aggregating_role() -> Value {
     let rule = json!({"clusterRoleSelectors": [{"matchLabels": {"part": "true"}}]});
-    json!({"metadata": {"generateName": "sum-"}, "aggregationRule": rule})
+    json!({"metadata": {"generateName": "sum-", "labels": {"sum": "true"}}, "aggregationRule": rule})
 }

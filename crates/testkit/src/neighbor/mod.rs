@@ -33,6 +33,23 @@ pub struct Scenario {
     neighbor: User,
 }
 
+/// The length of a run.
+#[derive(Clone, Copy, Debug)]
+pub enum Size {
+    /// Few rounds of the neighbor, and fewer of the objects that are slow to create.
+    Short,
+    Long,
+}
+
+impl Size {
+    fn pick(self, short: usize, long: usize) -> usize {
+        match self {
+            Size::Short => short,
+            Size::Long => long,
+        }
+    }
+}
+
 /// The observations of one [`Scenario::run`].
 #[derive(Debug, Default)]
 pub struct Report {
@@ -57,15 +74,15 @@ impl Scenario {
         Ok(Scenario { admin, hostile, neighbor })
     }
 
-    /// Applies `loads` at once, with sizes from `seed`. The neighbor sends requests while they build up, and `rounds`
-    /// more rounds under their full effect. The administrator then revokes access of the hostile user.
+    /// Applies `loads` at once, with sizes from `seed`. The neighbor sends requests while they build up, and more
+    /// under their full effect. The administrator then revokes access of the hostile user.
     ///
     /// # Errors
     /// Fails if a request of the neighbor or the administrator fails.
-    pub async fn run(&self, loads: &[Load], seed: u64, rounds: usize) -> Result<Report> {
+    pub async fn run(&self, loads: &[Load], seed: u64, size: Size) -> Result<Report> {
         let mut report = Report::default();
         let revocable = self.hostile.grant_more_access(&self.admin).await?;
-        let start = loads.iter().map(|load| load.start(&self.hostile, Rng::new(seed, *load as u64)));
+        let start = loads.iter().map(|load| load.start(&self.hostile, size, Rng::new(seed, *load as u64)));
         let mut starting = Box::pin(try_join_all(start));
         let running = loop {
             let round = Box::pin(probe::round(&self.admin, &self.neighbor, &mut report.latencies));
@@ -74,7 +91,7 @@ impl Scenario {
                 Either::Right((result, rest)) => starting = result.map(|()| rest)?,
             }
         };
-        for _ in 0..rounds {
+        for _ in 0..size.pick(2, 30) {
             probe::round(&self.admin, &self.neighbor, &mut report.latencies).await?;
         }
         for access in &revocable {
@@ -82,6 +99,9 @@ impl Scenario {
         }
         probe::request_cluster(&self.neighbor).await?;
         report.statuses = loads.iter().copied().zip(running.into_iter().map(|load| load.statuses)).collect();
+        if let [load] = loads {
+            load.clean_up(&self.hostile).await?;
+        }
         Ok(report)
     }
 
