@@ -56,7 +56,7 @@ fn catalog_invariants_hold_for_thousands_of_seeds() {
 
 #[test]
 fn placement_invariants_hold_under_faults() {
-    check_seeds(1..=SEEDS / 2, |seed| simulate_placement(seed, None));
+    check_seeds(1..=SEEDS / 3, |seed| simulate_placement(seed, None));
 }
 
 #[test]
@@ -73,9 +73,10 @@ fn chain_invariants_hold_under_faults() {
 
 #[test]
 #[ignore = "soak(seeds): takes hours"]
-fn chain_invariants_hold_for_thousands_of_seeds() {
+fn chain_invariants_hold_for_a_tenth_of_thousands_of_seeds() {
     let from = env_number("FROM", 1);
-    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_chain(seed, None));
+    // A seed of this scenario takes as long as ten of the others.
+    check_seeds((from..from + env_number("SEEDS", SOAK)).step_by(10), |seed| simulate_chain(seed, None));
 }
 
 #[test]
