@@ -177,7 +177,16 @@ impl Private {
 
     /// Denies the controller's removal of an expired version if a Shoot has started to use it since the decision.
     pub(super) fn check_expiry(&self, request: &RequestContext<'_>, results: &LookupResults) -> Result<(), Denial> {
-        if self.removals(request, results, false).len() == self.removals(request, results, true).len() {
+        let dropped = |consider_shoots| {
+            // The removals include the expired versions that the new spec still lists.
+            let count = |write: &PrivateWrite<'_>, _: &IndexedCloudProfile| {
+                let listed = expired_entries(&self.specs.new, write);
+                let removals = removed_by_write(&self.specs.new, write).into_iter();
+                removals.filter(|removal| listed.iter().all(|key| key.to_string() != removal.path)).count()
+            };
+            self.with_write_options(request, results, consider_shoots, count)
+        };
+        if dropped(false) == dropped(true) {
             return Ok(());
         }
         let message = "spec.machineImages: a Shoot has started to use an expired version that this write removes";

@@ -189,6 +189,12 @@ fn keeps_expired_private_version_in_use() {
     let error = remove(&used).expect_err("denied");
     assert!(error.to_string().contains("a Shoot has started to use an expired version"), "{error}");
     remove(&left).expect("accepted");
+
+    // A version that is kept does not block the removal of another.
+    let version = |name: &str| serde_json::json!({"version": name, "expirationDate": "2026-02-01T00:00:00Z"});
+    let both = [version("1.0.0"), version("2.0.0")];
+    let both = private(serde_json::json!({"machineImages": [{"name": "own", "versions": both}]}));
+    used.write_at(later, "platform", "PrivateCloudProfile", "", &both, &stored).expect("accepted");
 }
 
 #[test]
