@@ -22,8 +22,8 @@ const ONLY_EMBEDDED: &[&str] = &["apiserver_oidc_issuer_up"];
 const ONLY_EXTERNAL: &[&str] =
     &["allot_controllers_serves_clusters", "allot_reviews_total", "allot_review_panics_total"];
 
-/// The labels whose values the source code fixes. An upgraded platform serves them without authentication. Only `cluster`
-/// varies: it has the random IDs of at most ten logical clusters.
+/// The labels whose values the source code fixes. An upgraded platform serves them without authentication. `cluster` has
+/// the random IDs of at most ten logical clusters. The `owner` of a share is served only with authentication.
 const LABELS: &[&str] = &[
     "cluster",
     "code",
@@ -36,6 +36,7 @@ const LABELS: &[&str] = &[
     "read",
     "ready",
     "reason",
+    "resource",
     "result",
     "verb",
 ];

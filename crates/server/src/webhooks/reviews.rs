@@ -88,12 +88,16 @@ impl Endpoints {
             }
             "/livez" | "/readyz" | "/healthz" | "/readyz/clusters" => response(StatusCode::OK, "text/plain", "ok"),
             "/metrics" => {
-                if self.is_strict.load(Ordering::Relaxed)
-                    && let Err(denial) = self.scrapes.authorize(&request.headers).await
-                {
+                let is_strict = self.is_strict.load(Ordering::Relaxed);
+                if is_strict && let Err(denial) = self.scrapes.authorize(&request.headers).await {
                     return denial.into_response();
                 }
-                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render().await)
+                let text = self.metrics.render().await;
+                response(
+                    StatusCode::OK,
+                    "text/plain; version=0.0.4",
+                    if is_strict { text } else { without_owners(&text) },
+                )
             }
             _ => not_found(),
         }
@@ -182,6 +186,11 @@ impl BodyError {
             BodyError::Read(_) => StatusCode::BAD_REQUEST,
         }
     }
+}
+
+/// Removes the series that name namespaces and users, for a caller that is not authenticated.
+fn without_owners(metrics: &str) -> String {
+    metrics.split_inclusive('\n').filter(|line| !line.contains("apiserver_share_owner_used")).collect()
 }
 
 /// Turns a panic in `handler` into a 500 response, so that other reviews on the connection are unaffected.
@@ -281,6 +290,12 @@ mod tests {
         assert!(read.len() == SMALL_BODY_BYTES + 20 * 1024 && budget.available_permits() == 80 * 1024);
         drop(permit);
         assert_eq!(budget.available_permits(), 100 * 1024);
+    }
+
+    #[test]
+    fn unauthenticated_metrics_name_no_owner() {
+        let owner = "apiserver_share_owner_used{resource=\"watches\",owner=\"namespace a\"} 1\n";
+        assert_eq!(without_owners(&format!("a 1\n{owner}b 2\n")), "a 1\nb 2\n");
     }
 
     #[tokio::test]
