@@ -38,7 +38,14 @@ pub struct RoleAccess<'a> {
     pub request: &'a ClusterRequest,
     pub role: Option<Role>,
     pub default_role: Role,
-    pub ttl: Option<Duration>,
+    pub ttl: Option<Ttl>,
+}
+
+/// The lifetime of an access.
+#[derive(Clone, Copy, Debug)]
+pub enum Ttl {
+    Never,
+    After(Duration),
 }
 
 /// Access that is ready to use.
@@ -97,7 +104,10 @@ impl RoleAccess<'_> {
         let spec = AccessRequestSpec {
             request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
             permissions: roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await),
-            ttl: self.ttl.map(go_duration),
+            ttl: match self.ttl {
+                Some(Ttl::After(ttl)) => Some(go_duration(ttl)),
+                Some(Ttl::Never) | None => None,
+            },
             ..AccessRequestSpec::default()
         };
         let mut access = AccessRequest::new(self.name, spec);
@@ -127,7 +137,9 @@ impl RoleAccess<'_> {
             if self.role.is_none() {
                 spec.permissions.clone_from(&existing.spec.permissions);
             }
-            spec.ttl = spec.ttl.take().or_else(|| requested_ttl(&existing).map(str::to_owned));
+            if self.ttl.is_none() {
+                spec.ttl = requested_ttl(&existing).map(str::to_owned);
+            }
         }
         let is_expired = existing.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str());
         if !is_obsolete && !is_expired {
@@ -152,8 +164,14 @@ impl RoleAccess<'_> {
             patch["spec"]["permissions"] = json!(desired.permissions);
         }
         if let Some(ttl) = self.ttl.filter(|_| desired.ttl.as_deref() != requested_ttl(existing)) {
-            let total = go_duration(ttl + elapsed(existing, Timestamp::now()));
-            patch["metadata"]["annotations"][REQUESTED_TTL] = json!(format!("{}/{total}", go_duration(ttl)));
+            let (total, requested) = match ttl {
+                Ttl::Never => (None, None),
+                Ttl::After(ttl) => {
+                    let total = go_duration(ttl + elapsed(existing, Timestamp::now()));
+                    (Some(total.clone()), Some(format!("{}/{total}", go_duration(ttl))))
+                }
+            };
+            patch["metadata"]["annotations"][REQUESTED_TTL] = json!(requested);
             patch["spec"]["ttl"] = json!(total);
         }
         if patch["spec"].is_null() {
@@ -189,6 +207,13 @@ struct DeniedChange(String);
 impl Granted {
     pub fn role(&self) -> &'static str {
         roles::name_of(&self.access.spec.permissions, &self.grant.spec.prefix)
+    }
+
+    /// Returns whether `previous` is an earlier state of this access, and may have had more permissions.
+    pub fn has_lower_role_than(&self, previous: &AccessRequest) -> bool {
+        let rank = |role: &str| ["view", "edit", "admin", "cluster-admin", "custom"].iter().position(|it| *it == role);
+        let earlier = roles::name_of(&previous.spec.permissions, &self.grant.spec.prefix);
+        previous.uid() == self.access.uid() && rank(self.role()) < rank(earlier)
     }
 
     /// Describes the access, such as `role edit in namespace shop-default, TTL 8h`.
@@ -249,10 +274,13 @@ fn go_duration(duration: Duration) -> String {
 }
 
 /// Parses the lifetime of an access.
-pub fn parse_ttl(text: &str) -> Result<Duration, String> {
+pub fn parse_ttl(text: &str) -> Result<Ttl, String> {
+    if text == "never" {
+        return Ok(Ttl::Never);
+    }
     let ttl = duration::parse(text)?;
     let allowed = Duration::from_secs(1)..=Duration::from_secs(3650 * 24 * 3600);
-    allowed.contains(&ttl).then_some(ttl).ok_or_else(|| "must be between 1s and 3650d".to_owned())
+    allowed.contains(&ttl).then_some(Ttl::After(ttl)).ok_or_else(|| "must be between 1s and 3650d, or never".to_owned())
 }
 
 #[cfg(test)]

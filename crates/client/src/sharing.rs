@@ -37,17 +37,24 @@ pub fn remaining_access<'a>(
     Box::pin(async move {
         let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
         // Changed access may have had a higher role before.
-        let was_viewer =
-            roles::name_of(&access.spec.permissions, &prefix) == "view" && access.metadata.generation == Some(1);
+        let role =
+            Some(roles::name_of(&access.spec.permissions, &prefix)).filter(|_| access.metadata.generation == Some(1));
         let is_logical =
             request_status::cluster(&scope.platform, request).await.as_ref().map(request_status::is_logical);
-        describe_remaining(is_logical == Some(true), !was_viewer, prefix.is_empty())
+        describe_remaining(is_logical == Some(true), role, prefix.is_empty())
     })
 }
 
-fn describe_remaining(is_logical: bool, could_write: bool, is_dedicated: bool) -> Vec<&'static str> {
+fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) -> Vec<&'static str> {
+    let (could_write, could_bind) = (role != Some("view"), !matches!(role, Some("view" | "edit")));
     let lines = [
         (could_write, "Credentials from Secrets that they could read. Replace those credentials."),
+        (could_bind, "Permissions that they gave to others, or to all users. Review the role bindings."),
+        (
+            is_logical && could_write,
+            "If the platform has run version 0.2 or earlier, tokens and webhooks from that time. Recreate the \
+             ServiceAccounts and the other AccessRequests, and review the webhooks.",
+        ),
         (!is_logical, "Open watches and exec sessions. Kubernetes ends them only when they disconnect or it restarts."),
         (
             !is_logical && could_write,

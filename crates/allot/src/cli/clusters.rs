@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allotment_client::role_access::parse_ttl;
+use allotment_client::role_access::{Ttl, parse_ttl};
 use allotment_client::roles::Role;
 use allotment_system::duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -69,7 +69,7 @@ pub(crate) struct CreateCluster {
     pub(crate) role: Option<Role>,
     /// Revoke the access after this time. The cluster is kept [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
-    pub(crate) ttl: Option<Duration>,
+    pub(crate) ttl: Option<Ttl>,
     /// File to write the kubeconfig to, or `-` for stdout [default: NAME.kubeconfig under ~/.kube/allot]
     #[arg(long, value_name = "FILE")]
     pub(crate) write_kubeconfig: Option<PathBuf>,
@@ -154,7 +154,7 @@ pub(crate) struct ShareCluster {
     pub(crate) role: Option<Role>,
     /// Revoke the access after this time [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
-    pub(crate) ttl: Option<Duration>,
+    pub(crate) ttl: Option<Ttl>,
     /// File to write the kubeconfig to, or `-` for stdout [default: NAME.PERSON.kubeconfig]
     #[arg(long, value_name = "FILE")]
     pub(crate) write_kubeconfig: Option<PathBuf>,

@@ -70,7 +70,8 @@ async fn administrator_creates_changes_and_deletes_clusters() {
     let expire = kube::api::Patch::Merge(json!({"spec": {"ttl": "1s"}}));
     access.patch("dev", &Default::default(), &expire).await.expect("the write succeeds");
     wait_for(&access, "dev", |access| access.status.as_ref().is_some_and(|status| status.reason == "Expired")).await;
-    let dev = connect("dev --ttl 1d", "role view, TTL 24h").await;
+    check("create cluster dev --ttl 1d", 0, "warning: your earlier access had ended");
+    let dev = connect("dev", "role view, TTL 24h").await;
     assert_eq!(can_list(&dev).await, [200, 403, 403]);
     // Renewing expired access recreates it as the caller, who must not adopt rules that another user wrote.
     let access = Api::<AccessRequest>::namespaced(client(&env.kubeconfig()).await, "default");
@@ -229,11 +230,27 @@ async fn changing_the_ttl_keeps_issued_tokens() {
         ("--ttl 2h", 0, "role view, TTL 2h", 2),
         ("--ttl 1h", 0, "role view, TTL 1h", 3),
         ("--ttl 3h --role edit", 2, "the access was not changed, because the change would be denied", 3),
+        ("--ttl never", 0, "(role view)", 4),
     ] {
         check(&format!("create cluster dev {flags}"), code, expect);
         assert_eq!(api.get("dev").await.expect("the access exists").metadata.generation, Some(generation), "{flags}");
         assert_eq!(can_list(&dev).await, [200, 403, 403], "{flags}");
     }
+}
+
+#[tokio::test]
+async fn sharing_names_the_tokens_that_remain() {
+    embedded_only!("the command sends the same requests to any API server");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let check = |line: &str, expect: &str| check_as(&env, &env.kubeconfig(), line, 0, expect);
+    check("create cluster dev --write-kubeconfig -", "Created");
+    let share = |role: &str| format!("share cluster dev --with bob --role {role} --write-kubeconfig -");
+    check(&share("edit"), "role edit");
+    check(&share("view"), "tokens that bob created with the earlier role still work");
+    check("share cluster dev --with bob --revoke", "If the platform has run version 0.2");
+    check(&share("admin"), "role admin");
+    check("share cluster dev --with bob --revoke", "Review the role bindings");
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use std::path::Path;
 use allotment_api::requests::AccessRequest;
 use allotment_api::tenancy::ProjectGroup;
 use k8s_openapi::api::core::v1::{ConfigMap, ResourceQuota, Secret};
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::config::Kubeconfig;
 use kube::{Api, Client, Config};
 use serde_json::{Value, json};
@@ -104,6 +105,23 @@ async fn identities_of_a_tenant_share_its_watches() {
         top["shares"]["items"].as_array().is_some_and(|rows| rows.iter().any(is_full)).then_some(()).ok_or(top)
     })
     .await;
+}
+
+#[tokio::test]
+async fn top_shares_needs_only_the_usage() {
+    embedded_only!("an external API server has no /usage");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "monitor").await;
+    let kubeconfig = restricted_kubeconfig(&env, &admin, "monitor", json!([])).await;
+    let metadata = json!({"name": "usage"});
+    let role = json!({"metadata": metadata, "rules": [{"nonResourceURLs": ["/usage"], "verbs": ["get"]}]});
+    create(&Api::<ClusterRole>::all(admin.clone()), role).await;
+    let binding = json!({"metadata": metadata, "subjects": [{"kind": "Group", "name": "system:serviceaccounts"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "usage"}});
+    create(&Api::<ClusterRoleBinding>::all(admin), binding).await;
+    check(&run(&env, &["top", "shares", "--kubeconfig", &kubeconfig]), 0, &["watches"]);
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! What tenants can request, and what they learn about other tenants.
+//! Limits on tenants' requests, and the privacy of their denials.
 
 use allotment_api::names::{ALL_FINDINGS, API_VERSION, REQUESTED_BY_TENANT};
 use futures::future::join_all;

@@ -24,6 +24,9 @@ const CENSUS_PRECISION: u64 = 256;
 /// An update in the platform that adds at most this many bytes may be a revocation.
 const MAX_REVOCATION_BYTES: u64 = 4 << 10;
 
+/// The setting from which the server's total derives.
+const MEMORY_SETTING: &str = "the server's memory limit";
+
 /// The state of the storage shares.
 #[derive(Debug, Default)]
 pub(crate) struct Storage {
@@ -142,15 +145,19 @@ impl ApiServer {
         self.storage().warning.get_or_init(|| {
             tracing::warn!("the largest holders have reached their share of the storage; run `allot top shares`");
         });
-        Err(self.exceeded(key, subject, held, growth, limit, "the server's memory limit"))
+        Err(self.exceeded(key, subject, held, growth, limit, MEMORY_SETTING))
     }
 
     fn exceeded(&self, key: &Key, subject: &str, held: u64, growth: u64, limit: u64, setting: &str) -> ApiError {
         self.storage().rejections.fetch_add(1, Relaxed);
         let (resource, group) = key.resource.as_str().split_once('.').unwrap_or((key.resource.as_str(), ""));
+        let scope = match PlatformScope::namespace_of(subject).filter(|_| setting == MEMORY_SETTING) {
+            Some(_) => ". This includes its clusters, and those that it has released until they are deleted",
+            None => "",
+        };
         let detail = format!(
             "exceeded share: {subject} stores {held} of its limit of {limit} bytes, and this write adds {growth}; delete \
-             objects, or ask an operator to raise {setting}"
+             objects, or ask an operator to raise {setting}{scope}"
         );
         ApiError::forbidden(ErrorSubject { group, resource, name: &key.name }, &detail)
     }

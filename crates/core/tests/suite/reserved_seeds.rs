@@ -111,6 +111,7 @@ fn only_the_group_gets_new_shared_and_spare_clusters() {
         fixture.bind_shoot("garden-ledger", "vault");
         let status = &fixture.store.get("ClusterRequest", "garden-blog", "r").expect("the request")["status"];
         assert!(status["message"].as_str().is_some_and(|it| it.contains("reserved for other projects")), "{status}");
+        assert!(status["message"].as_str().is_some_and(|it| it.contains("names the profile")), "{status}");
         assert!(["ledger", "finance", "vault"].iter().all(|name| !status.to_string().contains(name)), "{status}");
         fixture.set_members(&["ledger", "payroll", "blog"]);
         assert_eq!(fixture.reason("blog"), "Success", "{spec}");

@@ -104,7 +104,9 @@ impl RequestLimits {
         let denial = if let Some((purpose, NamespaceUsage { idle_clusters, limit, .. })) = churning {
             format!(
                 "{idle_clusters} Clusters of Purpose {purpose:?} that namespace {namespace:?} has released still exist, \
-                 and its limit is {limit} requests; retry after the Purpose's idleGrace"
+                 and it can have {} of them and of requests together; deleting requests does not help, so retry after \
+                 the Purpose's idleGrace, which is 5m by default",
+                limit.saturating_mul(2)
             )
         } else {
             let limit =

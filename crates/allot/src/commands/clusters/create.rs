@@ -63,6 +63,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args)).await?;
     let request = wait_until_ready(&scope, name).await?;
     let is_new = is_new || is_unfinished(&scope, &request).await?;
+    let previous = if is_new { None } else { scope.get::<AccessRequest>(name).await.ok().flatten() };
     let desired = RoleAccess {
         name,
         request: &request,
@@ -79,6 +80,12 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         true => format!("Created cluster {name} in {} ({details}).", duration::human(started.elapsed())),
         false => format!("Cluster {name} already exists and is ready ({details})."),
     });
+    if previous.is_some_and(|previous| previous.uid() != granted.access.uid()) {
+        note(
+            "warning: your earlier access had ended. In a logical cluster, so have the tokens and webhooks that it \
+             created. Create them again, and pass `--ttl never` to keep them.",
+        );
+    }
     notes.iter().for_each(|line| note(line));
     if let Some(namespace) = granted.namespace().filter(|_| granted.role() != "custom") {
         note(&format!("Your role applies only in {namespace}. To get more namespaces, list them in an AccessRequest."));

@@ -68,6 +68,12 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     kubeconfig_file::write(&path, &kubeconfig(&scope, &granted, &token).await?)?;
 
     note(&format!("Shared cluster {cluster} with {person} ({}).", granted.describe()));
+    if previous.as_ref().is_some_and(|previous| granted.has_lower_role_than(previous)) {
+        note(&format!(
+            "warning: tokens that {person} created with the earlier role still work. To end them, run `allot share \
+             cluster {selector} --with {person} --revoke`, and then share the cluster again."
+        ));
+    }
     if let Some(previous) = previous.filter(|previous| previous.uid() != granted.access.uid()) {
         delete_account(&scope, &previous).await?;
         note(&format!("The kubeconfig that {person} received earlier no longer works."));

@@ -107,13 +107,16 @@ impl Snapshot {
         let denied = self.candidate_profiles(requirements).filter(|(.., profile)| !self.profile_allows(profile, from));
         let (.., profile) = denied.min_by_key(|(.., profile)| Reverse(fit(profile)))?;
         (Some(fit(profile)) > self.allowed_profiles(requirements, from).map(fit).max()).then(|| {
-            let cause = match self.restrictions_allow(profile, from) {
-                true => "uses Seeds that are reserved for other projects",
-                false => "is limited to other namespaces",
+            let (cause, detail) = match self.restrictions_allow(profile, from) {
+                true => (
+                    "uses Seeds that are reserved for other projects",
+                    ", with an entry that names the profile and also selects the namespaces of those projects",
+                ),
+                false => ("is limited to other namespaces", ""),
             };
             format!(
                 "the profile that matches the request {cause}; ask an operator to allow namespace {from:?} in \
-                 spec.restrictions of its ClusterProvider"
+                 spec.restrictions of its ClusterProvider{detail}"
             )
         })
     }
