@@ -37,8 +37,11 @@ fn rules_equal_those_that_the_controllers_require() {
     assert_eq!(all, rules(&parse(RBAC)));
     for (values, dropped) in [
         ("features.gardener=false", "*.gardener.cluster.openmcp.cloud"),
-        ("features.projects=false", "clusterrolebindings clusterroles namespaces rolebindings"),
-        ("features.catalog=false", "*.core.gardener.cloud clusterrolebindings clusterroles namespaces rolebindings"),
+        ("features.projects=false", "clusterrolebindings clusterroles namespaces resourcequotas rolebindings"),
+        (
+            "features.catalog=false",
+            "*.core.gardener.cloud clusterrolebindings clusterroles namespaces resourcequotas rolebindings",
+        ),
     ] {
         let name = |rule: &PolicyRule| match rule.resources[0].as_str() {
             "*" => format!("*.{}", rule.api_groups[0]),
