@@ -17,14 +17,11 @@ use tracing::warn;
 /// The name of the ResourceQuota. An operator can edit it, because it is only created.
 const NAME: &str = "allot-storage";
 /// Maximum objects of each resource that a group's roles can create. Most objects can have 1.5 MiB.
-const MAX_OBJECTS: [(&str, &str); 6] = [
-    ("count/configmaps", "10"),
-    ("count/secrets", "20"),
-    ("count/serviceaccounts", "10"),
-    ("count/privatecloudprofiles.core.gardener.cloud", "10"),
-    ("count/seedbindings.core.gardener.cloud", "20"),
-    ("count/shoots.core.gardener.cloud", "10"),
-];
+///
+/// Admission limits Allotment's own kinds. A quota on a new CRD would reject all its objects until the quota
+/// controller has discovered it.
+const MAX_OBJECTS: [(&str, &str); 3] =
+    [("count/configmaps", "10"), ("count/secrets", "20"), ("count/serviceaccounts", "10")];
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Creates the quota of each group's namespace. Runs until it is dropped.
