@@ -4,6 +4,8 @@
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Output, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
@@ -378,25 +380,21 @@ async fn hanging_server(env: &TestEnv, max: usize) -> (String, tokio::task::Join
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let server = format!("http://{}", listener.local_addr().expect("an address"));
     let hangs = tokio::spawn(async move {
-        let (mut connection, _) = listener.accept().await.expect("a connection");
-        let mut buffer = Vec::new();
-        for number in 0.. {
-            while !buffer.ends_with(b"\r\n\r\n") {
-                let read = connection.read_buf(&mut buffer).await.expect("a request");
-                assert!(read > 0, "the connection stays open");
+        // The client opens another connection if the last one has not returned to its pool yet.
+        let (requests, mut connections) = (Arc::new(AtomicUsize::new(0)), tokio::task::JoinSet::new());
+        loop {
+            tokio::select! {
+                biased;
+                Some(ended) = connections.join_next() => {
+                    if let Ok(Some(hanging)) = ended {
+                        return hanging;
+                    }
+                }
+                accepted = listener.accept() => {
+                    connections.spawn(serve_empty_lists(accepted.expect("a connection").0, requests.clone(), max));
+                }
             }
-            if number == max {
-                break;
-            }
-            buffer.clear();
-            let body = json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": [], "major": "1",
-                "minor": "36", "gitVersion": "", "gitCommit": "", "gitTreeState": "", "buildDate": "",
-                "goVersion": "", "compiler": "", "platform": ""})
-            .to_string();
-            let head = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {}", body.len());
-            connection.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.expect("the response is sent");
         }
-        connection
     });
     let kubeconfig = json!({"apiVersion": "v1", "kind": "Config", "current-context": "c",
         "clusters": [{"name": "c", "cluster": {"server": server}}],
@@ -404,6 +402,25 @@ async fn hanging_server(env: &TestEnv, max: usize) -> (String, tokio::task::Join
     let path = env.path().join("hangs.kubeconfig");
     std::fs::write(&path, kubeconfig.to_string()).expect("a file");
     (path.to_str().expect("text").to_owned(), hangs)
+}
+
+/// Responds until the server has had `max` requests, and then returns the connection. Returns `None` if it closes.
+async fn serve_empty_lists(mut connection: TcpStream, requests: Arc<AtomicUsize>, max: usize) -> Option<TcpStream> {
+    loop {
+        let mut buffer = Vec::new();
+        while !buffer.ends_with(b"\r\n\r\n") {
+            connection.read_buf(&mut buffer).await.ok().filter(|read| *read > 0)?;
+        }
+        if requests.fetch_add(1, Ordering::Relaxed) >= max {
+            return Some(connection);
+        }
+        let body = json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": [], "major": "1",
+            "minor": "36", "gitVersion": "", "gitCommit": "", "gitTreeState": "", "buildDate": "",
+            "goVersion": "", "compiler": "", "platform": ""})
+        .to_string();
+        let head = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {}", body.len());
+        connection.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.ok()?;
+    }
 }
 
 #[tokio::test]
