@@ -61,6 +61,8 @@ features:
   controlPlanes: true
   # The `gardener` provider.
   gardener: true
+  # The `virtual` provider.
+  virtualClusters: true
 
 # On a new platform, /metrics needs the token of a user who may get that path.
 metrics:

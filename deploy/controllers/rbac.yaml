@@ -91,6 +91,12 @@ rules:
   resources: ["*"]
   verbs: ["*"]
 #
+# Required for virtual clusters:
+# Manage the ProviderConfigs of the provider builtin:virtual.
+- apiGroups: [virtual.cluster.openmcp.cloud]
+  resources: ["*"]
+  verbs: ["*"]
+#
 # Required for projects:
 # Delete the namespaces of projects.
 - apiGroups: [""]

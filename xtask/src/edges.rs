@@ -24,6 +24,7 @@ const RULES: &[Rule] = &[
     Rule { name: "allotment-macros", allowed: &[], forbidden: &[] },
     Rule { name: "allotment-pki", allowed: &[], forbidden: &["tokio", "kube-core", "k8s-openapi"] },
     Rule { name: "allotment-cel", allowed: &["machinery"], forbidden: NO_IO },
+    Rule { name: "allotment-workloads", allowed: &["machinery"], forbidden: &["tokio", "kube-core", "k8s-openapi"] },
     Rule { name: "allotment-api", allowed: &["machinery"], forbidden: NO_IO },
     Rule { name: "allotment-core", allowed: &["api", "machinery"], forbidden: NO_IO },
     Rule { name: "allotment-admission", allowed: &["core", "api", "machinery"], forbidden: NO_IO },
@@ -32,7 +33,7 @@ const RULES: &[Rule] = &[
     Rule { name: "allotment-store", allowed: &["etcd", "machinery", "pki"], forbidden: &["kube-core", "k8s-openapi"] },
     Rule {
         name: "allotment-apiserver",
-        allowed: &["cel", "store", "etcd", "http", "machinery", "pki"],
+        allowed: &["cel", "store", "etcd", "http", "machinery", "pki", "workloads"],
         forbidden: &["kube-core", "kube-client", "k8s-openapi"],
     },
     Rule {
@@ -46,10 +47,29 @@ const RULES: &[Rule] = &[
         forbidden: &[],
     },
     Rule {
+        name: "allotment-syncer",
+        allowed: &[
+            "apiserver",
+            "workloads",
+            "cel",
+            "controllers",
+            "core",
+            "api",
+            "etcd",
+            "http",
+            "machinery",
+            "pki",
+            "store",
+        ],
+        forbidden: &[],
+    },
+    Rule {
         name: "allotment-landscape",
         allowed: &[
             "admission",
+            "syncer",
             "apiserver",
+            "workloads",
             "cel",
             "controllers",
             "core",
@@ -81,7 +101,9 @@ const RULES: &[Rule] = &[
             "system",
             "landscape",
             "admission",
+            "syncer",
             "apiserver",
+            "workloads",
             "cel",
             "controllers",
             "core",
@@ -100,7 +122,9 @@ const RULES: &[Rule] = &[
             "views",
             "system",
             "admission",
+            "syncer",
             "apiserver",
+            "workloads",
             "cel",
             "controllers",
             "core",
@@ -120,7 +144,9 @@ const RULES: &[Rule] = &[
             "views",
             "system",
             "admission",
+            "syncer",
             "apiserver",
+            "workloads",
             "cel",
             "controllers",
             "core",
@@ -142,7 +168,8 @@ const ALWAYS_FORBIDDEN: &[&str] = &["ring", "openssl", "openssl-sys", "native-tl
 const LEAVES: &[&str] = &["allot", "allotment-bench", "allotment-sim", "allotment-testkit", "kubeload", "xtask"];
 
 /// The directories in `crates` whose top-level modules must not import each other in a cycle.
-const ACYCLIC: &[&str] = &["allot", "client", "console", "payload", "processes", "server", "system", "views"];
+const ACYCLIC: &[&str] =
+    &["allot", "client", "console", "payload", "processes", "server", "syncer", "system", "views", "workloads"];
 
 /// Fails with one line per forbidden dependency.
 pub(crate) fn check() -> Result<()> {

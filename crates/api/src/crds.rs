@@ -16,6 +16,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         crate::controlplanes::crds(),
         crate::placement::crds(),
         crate::gardener::crds(),
+        crate::hosts::crds(),
     ]
     .concat()
 }

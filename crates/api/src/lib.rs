@@ -12,6 +12,7 @@ pub mod controlplanes;
 mod crds;
 mod deprecated;
 pub mod gardener;
+pub mod hosts;
 pub mod names;
 pub mod placement;
 pub mod reasons;

@@ -131,6 +131,13 @@ pub struct KnownTrait {
 /// The trait of logical clusters whose workloads report ready.
 pub const SIMULATED_ROLLOUTS: &str = "cluster.openmcp.cloud/simulated-rollouts";
 
+/// The trait of clusters that run Pods.
+pub const COMPUTE: &str = "kubernetes.io/apis/compute";
+/// The trait of virtual clusters. Each has one tenant.
+pub const VIRTUAL: &str = "infrastructure/vendor/virtual";
+/// The trait of profiles that serve only administrators.
+pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
+
 /// The well-known traits. `docs/reference/traits.md` is generated from this list.
 pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait {
@@ -138,10 +145,14 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
         meaning: "The cluster has no nodes: it serves the API and runs no Pods.",
     },
     KnownTrait { name: SIMULATED_ROLLOUTS, meaning: "Workloads report ready, although the cluster runs no Pods." },
-    KnownTrait { name: "kubernetes.io/apis/compute", meaning: "The cluster runs Pods." },
+    KnownTrait { name: COMPUTE, meaning: "The cluster runs Pods." },
+    KnownTrait {
+        name: ADMINISTRATORS_ONLY,
+        meaning: "Only administrators get the cluster, because its host does not enforce NetworkPolicies.",
+    },
     KnownTrait {
         name: "infrastructure/vendor/<x>",
-        meaning: "Where the cluster runs: a cloud vendor, or `local`, `kind`, `nested`.",
+        meaning: "Where the cluster runs: a cloud vendor, or `local`, `kind`, `nested`, `virtual`.",
     },
 ];
 

@@ -72,6 +72,7 @@ from controller-gen.
   (list (and $features.catalog $features.projects) "core.gardener.cloud" $tenancy)
   (list $features.controlPlanes "controlplane.cluster.x-k8s.io" $controlPlanes)
   (list $features.controlPlanes "nested.cluster.openmcp.cloud" (list "providerconfigs"))
+  (list $features.virtualClusters "virtual.cluster.openmcp.cloud" (list "providerconfigs"))
   (list $features.gardener "gardener.cluster.openmcp.cloud" (list "clusterconfigs" "providerconfigs")) }}
 {{- $enabled := first . }}
 {{- $group := index . 1 }}

@@ -78,6 +78,11 @@ rules:
   resources: ["*"]
   verbs: ["*"]
 {{- end }}
+{{- if $features.virtualClusters }}
+- apiGroups: [virtual.cluster.openmcp.cloud]
+  resources: ["*"]
+  verbs: ["*"]
+{{- end }}
 {{- if $projects }}
 - apiGroups: [""]
   resources: [namespaces]

@@ -8,8 +8,8 @@
 //!   same resource that operators write.
 
 use allotment_api::controlplanes::names::PROVIDER_GROUP;
-use allotment_api::names;
 use allotment_api::requests::ClusterProvider;
+use allotment_api::{hosts, names};
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::Snapshot;
 use serde_json::Value;
@@ -37,7 +37,10 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
         );
     }
     for group in groups(request) {
-        if !group.ends_with(names::SUBGROUP) || names::BUILT_IN_GROUPS.contains(&group) || group == PROVIDER_GROUP {
+        if !group.ends_with(names::SUBGROUP)
+            || names::BUILT_IN_GROUPS.contains(&group)
+            || [PROVIDER_GROUP, hosts::GROUP].contains(&group)
+        {
             let own = names::SUBGROUP;
             return forbidden(format!("a provider may only install CRDs in its own group NAME{own}, not in {group:?}"));
         }

@@ -12,11 +12,12 @@ pub(crate) struct EnumDoc {
 
 /// Declares enums whose variant names are their API strings, and collects their doc comments in `ENUM_DOCS`.
 macro_rules! string_enums {
-    ($($(#[doc = $doc:literal])+ $name:ident { $($(#[doc = $variant_doc:literal])+ $variant:ident,)+ })+) => {
+    ($($(#[doc = $doc:literal])+ $name:ident $([$attribute:meta])? { $($(#[doc = $variant_doc:literal])+ $variant:ident,)+ })+) => {
         $(
             $(#[doc = $doc])+
             #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
             #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+            $(#[$attribute])?
             pub enum $name { $($(#[doc = $variant_doc])+ $variant,)+ }
 
             impl $name {
@@ -52,6 +53,7 @@ macro_rules! string_enums {
 mod catalog;
 mod common;
 mod controlplanes;
+mod hosts;
 mod placement;
 mod releases;
 mod requests;
@@ -60,6 +62,7 @@ mod tenancy;
 pub use catalog::CatalogReason;
 pub use common::{ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
+pub use hosts::{HostCondition, HostReason};
 pub use placement::{AgentReason, OperationState, OperationType, PlacementReason};
 pub use releases::{FleetReason, UpdaterReason};
 pub use requests::{
@@ -77,4 +80,5 @@ pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     tenancy::ENUM_DOCS,
     placement::ENUM_DOCS,
     releases::ENUM_DOCS,
+    hosts::ENUM_DOCS,
 ];

@@ -5,6 +5,9 @@ use std::fmt;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::sync::Arc;
+
+use super::PodHost;
 
 /// The prefix lengths of a Service range. As in Kubernetes, a range has at least eight addresses. The lower bound
 /// limits the search for a free one.
@@ -21,6 +24,9 @@ pub struct ServerOptions {
     /// Whether the built-in controllers run only within [`super::ApiServer::run_controllers`]. ClusterRole aggregation
     /// always runs, because it revokes access.
     pub leader_elected: bool,
+    /// The system that runs Pods for some tenants.
+    #[doc(hidden)]
+    pub pod_host: Option<Arc<dyn PodHost>>,
 }
 
 /// An admission plugin or a controller that can be disabled.

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
+use allotment_machinery::json::{self, Value};
 use futures::stream::{self, BoxStream};
 use futures::{AsyncBufReadExt, StreamExt};
 use http::header::{ACCEPT_ENCODING, HeaderValue};
@@ -47,6 +48,18 @@ where
     K: Resource + DeserializeOwned + Send + 'static,
 {
     ListWatch::of_kind(api, config).events().map(|event| event.map(downcast)).boxed()
+}
+
+/// Returns the events of the collection at the URL path `path`, like [`watch_events`], for a kind without a Rust type.
+#[doc(hidden)]
+pub fn watch_json(client: Client, path: &str, config: Config) -> BoxStream<'static, Result<Event<Value>, Error>> {
+    let decode: Decode = |text| {
+        let object = json::parse(text.as_bytes()).map_err(serde_json::Error::custom)?;
+        let version = object.at(&["metadata", "resourceVersion"]).and_then(Value::as_str);
+        Ok(AnyObject { resource_version: version.map(str::to_owned), object: Box::new(object) })
+    };
+    let source = Source { client, collection: Request::new(path), config, metadata_only: false, decode };
+    ListWatch { source, state: State::Unlisted }.events().map(|event| event.map(downcast)).boxed()
 }
 
 /// Returns the state of one object at the start and after each change. `None` means that it does not exist.

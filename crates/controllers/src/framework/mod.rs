@@ -46,7 +46,7 @@ pub use failure_signal::FailureSignal;
 pub(crate) use failure_signal::{catch_panic, catch_panic_sync};
 pub use leader_election::{Acquired, DataDirId, LeaderElector, LeaseTiming, Term, TermEnded};
 #[doc(hidden)]
-pub use list_watch::{watch_events, watch_object};
+pub use list_watch::{watch_events, watch_json, watch_object};
 pub use log_throttle::LogThrottle;
 pub(crate) use metrics::Labels;
 pub use object_cache::{Change, ObjectCache};

@@ -61,6 +61,15 @@ const FORBIDDEN_USER_FIELDS: [(&str, &str); 11] = [
     ("as-user-extra", "credential of the identity itself"),
 ];
 
+/// Returns a client for an untrusted kubeconfig.
+///
+/// # Errors
+/// Fails if the kubeconfig is malformed or not self-contained.
+pub fn untrusted_client(text: &str) -> Result<kube::Client, KubeconfigFault> {
+    // The limit is for one response. A stream of logs or a watch would reach it eventually.
+    UntrustedKubeconfig::read(text)?.config.with_max_response_bytes(usize::MAX).client().map_err(fault)
+}
+
 impl UntrustedKubeconfig {
     /// Parses the current context of a YAML or JSON kubeconfig.
     ///

@@ -30,6 +30,8 @@ pub use crate::requests::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIN
 pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
+#[doc(hidden)]
+pub use kubeconfig::untrusted_client;
 pub use registry::{AdmissionCheck, ProviderRegistry};
 pub(crate) use remote_client::{KubeconfigSecret, RemoteClient};
 pub use status::ProviderController;

@@ -54,6 +54,13 @@ impl ProviderRegistry {
         }
     }
 
+    /// Adds a built-in provider.
+    #[doc(hidden)]
+    pub fn with_provider(mut self, provider: Arc<dyn Provider>) -> Self {
+        self.providers.push(provider);
+        self
+    }
+
     /// Sets the runner for external providers.
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         ProviderRegistry { runner, ..self }

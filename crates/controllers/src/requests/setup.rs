@@ -119,6 +119,26 @@ impl Controllers {
             .is_some_and(|cluster| state.simulates_rollouts(&cluster.spec.cluster_provider_ref.profile))
     }
 
+    /// Returns a cached Cluster.
+    #[doc(hidden)]
+    pub fn cluster(&self, key: &ObjectKey) -> Option<Arc<Cluster>> {
+        self.cache::<State>()?.read_consistent()?.clusters.get(key).cloned()
+    }
+
+    /// Reconciles a ClusterProvider and the Clusters of one of its profiles, for a provider that watches its own
+    /// ProviderConfigs.
+    #[doc(hidden)]
+    pub fn profile_changed(&self, provider: &str, profile: &str) {
+        let Some(cache) = self.cache::<State>() else { return };
+        cache.queues.providers.add(ObjectKey::cluster_wide(provider));
+        let state = cache.read();
+        for key in state.snapshot.clusters_of_provider(provider) {
+            if state.clusters.get(key).is_some_and(|cluster| cluster.spec.cluster_provider_ref.profile == profile) {
+                cache.queues.provisioning.add(key.clone());
+            }
+        }
+    }
+
     /// Returns admin access to a Cluster from its provider.
     ///
     /// # Errors

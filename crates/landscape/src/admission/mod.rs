@@ -12,6 +12,7 @@ pub(crate) mod controlplanes;
 pub(crate) mod event_rate;
 mod freeze;
 pub(crate) mod gardener;
+pub(crate) mod hosts;
 mod locks;
 mod lookup;
 pub(crate) mod placement;

@@ -17,13 +17,14 @@ const MAX_INLINE_ITEMS: usize = 7;
 
 #[test]
 fn crd_file_of_each_area_is_current() {
-    use allotment_api::{catalog, controlplanes, gardener, placement, requests, tenancy};
+    use allotment_api::{catalog, controlplanes, gardener, hosts, placement, requests, tenancy};
     let areas = [
         ("requests", requests::crds()),
         ("catalog", catalog::crds()),
         ("tenancy", [tenancy::crds(), placement::crds()].concat()),
         ("controlplanes", controlplanes::crds()),
         ("gardener", gardener::crds()),
+        ("hosts", hosts::crds()),
     ];
     assert_eq!(areas.iter().map(|(_, crds)| crds.len()).sum::<usize>(), allotment_api::crds().len());
     for (area, crds) in areas {
@@ -73,6 +74,7 @@ struct Feature {
 /// The optional areas, in the order of their rules in the files.
 const FEATURES: &[Feature] = &[
     Feature { area: "gardener", title: "the provider builtin:gardener", condition: "$features.gardener" },
+    Feature { area: "hosts", title: "virtual clusters", condition: "$features.virtualClusters" },
     Feature { area: "catalog", title: "the catalog", condition: "$features.catalog" },
     Feature { area: "tenancy", title: "projects", condition: "$projects" },
     Feature { area: "controlplanes", title: "nested control planes", condition: "$features.controlPlanes" },

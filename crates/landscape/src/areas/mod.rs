@@ -9,6 +9,7 @@ mod descriptor;
 pub(crate) mod gardener;
 #[cfg(test)]
 mod generate;
+pub(crate) mod hosts;
 mod permissions;
 mod rbac;
 pub(crate) mod releases;
@@ -27,7 +28,7 @@ pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES
 
 /// All areas, in the order in which their admission plugins run.
 pub(crate) const ALL: &[Area] =
-    &[requests::AREA, catalog::AREA, tenancy::AREA, controlplanes::AREA, gardener::AREA, releases::AREA];
+    &[requests::AREA, catalog::AREA, tenancy::AREA, controlplanes::AREA, gardener::AREA, hosts::AREA, releases::AREA];
 
 /// The marker of the requests area's default objects. Every installed landscape has it.
 pub(crate) const INITIALIZED_MARKER: &str = "landscape-made";

@@ -51,13 +51,20 @@ pub struct LogicalRuntime {
     keys: Arc<dyn KeySource>,
     env: Env,
     writer: Writer,
+    id_prefix: &'static str,
 }
 
 impl LogicalRuntime {
     /// Creates a runtime that stores its records through the `platform` client.
     pub fn new(platform: Client, tenants: Arc<dyn Tenants>, keys: Arc<dyn KeySource>, env: Env) -> Self {
         let secrets = Api::namespaced(platform, PLANES_NAMESPACE);
-        LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new("allot-logical") }
+        LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new("allot-logical"), id_prefix: "" }
+    }
+
+    /// Sets a prefix for the IDs of new control planes, by which the API server recognizes them.
+    #[doc(hidden)]
+    pub fn with_id_prefix(self, id_prefix: &'static str) -> Self {
+        LogicalRuntime { id_prefix, ..self }
     }
 
     pub(crate) fn tenants(&self) -> &dyn Tenants {
@@ -200,7 +207,8 @@ impl LogicalRuntime {
     }
 
     async fn create_record(&self, context: &ClusterContext) -> Result<Tenant, ProviderError> {
-        let tenant = record::new_tenant(context, self.tenants.home(), self.keys.as_ref(), &self.env)?;
+        let mut tenant = record::new_tenant(context, self.tenants.home(), self.keys.as_ref(), &self.env)?;
+        tenant.id.insert_str(0, self.id_prefix);
         match self.writer.create(&self.secrets, &to_secret(&tenant, context)).await {
             Ok(_) => Ok(tenant),
             Err(error) if is_conflict(&error) => {

@@ -1,0 +1,39 @@
+//! Conditions and reasons of the hosts of virtual clusters.
+
+string_enums! {
+    /// Condition types in a ProviderConfig of the provider `virtual`.
+    HostCondition [non_exhaustive] {
+        /// New clusters can use the host.
+        Ready,
+        /// The platform can use the host's API server, and the host has nodes.
+        Connected,
+        /// A probe Pod on the host reached the platform.
+        PlatformReachable,
+        /// The host enforces NetworkPolicies.
+        NetworkIsolated,
+    }
+
+    /// Reasons for the conditions in a ProviderConfig of the provider `virtual`.
+    HostReason [non_exhaustive] {
+        /// The check passed.
+        Passed,
+        /// The check has not finished.
+        Checking,
+        /// The spec or the credentials are invalid.
+        InvalidConfig,
+        /// The host's API server does not respond, or rejects the platform's credentials.
+        HostUnavailable,
+        /// The platform lacks permissions on the host.
+        MissingPermissions,
+        /// No ready node matches the node selector.
+        NoNodes,
+        /// The platform cannot listen on the address for the host's Pods.
+        ListenFailed,
+        /// The probe Pods did not run to completion.
+        ProbeFailed,
+        /// A probe Pod could not connect to the platform.
+        PlatformUnreachable,
+        /// A probe Pod made a connection that a NetworkPolicy denies.
+        NotEnforced,
+    }
+}

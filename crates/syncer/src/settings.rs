@@ -1,0 +1,161 @@
+//! Validates a host's ProviderConfig, and applies its defaults.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use allotment_api::catalog::Amount;
+use allotment_api::hosts::{HostConfigSpec, IngressSettings, PodSecurityLevel};
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::names::{dns1123_label, dns1123_subdomain, label_value, qualified_name};
+use allotment_machinery::quantity::Quantity;
+use ipnet::IpNet;
+
+const DNS_IMAGE: &str = "registry.k8s.io/coredns/coredns:v1.13.1";
+const BUSYBOX_IMAGE: &str = "docker.io/library/busybox:1.37.0";
+
+const QUOTA: &[(&str, &str)] = &[
+    ("pods", "50"),
+    ("requests.cpu", "8"),
+    ("requests.memory", "16Gi"),
+    ("limits.memory", "32Gi"),
+    ("limits.ephemeral-storage", "100Gi"),
+    ("requests.storage", "100Gi"),
+    ("persistentvolumeclaims", "20"),
+    ("services", "50"),
+    ("services.loadbalancers", "0"),
+    ("services.nodeports", "0"),
+    // Every Pod has a Secret for its tokens.
+    ("secrets", "250"),
+    ("configmaps", "200"),
+    ("count/ingresses.networking.k8s.io", "20"),
+    // This also counts the Pods that have finished.
+    ("count/pods", "150"),
+];
+const DEFAULT_REQUESTS: &[(&str, &str)] = &[("cpu", "10m"), ("memory", "32Mi"), ("ephemeral-storage", "10Mi")];
+const DEFAULT_LIMITS: &[(&str, &str)] = &[("memory", "512Mi"), ("ephemeral-storage", "2Gi")];
+
+/// A host's settings, with all defaults.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Settings {
+    pub(crate) platform_address: Option<SocketAddr>,
+    pub(crate) quota: Map,
+    pub(crate) default_requests: Map,
+    pub(crate) default_limits: Map,
+    pub(crate) pod_security: &'static str,
+    pub(crate) node_selector: Map,
+    pub(crate) tolerations: Vec<Value>,
+    pub(crate) runtime_class: Option<String>,
+    pub(crate) storage_classes: Vec<String>,
+    pub(crate) ingress: Option<IngressSettings>,
+    pub(crate) egress: Vec<String>,
+    pub(crate) dns_image: String,
+    pub(crate) busybox_image: String,
+}
+
+impl Settings {
+    pub(crate) fn new(spec: &HostConfigSpec) -> Self {
+        let encode = |toleration| json::parse(&serde_json::to_vec(toleration).ok()?).ok();
+        Settings {
+            platform_address: spec.platform_address.as_ref().and_then(|address| address.parse().ok()),
+            quota: amounts(QUOTA, &spec.quota),
+            default_requests: amounts(DEFAULT_REQUESTS, &spec.default_requests),
+            default_limits: amounts(DEFAULT_LIMITS, &spec.default_limits),
+            pod_security: match spec.pod_security {
+                Some(PodSecurityLevel::Restricted) => "restricted",
+                _ => "baseline",
+            },
+            node_selector: spec.node_selector.iter().map(|(key, value)| (key.clone(), value.as_str().into())).collect(),
+            tolerations: spec.tolerations.iter().filter_map(encode).collect(),
+            runtime_class: spec.runtime_class_name.clone(),
+            storage_classes: spec.storage_classes.clone(),
+            ingress: spec.ingress.clone(),
+            egress: spec.egress.clone(),
+            dns_image: spec.dns_image.as_deref().unwrap_or(DNS_IMAGE).to_owned(),
+            busybox_image: spec.busybox_image.as_deref().unwrap_or(BUSYBOX_IMAGE).to_owned(),
+        }
+    }
+}
+
+/// Merges amounts into their defaults. The result is canonical, so that it equals what the host stores.
+fn amounts(defaults: &[(&str, &str)], given: &BTreeMap<String, Amount>) -> Map {
+    let mut map: Map = defaults.iter().map(|(name, amount)| ((*name).to_owned(), (*amount).into())).collect();
+    for (name, amount) in given {
+        let text = amount.to_string();
+        map.insert(name, quantity(&text).map_or(text, |quantity| quantity.to_string()));
+    }
+    map
+}
+
+pub(crate) fn quantity(text: &str) -> Option<Quantity> {
+    text.parse().ok()
+}
+
+/// Returns the errors in the ProviderConfig `name`.
+pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
+    let (mut errors, root) = (Vec::new(), Path::new("spec"));
+    let mut check = |path: Path, value: &str, faults: Vec<&str>| {
+        errors.extend(faults.into_iter().map(|fault| FieldError::invalid(&path, value, fault)));
+    };
+    let unless = |is_valid: bool, fault: &'static str| if is_valid { Vec::new() } else { vec![fault] };
+    check(Path::new("metadata").child("name"), name, dns1123_label(name));
+    if let Some(reference) = &spec.host.kubeconfig_ref {
+        let path = root.child("host").child("kubeconfigRef");
+        check(path.child("name"), &reference.name, dns1123_subdomain(&reference.name));
+        let namespace = reference.namespace.as_deref().unwrap_or(PLANES_NAMESPACE);
+        check(path.child("namespace"), namespace, unless(namespace == PLANES_NAMESPACE, "must be allot-planes"));
+    }
+    if let Some(reference) = &spec.host.cluster_ref {
+        let path = root.child("host").child("clusterRef");
+        check(path.child("name"), &reference.name, dns1123_subdomain(&reference.name));
+        let namespace = reference.namespace.as_deref().unwrap_or_default();
+        check(path.child("namespace"), namespace, dns1123_label(namespace));
+    }
+    if let Some(address) = &spec.platform_address {
+        let is_usable =
+            |address: SocketAddr| address.port() != 0 && !address.ip().is_loopback() && !address.ip().is_unspecified();
+        let fault = "must be an IP address and a port that Pods can reach, such as 192.0.2.10:7444";
+        check(root.child("platformAddress"), address, unless(address.parse().is_ok_and(is_usable), fault));
+    }
+    let lists =
+        [("quota", &spec.quota), ("defaultRequests", &spec.default_requests), ("defaultLimits", &spec.default_limits)];
+    for (field, amounts) in lists {
+        for (resource, amount) in amounts {
+            let (path, amount) = (root.child(field).key(resource), amount.to_string());
+            check(path.clone(), resource, qualified_name(resource));
+            let is_valid = quantity(&amount).is_some_and(|amount| !amount.is_negative());
+            check(path, &amount, unless(is_valid, "must be a quantity that is not negative, such as 2 or 4Gi"));
+        }
+    }
+    let settings = Settings::new(spec);
+    for (resource, request) in settings.default_requests.iter() {
+        let nanos = |amount: &Value| Some(quantity(amount.as_str()?)?.nanos());
+        let fits = settings.default_limits.get(resource).is_none_or(|limit| nanos(request) <= nanos(limit));
+        let fault = "must not exceed the default limit; raise spec.defaultLimits";
+        check(root.child("defaultRequests").key(resource), request.as_str().unwrap_or_default(), unless(fits, fault));
+    }
+    for (key, value) in &spec.node_selector {
+        check(root.child("nodeSelector"), key, qualified_name(key));
+        check(root.child("nodeSelector").key(key), value, label_value(value));
+    }
+    for (index, range) in spec.egress.iter().enumerate() {
+        let is_valid = range.parse::<IpNet>().is_ok_and(|range| range == range.trunc());
+        check(root.child("egress").index(index), range, unless(is_valid, "must be a CIDR, such as 10.1.0.0/16"));
+    }
+    if let Some(ingress) = &spec.ingress {
+        let path = root.child("ingress");
+        check(path.child("domain"), &ingress.domain, dns1123_subdomain(&ingress.domain));
+        for (index, namespace) in ingress.namespaces.iter().enumerate() {
+            check(path.child("namespaces").index(index), namespace, dns1123_label(namespace));
+        }
+    }
+    let host = &spec.host;
+    if [host.kubeconfig_ref.is_some(), host.cluster_ref.is_some(), host.in_cluster].iter().filter(|set| **set).count()
+        != 1
+    {
+        let fault = "set exactly one of kubeconfigRef, clusterRef and inCluster";
+        errors.push(FieldError::invalid_omitted(&root.child("host"), fault));
+    }
+    errors
+}

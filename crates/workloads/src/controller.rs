@@ -1,0 +1,72 @@
+//! The description of a controller, and the input of its decision.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::kind::Kind;
+use crate::object::Object;
+use crate::plan::{Plan, Write};
+
+/// A controller that reconciles the objects of one kind.
+#[derive(Debug)]
+pub struct Controller {
+    /// The name of its ServiceAccount in Kubernetes, such as `replicaset-controller`. Writes have that identity.
+    pub name: &'static str,
+    pub kind: Kind,
+    /// The other kinds that the decision reads.
+    pub related: &'static [Related],
+    pub decide: fn(&Observed<'_>) -> Plan,
+}
+
+/// A kind that a controller reads, and the reconciles that a change of one of its objects causes.
+#[derive(Clone, Copy, Debug)]
+pub enum Related {
+    /// A change reconciles the object's controller. If it has none, all objects in the namespace are reconciled.
+    Owned(Kind),
+    /// A change reconciles all objects in the namespace, or in the cluster if the kind is cluster-scoped.
+    Any(Kind),
+    /// A change reconciles nothing.
+    Read(Kind),
+}
+
+impl Related {
+    pub fn kind(self) -> Kind {
+        let (Related::Owned(kind) | Related::Any(kind) | Related::Read(kind)) = self;
+        kind
+    }
+}
+
+/// The input of a decision. It includes every earlier write, so controllers need no expectations.
+#[derive(Clone, Copy, Debug)]
+pub struct Observed<'a> {
+    /// The object to reconcile. A deleted object is not reconciled.
+    pub object: &'a Object,
+    /// The objects of each related kind, sorted by name. Namespaced ones are those in the object's namespace.
+    pub related: &'a BTreeMap<Kind, Vec<Object>>,
+    pub now: Timestamp,
+    /// The write that was just rejected. After a rejection, the decision runs once more, and only its status and its
+    /// Events are applied.
+    pub failure: Option<&'a Failure>,
+}
+
+impl<'a> Observed<'a> {
+    /// Returns the objects of a related kind.
+    pub fn all(&self, kind: Kind) -> &'a [Object] {
+        self.related.get(&kind).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns one object of a related kind.
+    pub fn get(&self, kind: Kind, name: &str) -> Option<&'a Object> {
+        let objects = self.all(kind);
+        objects.binary_search_by(|object| object.name().cmp(name)).ok().map(|index| &objects[index])
+    }
+}
+
+/// A write that the API server rejected for another reason than a concurrent change.
+#[derive(Clone, Debug)]
+pub struct Failure {
+    pub write: Write,
+    /// The API server's message.
+    pub message: String,
+}

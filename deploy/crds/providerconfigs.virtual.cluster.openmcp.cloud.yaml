@@ -1,0 +1,294 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: providerconfigs.virtual.cluster.openmcp.cloud
+spec:
+  group: virtual.cluster.openmcp.cloud
+  names:
+    categories:
+    - openmcp
+    kind: ProviderConfig
+    plural: providerconfigs
+    singular: providerconfig
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.providerRef
+      name: Provider
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: 'A ProviderConfig describes a host: a cluster that runs the Pods of virtual clusters. A ClusterProvider with the package builtin:virtual publishes it as a profile with the same name.'
+        properties:
+          spec:
+            description: The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
+            properties:
+              allowUnisolated:
+                description: If true, all users get clusters even if the host does not enforce NetworkPolicies.
+                type: boolean
+              busyboxImage:
+                description: The image of BusyBox, which checks the host and writes `/etc/hosts` for Pods with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
+                maxLength: 1024
+                minLength: 1
+                nullable: true
+                type: string
+              defaultLimits:
+                additionalProperties:
+                  maxLength: 64
+                  x-kubernetes-int-or-string: true
+                description: The limits of containers that set none. Each entry replaces one default.
+                type: object
+              defaultRequests:
+                additionalProperties:
+                  maxLength: 64
+                  x-kubernetes-int-or-string: true
+                description: The requests of containers that set none. Each entry replaces one default.
+                type: object
+              dnsImage:
+                description: The image of CoreDNS. Defaults to `registry.k8s.io/coredns/coredns:v1.13.1`.
+                maxLength: 1024
+                minLength: 1
+                nullable: true
+                type: string
+              egress:
+                description: CIDRs that Pods can reach, in addition to their own cluster, the platform and public addresses.
+                items:
+                  maxLength: 64
+                  minLength: 1
+                  type: string
+                maxItems: 64
+                type: array
+              host:
+                description: The host cluster. Set exactly one field.
+                properties:
+                  clusterRef:
+                    description: A Cluster of this platform. The platform installs its role there.
+                    nullable: true
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: Namespace of the object. Defaults to the namespace of the referring object.
+                        maxLength: 63
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  inCluster:
+                    description: If true, the host is the cluster in whose Pods the platform runs.
+                    type: boolean
+                  kubeconfigRef:
+                    description: A Secret in the `allot-planes` namespace with a kubeconfig. `allot host add` creates it.
+                    nullable: true
+                    properties:
+                      key:
+                        description: Key in the Secret's data. Defaults to `kubeconfig`.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      namespace:
+                        description: Namespace of the Secret. Must be `allot-planes` if set, because admin credentials are stored only there.
+                        maxLength: 63
+                        nullable: true
+                        type: string
+                      type:
+                        description: Kind of the object that contains the kubeconfig.
+                        enum:
+                        - Secret
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    type: object
+                type: object
+              ingress:
+                description: The Ingresses that clusters can create. By default, they can create none.
+                nullable: true
+                properties:
+                  classes:
+                    description: The permitted IngressClasses. The first is the default.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    minItems: 1
+                    type: array
+                  domain:
+                    description: Each cluster can use the host names at and below its own subdomain of this domain.
+                    maxLength: 180
+                    minLength: 1
+                    type: string
+                  namespaces:
+                    description: The namespaces of the ingress controllers, whose Pods can reach the Pods of every cluster.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    minItems: 1
+                    type: array
+                required:
+                - classes
+                - domain
+                - namespaces
+                type: object
+              maxClusters:
+                description: Maximum number of clusters.
+                format: int32
+                minimum: 0.0
+                nullable: true
+                type: integer
+              nodeSelector:
+                additionalProperties:
+                  type: string
+                description: The labels of the nodes that run the Pods.
+                type: object
+              platformAddress:
+                description: '`IP:PORT` at which the host''s Pods reach the platform, if the address is translated on the way. The platform listens on that port. By default, it chooses a port on its own address towards the host''s nodes.'
+                maxLength: 64
+                nullable: true
+                type: string
+              podSecurity:
+                description: The Pod Security level that the host enforces. Defaults to `baseline`.
+                enum:
+                - baseline
+                - restricted
+                nullable: true
+                type: string
+              providerRef:
+                description: Name of the ClusterProvider that uses this ProviderConfig.
+                maxLength: 253
+                minLength: 1
+                type: string
+              quota:
+                additionalProperties:
+                  maxLength: 64
+                  x-kubernetes-int-or-string: true
+                description: The limits of each cluster, as in a ResourceQuota's `spec.hard`. Each entry replaces one default.
+                type: object
+              runtimeClassName:
+                description: The RuntimeClass of every Pod.
+                maxLength: 253
+                minLength: 1
+                nullable: true
+                type: string
+              storageClasses:
+                description: The StorageClasses that claims can use. The first is the default, and `""` permits volumes without a class. Defaults to the host's default StorageClass.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 64
+                type: array
+              tolerations:
+                description: The tolerations of every Pod.
+                items:
+                  description: The pod this Toleration is attached to tolerates any taint that matches the triple <key,value,effect> using the matching operator <operator>.
+                  properties:
+                    effect:
+                      description: Effect indicates the taint effect to match. Empty means match all taint effects. When specified, allowed values are NoSchedule, PreferNoSchedule and NoExecute.
+                      type: string
+                    key:
+                      description: Key is the taint key that the toleration applies to. Empty means match all taint keys. If the key is empty, operator must be Exists; this combination means to match all values and all keys.
+                      type: string
+                    operator:
+                      description: Operator represents a key's relationship to the value. Valid operators are Exists, Equal, Lt, and Gt. Defaults to Equal. Exists is equivalent to wildcard for value, so that a pod can tolerate all taints of a particular category. Lt and Gt perform numeric comparisons (requires feature gate TaintTolerationComparisonOperators).
+                      type: string
+                    tolerationSeconds:
+                      description: TolerationSeconds represents the period of time the toleration (which must be of effect NoExecute, otherwise this field is ignored) tolerates the taint. By default, it is not set, which means tolerate the taint forever (do not evict). Zero and negative values will be treated as 0 (evict immediately) by the system.
+                      format: int64
+                      type: integer
+                    value:
+                      description: Value is the taint value the toleration matches to. If the operator is Exists, the value should be empty, otherwise just a regular string.
+                      type: string
+                  type: object
+                maxItems: 64
+                type: array
+              traits:
+                description: Traits in addition to `kubernetes.io/apis/compute` and `infrastructure/vendor/virtual`.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                maxItems: 64
+                type: array
+            required:
+            - host
+            - providerRef
+            type: object
+          status:
+            description: The results of the host's checks.
+            nullable: true
+            properties:
+              conditions:
+                description: The conditions `Ready`, `Connected`, `PlatformReachable` and `NetworkIsolated`.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              platformAddress:
+                description: '`IP:PORT` at which the host''s Pods reach the platform.'
+                nullable: true
+                type: string
+              version:
+                description: The host's Kubernetes version.
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
