@@ -4,7 +4,11 @@
 //! that run Pods. This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
 
 mod controller;
+mod endpoints;
+#[cfg(test)]
+mod fake;
 mod kind;
+mod metadata;
 mod object;
 mod plan;
 
@@ -14,4 +18,5 @@ pub use object::{Fields, Object, OwnerRef};
 pub use plan::{Action, Event, Plan, Write};
 
 /// All controllers.
-pub const CONTROLLERS: &[Controller] = &[];
+pub const CONTROLLERS: &[Controller] =
+    &[endpoints::ENDPOINT_SLICES, endpoints::ENDPOINTS, endpoints::LEFTOVER_ENDPOINTS, endpoints::MIRRORING];
