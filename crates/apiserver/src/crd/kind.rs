@@ -144,7 +144,10 @@ pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner
     };
     // Stored objects may come from an older schema, or from another version with different defaults.
     let generation = spec::map(crd, "metadata").get("generation").and_then(Value::as_i64).unwrap_or(1);
-    let changed = generation > 1 || versions.iter().any(|(_, own)| !Arc::ptr_eq(own, &storage));
+    // With the status subresource, a create drops `status` after defaulting, so reads must restore its default.
+    let drops_default = versions.iter().any(|(version, _)| version.has_status())
+        && storage.property("status").is_some_and(|status| status.default.is_some());
+    let changed = generation > 1 || drops_default || versions.iter().any(|(_, own)| !Arc::ptr_eq(own, &storage));
     let (webhook, storage_version) = (ConversionWebhook::of(crd), conversion::storage_version(crd));
     // A CRD without a webhook may get one later, which then needs the version of each object.
     let has_moved = generation > 1 && storage_version != conversion::original_version(crd);

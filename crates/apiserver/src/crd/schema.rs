@@ -23,7 +23,7 @@ pub(super) struct CustomSchema {
     pub(super) storage: Arc<schema::Schema>,
     /// This version's CEL rules, if it has any.
     pub(super) rules: Option<Arc<Rules>>,
-    /// Whether objects may have been written under another schema.
+    /// Whether stored objects may lack defaults or have fields that this schema prunes.
     pub(super) changed: bool,
     pub(super) source: Source,
 }

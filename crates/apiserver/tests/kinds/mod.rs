@@ -211,3 +211,26 @@ async fn service_topology_annotations_must_agree() {
     );
     assert!(rejected.text(&["message"]).contains(&expected), "{}", rejected.body);
 }
+
+#[tokio::test]
+async fn status_default_survives_the_status_subresource() {
+    let fixture = Fixture::new().await;
+    let status =
+        json!({"type": "object", "default": {"phase": "Pending"}, "properties": {"phase": {"type": "string"}}});
+    let crd = json!({"metadata": {"name": "gadgets.example.com"}, "spec": {
+        "group": "example.com", "scope": "Cluster", "names": {"kind": "Gadget", "plural": "gadgets"},
+        "versions": [{
+            "name": "v1", "served": true, "storage": true, "subresources": {"status": {}},
+            "schema": {"openAPIV3Schema": {"type": "object", "properties": {"status": status}}}
+        }]
+    }});
+    fixture.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd).await;
+    let gadgets = "/apis/example.com/v1/gadgets";
+    fixture.wait_for(gadgets, |list| list.code == 200).await;
+    let gadget = json!({"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"name": "a"}});
+    for path in [&format!("{gadgets}?dryRun=All"), gadgets] {
+        assert_eq!(fixture.create(path, gadget.clone()).await.text(&["status", "phase"]), "Pending", "{path}");
+    }
+    assert_eq!(fixture.get(&format!("{gadgets}/a")).await.text(&["status", "phase"]), "Pending");
+    assert!(fixture.get(gadgets).await.body.to_string().contains(r#""status":{"phase":"Pending"}"#));
+}
