@@ -18,6 +18,7 @@ mod kinds;
 mod metrics;
 mod oidc;
 mod openapi;
+mod pods;
 mod quota;
 mod resource_quota;
 mod rules;

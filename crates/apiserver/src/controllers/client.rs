@@ -8,7 +8,7 @@ use allotment_machinery::time;
 use allotment_store::{Entry, Expect, Key, ListQuery, Resource, Scope, StoreError, Write};
 
 use super::graph::ObjectKey;
-use crate::endpoints::{Propagation, delete_entry};
+use crate::endpoints::{Propagation, delete_entry, is_finalized};
 use crate::registry::{Kind, RegisteredResource};
 use crate::server::{ApiServer, Context, INLINE_STEPS, TenantState};
 use crate::status::ApiError;
@@ -170,15 +170,11 @@ impl Client {
         }
     }
 
-    /// Updates an object. Deletes it instead if it is terminating and no finalizer remains.
+    /// Updates an object. Deletes it instead if it is terminating and no finalizer or grace period remains.
     pub(super) async fn update(&self, object: &Object, content: Map) -> Result<(), ReconcileError> {
         let key = self.store_key(&ObjectKey::from_entry(&object.entry));
         let revision = object.entry.revision;
-        let finalizers =
-            content.get("metadata").and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-        let blocked = !finalizers.unwrap_or_default().is_empty()
-            || self.kind(&object.entry.resource).is_some_and(|kind| kind.strategy.holds_deletion(&content));
-        let write = if object.is_deleting() && !blocked {
+        let write = if self.is_finalized(&object.entry.resource, &content) {
             Write::Delete { key, expect: revision, last: None }
         } else {
             let Some(body) = Encoded::of(&content) else { return Ok(()) };
@@ -186,6 +182,19 @@ impl Client {
         };
         self.cx.server.store().commit(write).await?;
         Ok(())
+    }
+
+    /// Removes a terminating object that nothing holds. A Pod is left in that state if its deletion is interrupted.
+    pub(super) async fn finish_deletion(&self, object: &Object) -> Result<(), ReconcileError> {
+        if self.is_finalized(&object.entry.resource, &object.content) {
+            self.update(object, object.content.clone()).await?;
+        }
+        Ok(())
+    }
+
+    fn is_finalized(&self, resource: &Resource, content: &Map) -> bool {
+        metadata_str(content, "deletionTimestamp").is_some()
+            && is_finalized(self.kind(resource).as_ref().map(|kind| &*kind.strategy), content)
     }
 
     pub(super) async fn remove_finalizer(&self, object: &Object, finalizer: &str) -> Result<(), ReconcileError> {

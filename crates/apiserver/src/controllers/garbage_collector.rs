@@ -38,7 +38,7 @@ pub(super) async fn reconcile_dependent(
         return if has_finalizer(metadata, FINALIZER_FOREGROUND) {
             reconcile_owner(client, index, key).await
         } else {
-            Ok(())
+            client.finish_deletion(&object).await
         };
     }
     let owners = graph::owners(metadata);
@@ -136,7 +136,7 @@ pub(super) async fn reconcile_owner(
             return client.remove_finalizer(&object, FINALIZER_FOREGROUND).await;
         }
     }
-    Ok(())
+    client.finish_deletion(&object).await
 }
 
 fn blocks(dependent: &Object, owner: &str) -> bool {

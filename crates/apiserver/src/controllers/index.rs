@@ -138,6 +138,8 @@ impl TenantIndex {
                 }
             } else {
                 self.waiting.remove(&uid);
+                // The server may have stopped between the two writes that delete a Pod.
+                work.extend((new && entry.resource.as_str() == "pods").then_some(Work::Owner(key)));
             }
         }
         work
@@ -187,11 +189,10 @@ impl TenantIndex {
             ("serviceaccounts", _) if deleted && **name == *DEFAULT_ACCOUNT => {
                 work.push(Work::Defaults(Arc::clone(&entry.namespace)));
             }
-            // Only deletion triggers a repair. Edits by clients stay until the server restarts.
-            ("services" | "endpoints" | "endpointslices.discovery.k8s.io", None)
+            ("services" | "endpoints" | "endpointslices.discovery.k8s.io", _)
                 if **name == *kubernetes_service::NAME && *entry.namespace == *kubernetes_service::NAMESPACE =>
             {
-                work.push(Work::Defaults(Arc::clone(&entry.namespace)));
+                work.push(if deleted { Work::Defaults(Arc::clone(&entry.namespace)) } else { Work::KubernetesService });
             }
             ("secrets", Some(_)) if contains(&entry.body(), token_secrets::TYPE.as_bytes()) => {
                 let account = metadata(&entry.body()).map(|metadata| annotation_of(&metadata, token_secrets::ACCOUNT));

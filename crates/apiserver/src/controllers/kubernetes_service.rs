@@ -3,6 +3,9 @@
 //!
 //! Endpoints cannot contain loopback or link-local addresses. If the API is served on one, the Service has no
 //! endpoints, as with kube-apiserver.
+//!
+//! In a tenant that runs Pods, the host supplies the addresses. Until it does, the Service is headless and has no
+//! endpoints.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,28 +16,54 @@ use allotment_store::Resource;
 
 use super::client::{Client, ReconcileError};
 use super::graph::ObjectKey;
+use crate::server::ApiServiceAddresses;
 
 pub(super) const NAMESPACE: &str = "default";
 /// The name of the Service, its Endpoints and its EndpointSlice.
 pub(super) const NAME: &str = "kubernetes";
 /// The Service port. The listener's port is the target port.
 const PORT: i64 = 443;
+const SKIP_MIRROR: &str = "endpointslice.kubernetes.io/skip-mirror";
+const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// Creates or repairs the Service and its endpoints, so they point to the current server URL.
+/// Creates or repairs the Service and its endpoints, so they point to the current server URL or the host's addresses.
 pub(super) async fn ensure(client: &Client) -> Result<(), ReconcileError> {
-    let Some((address, port)) = address_of(&client.tenant().server_url) else { return Ok(()) };
-    let cluster_ip = client.context().server.options().service_range.first().to_string();
-    ensure_object(client, Resource::new("services", ""), service(&cluster_ip, port), &[&["spec", "ports"]], &[])
-        .await?;
-    if address.is_some_and(is_reachable) {
-        let text = address.map(|address| address.to_string()).unwrap_or_default();
-        ensure_object(client, Resource::new("endpoints", ""), endpoints(&text, port), &[&["subsets"]], &[]).await?;
-        let family = if address.is_some_and(|address| address.is_ipv6()) { "IPv6" } else { "IPv4" };
-        let slices = Resource::new("endpointslices", "discovery.k8s.io");
-        ensure_object(client, slices, slice(&text, port, family), &[&["endpoints"], &["ports"]], &[&["addressType"]])
-            .await?;
+    let (server, tenant) = (&client.context().server, client.tenant());
+    if let Some(host) = server.pod_host(&tenant.tenant) {
+        return ensure_hosted(client, host.api_service(&tenant.tenant)).await;
     }
-    Ok(())
+    let Some((address, port)) = address_of(&tenant.server_url) else { return Ok(()) };
+    let desired = service(Some(server.options().service_range.first().into()), port);
+    ensure_object(client, Resource::new("services", ""), desired, &[&["spec", "ports"]], &[]).await?;
+    match address.filter(|address| is_reachable(*address)) {
+        Some(address) => ensure_endpoints(client, address, port).await,
+        None => Ok(()),
+    }
+}
+
+/// Repairs the objects after an edit if Pods depend on them. In other tenants, edits stay until the server restarts.
+pub(super) async fn revert_edits(client: &Client) -> Result<(), ReconcileError> {
+    if client.context().server.pod_host(&client.tenant().tenant).is_some() { ensure(client).await } else { Ok(()) }
+}
+
+async fn ensure_hosted(client: &Client, addresses: Option<ApiServiceAddresses>) -> Result<(), ReconcileError> {
+    let services = Resource::new("services", "");
+    let Some(ApiServiceAddresses { cluster_ip, endpoint }) = addresses else {
+        // The addresses are also unknown just after a restart, when running Pods still use the stored ones.
+        return ensure_object(client, services, service(None, PORT), &[], &[]).await;
+    };
+    let port = i64::from(endpoint.port());
+    ensure_object(client, services, service(Some(cluster_ip), port), &[&["spec"]], &[&["spec", "clusterIP"]]).await?;
+    ensure_endpoints(client, endpoint.ip(), port).await
+}
+
+async fn ensure_endpoints(client: &Client, address: IpAddr, port: i64) -> Result<(), ReconcileError> {
+    let text = address.to_string();
+    let paths: &[&[&str]] = &[&["subsets"], &["metadata", "labels", SKIP_MIRROR]];
+    ensure_object(client, Resource::new("endpoints", ""), endpoints(&text, port), paths, &[]).await?;
+    let paths: &[&[&str]] = &[&["endpoints"], &["ports"], &["metadata", "labels", SERVICE_NAME]];
+    let slices = Resource::new("endpointslices", "discovery.k8s.io");
+    ensure_object(client, slices, slice(&text, port, family(address)), paths, &[&["addressType"]]).await
 }
 
 /// Creates the object, or updates the fields at `paths`. Recreates the object if an `immutable` field differs.
@@ -109,12 +138,19 @@ fn is_reachable(address: IpAddr) -> bool {
     !(address.is_loopback() || address.is_unspecified() || address.is_multicast() || link_local)
 }
 
-fn service(cluster_ip: &str, port: i64) -> Value {
+fn family(address: IpAddr) -> &'static str {
+    if address.is_ipv6() { "IPv6" } else { "IPv4" }
+}
+
+fn service(address: Option<IpAddr>, port: i64) -> Value {
+    let family = address.map_or("IPv4", family);
+    let text = address.map_or_else(|| "None".to_owned(), |address| address.to_string());
+    let cluster_ip = text.as_str();
     json!({
         "metadata": {"labels": {"component": "apiserver", "provider": "kubernetes"}},
         "spec": {
             "clusterIP": cluster_ip, "clusterIPs": [cluster_ip],
-            "internalTrafficPolicy": "Cluster", "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack",
+            "internalTrafficPolicy": "Cluster", "ipFamilies": [family], "ipFamilyPolicy": "SingleStack",
             "ports": [{"name": "https", "port": PORT, "protocol": "TCP", "targetPort": port}],
             "sessionAffinity": "None", "type": "ClusterIP"
         },

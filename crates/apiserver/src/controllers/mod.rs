@@ -220,7 +220,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
     }
     let component = match item.work {
         // In Kubernetes, the API server itself maintains CRDs, APIServices and the `kubernetes` Service.
-        Work::Crd(_) | Work::CrdNames(_) | Work::ApiServices | Work::Defaults(_) => None,
+        Work::Crd(_) | Work::CrdNames(_) | Work::ApiServices | Work::Defaults(_) | Work::KubernetesService => None,
         Work::Quotas(_) => Some(Component::ResourceQuotaController),
         _ => Some(Component::ControllerManager),
     };
@@ -231,6 +231,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
     let work = async {
         match &item.work {
             Work::Defaults(namespace) => defaults::ensure(&client, namespace).await,
+            Work::KubernetesService => kubernetes_service::revert_edits(&client).await,
             Work::Namespace(namespace) => namespaces::finalize(&client, namespace).await,
             Work::Crd(name) => crds::finalize(&client, name).await,
             Work::CrdNames(group) => crds::accept_names(&client, group).await,

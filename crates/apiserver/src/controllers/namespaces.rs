@@ -57,14 +57,20 @@ pub(super) async fn finalize(client: &Client, namespace: &Arc<str>) -> Result<()
 
 async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaining, ReconcileError> {
     let mut remaining = Remaining::default();
-    for resource in client.resources().await? {
+    let mut resources = client.resources().await?;
+    // A Pod that is shutting down still needs its Secrets, ServiceAccount and NetworkPolicies.
+    let pods_first = client.context().server.has_kubelets(&client.tenant().tenant);
+    if pods_first {
+        resources.sort_by_key(|resource| resource.as_str() != "pods");
+    }
+    for resource in resources {
         let (entries, more) = client.list(&resource, Some(namespace), BATCH_SIZE).await?;
         for entry in &entries {
-            let is_deleting = client.read(entry).await.is_some_and(|object| object.is_deleting());
-            if is_deleting {
-                continue;
-            }
-            match client.delete(entry, Some(Propagation::Background)).await {
+            let deleted = match client.read(entry).await.filter(Object::is_deleting) {
+                Some(object) => client.finish_deletion(&object).await,
+                None => client.delete(entry, Some(Propagation::Background)).await,
+            };
+            match deleted {
                 Ok(()) | Err(ReconcileError::Conflict) => {}
                 Err(ReconcileError::Rejected(error)) => remaining.errors.push(error.message),
                 Err(other) => return Err(other),
@@ -84,6 +90,9 @@ async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaini
             for finalizer in list.unwrap_or_default().iter().filter_map(Value::as_str) {
                 *remaining.finalizers.entry(finalizer.to_owned()).or_default() += 1;
             }
+        }
+        if pods_first && resource.as_str() == "pods" && !undeleted.is_empty() {
+            break;
         }
     }
     Ok(remaining)

@@ -33,6 +33,8 @@ pub(super) struct Item {
 pub(super) enum Work {
     /// The default ServiceAccount and root CA ConfigMap of a namespace.
     Defaults(Arc<str>),
+    /// An edit of the `default/kubernetes` Service or its endpoints.
+    KubernetesService,
     /// A terminating namespace.
     Namespace(Arc<str>),
     /// A terminating CRD.

@@ -1,4 +1,4 @@
-//! The delete handlers. An object with finalizers is marked as terminating; any other is removed immediately.
+//! The delete handlers. An object with finalizers or a grace period is marked as terminating; any other is removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +13,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::admission::Admission;
 use super::list::{self, Predicate};
-use super::metadata::format_time;
 use super::options::{DeleteOptions, ListOptions, Propagation};
 use super::store::{self, WriteError, subject};
 use super::update::MAX_ATTEMPTS;
-use super::{Call, Output, crds, decode, dynamic_admission};
+use super::{Call, Output, crds, decode, dynamic_admission, pods, termination};
 use crate::negotiation::BodyMedia;
 use crate::registry::RegisteredResource;
 use crate::server::{AdmissionOperation, Context};
@@ -25,6 +24,12 @@ use crate::status::{ApiError, ErrorSubject};
 
 /// The time that deleting a collection may take. It equals kube-apiserver's request timeout.
 const COLLECTION_TIMEOUT: Duration = Duration::from_secs(60);
+
+const KEEPS_CHANGING: &str = "the object keeps changing; please try again";
+
+/// How long a Pod without a grace period stays terminating. A controller that reads from an informer's cache sees that
+/// state only if it runs between the two events, which kube-apiserver separates by a write to etcd.
+const POD_REMOVAL_DELAY: Duration = Duration::from_millis(20);
 
 /// Handles a DELETE on an object.
 pub(super) async fn delete(call: &Call<'_>) -> Result<Output, ApiError> {
@@ -35,6 +40,10 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<Output, ApiError> {
     let current = store::get(cx, resource, &key).await?;
     let deleted = delete_object(cx, resource, current, &options, None).await?;
     Ok(match deleted {
+        Deleted::Marked(entry) => {
+            tokio::time::sleep(POD_REMOVAL_DELAY).await;
+            Output::Object { code: 200, body: remove_marked(cx, entry).await? }
+        }
         Deleted::Removed { uid, body } if !resource.kind.strategy.delete_answers_object() => {
             let _ = body;
             Output::Value { code: 200, value: success(resource, &cx.info.name, &uid) }
@@ -55,18 +64,30 @@ pub(super) async fn delete_collection(call: &Call<'_>) -> Result<Output, ApiErro
     warn_about_orphans(call, &options);
     let deadline = Instant::now() + COLLECTION_TIMEOUT;
     let page = list::page(call, &list_options, &predicate).await?;
+    let (mut marked, mut failure) = (Vec::new(), None);
     for entry in &page.entries {
         if Instant::now() >= deadline {
-            return Err(collection_timed_out());
+            failure = Some(collection_timed_out());
+            break;
         }
         match delete_object(cx, resource, Arc::clone(entry), &options, Some(deadline)).await {
+            Ok(Deleted::Marked(entry)) => marked.push(entry),
             Ok(_) => {}
             // A concurrent request deleted it.
             Err(error) if error.code == 404 => {}
-            Err(error) => return Err(error),
+            Err(error) => {
+                failure = Some(error);
+                break;
+            }
         }
     }
-    Ok(Output::List(page))
+    if !marked.is_empty() {
+        tokio::time::sleep(POD_REMOVAL_DELAY).await;
+    }
+    for entry in marked {
+        failure = failure.or(remove_marked(cx, entry).await.err());
+    }
+    failure.map_or(Ok(Output::List(page)), Err)
 }
 
 fn collection_timed_out() -> ApiError {
@@ -112,8 +133,10 @@ fn success(resource: &RegisteredResource, name: &str, uid: &str) -> Value {
 pub(super) enum Deleted {
     /// The object was removed. `body` is its final state.
     Removed { uid: String, body: Bytes },
-    /// The object waits for finalizers. `body` is its current state.
+    /// The object waits for finalizers or a kubelet. `body` is its current state.
     Terminating { body: Bytes },
+    /// The object is a Pod that has just become terminating, and the caller must call [`remove_marked`].
+    Marked(Arc<Entry>),
 }
 
 /// Deletes one object, or marks it as terminating if it has finalizers. The `deadline` of its collection interrupts
@@ -156,7 +179,7 @@ async fn delete_object(
             Err(WriteError::Conflict(_)) => current = store::get(cx, resource, &key).await?,
         }
     }
-    Err(ApiError::conflict(subject(resource, &current.name), "the object keeps changing; please try again"))
+    Err(ApiError::conflict(subject(resource, &current.name), KEEPS_CHANGING))
 }
 
 /// Deletes an object for a controller. Returns 409 if it has changed since `current`.
@@ -168,7 +191,10 @@ pub(crate) async fn delete_entry(
 ) -> Result<(), ApiError> {
     let resource_version = Some(current.revision.to_string());
     let options = DeleteOptions { propagation, resource_version, ..DeleteOptions::default() };
-    delete_object(cx, resource, current, &options, None).await.map(|_| ())
+    if let Deleted::Marked(entry) = delete_object(cx, resource, current, &options, None).await? {
+        remove_marked(cx, entry).await?;
+    }
+    Ok(())
 }
 
 /// Deletes an evicted Pod, provided that it has not changed since `current`.
@@ -180,7 +206,27 @@ pub(super) async fn delete_evicted(
 ) -> Result<(), ApiError> {
     let resource_version = Some(current.revision.to_string());
     let options = DeleteOptions { resource_version, ..options.clone() };
-    delete_object(cx, resource, current, &options, None).await.map(|_| ())
+    if let Deleted::Marked(entry) = delete_object(cx, resource, current, &options, None).await? {
+        tokio::time::sleep(POD_REMOVAL_DELAY).await;
+        remove_marked(cx, entry).await?;
+    }
+    Ok(())
+}
+
+/// Removes a Pod whose deletion was admitted and stored, and returns its final state.
+async fn remove_marked(cx: &Context, mut entry: Arc<Entry>) -> Result<Bytes, ApiError> {
+    let marked = json::parse(&entry.body()).unwrap_or_default();
+    let uid = marked.at(&["metadata", "uid"]).and_then(Value::as_str).unwrap_or_default();
+    for _ in 0..MAX_ATTEMPTS {
+        match store::delete(cx, entry.key(&cx.tenant.tenant), entry.revision).await {
+            Ok(last) => return Ok(last.unwrap_or(entry).body().into_owned()),
+            Err(WriteError::Conflict(Some(current))) if current.has_uid(uid) => entry = current,
+            // A concurrent update or deletion removed it.
+            Err(WriteError::Conflict(_)) => return Ok(entry.body().into_owned()),
+            Err(WriteError::Failed(error)) => return Err(error),
+        }
+    }
+    Err(ApiError::conflict(ErrorSubject { group: "", resource: "pods", name: &entry.name }, KEEPS_CHANGING))
 }
 
 pub(super) fn check_preconditions(
@@ -232,31 +278,51 @@ async fn try_delete(
     options: &DeleteOptions,
 ) -> Result<Deleted, WriteError> {
     let key = current.key(&cx.tenant.tenant);
+    let (strategy, now) = (&*resource.kind.strategy, cx.server.clock().now());
+    let is_pod = pods::is_pod(resource);
+    let was_terminating = metadata_str(&object, "deletionTimestamp").is_some();
+    // Where no kubelet would end a grace period, none begins.
+    let requested = if cx.server.has_kubelets(&cx.tenant.tenant) { options.grace_period } else { Some(0) };
+    let had_grace_period = termination::grace_period(&object) > 0;
+    if is_pod && !termination::terminate_pod(&mut object, now, requested) {
+        return Ok(Deleted::Terminating { body: current.body().into_owned() });
+    }
     let propagation = options.propagation.or_else(|| default_propagation(resource, &object));
     set_finalizers(&mut object, propagation);
     crds::before_deletion(cx, resource, &mut object);
     let uid = metadata_str(&object, "uid").unwrap_or_default().to_owned();
-    let finalizers = object.get("metadata").and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-    if finalizers.unwrap_or_default().is_empty() && !resource.kind.strategy.holds_deletion(&object) {
+    let is_held = termination::is_held(Some(strategy), &object);
+    if !is_pod && (is_held || strategy.ends_gracefully()) && termination::mark(&mut object, now, 0) {
+        strategy.begin_deletion(&mut object);
+    }
+    // Watchers see every change of a Pod's grace period before they see its removal.
+    let announces = is_pod && (!was_terminating || had_grace_period);
+    if !is_held && !announces {
         let last = if options.dry_run { None } else { store::delete(cx, key, current.revision).await? };
         // Return the final state at the revision of the deletion.
         let revision = last.as_ref().map_or(current.revision, |entry| entry.revision);
         let mut body = last.as_deref().unwrap_or(current).body().into_owned();
-        if resource.kind.strategy.ends_gracefully() {
-            begin_deletion(cx, resource, &mut object);
+        if strategy.ends_gracefully() {
             let encoded = store::encode(resource, &object).map_err(WriteError::Failed)?;
             body = Bytes::from(encoded.at_revision(revision.0));
         }
         return Ok(Deleted::Removed { uid, body });
     }
-    begin_deletion(cx, resource, &mut object);
+    let is_finalized = termination::is_finalized(Some(strategy), &object);
     let encoded = store::encode(resource, &object).map_err(WriteError::Failed)?;
     let unchanged = Bytes::from(encoded.at_revision(current.revision.0));
+    if options.dry_run && is_finalized {
+        return Ok(Deleted::Removed { uid, body: unchanged });
+    }
     if options.dry_run || current.has_body(&unchanged) {
         return Ok(Deleted::Terminating { body: unchanged });
     }
     let entry = store::put(cx, key, Expect::Revision(current.revision), encoded).await?;
-    Ok(Deleted::Terminating { body: entry.body().into_owned() })
+    Ok(match (is_finalized, was_terminating) {
+        (false, _) => Deleted::Terminating { body: entry.body().into_owned() },
+        (true, false) => Deleted::Marked(entry),
+        (true, true) => Deleted::Removed { uid, body: remove_marked(cx, entry).await.map_err(WriteError::Failed)? },
+    })
 }
 
 /// Returns the kind's default propagation policy, unless a finalizer already selects one.
@@ -291,18 +357,4 @@ fn set_finalizers(object: &mut Map, propagation: Option<Propagation>) {
     } else {
         metadata.insert("finalizers", finalizers);
     }
-}
-
-/// Marks an object as terminating. Idempotent.
-fn begin_deletion(cx: &Context, resource: &RegisteredResource, object: &mut Map) {
-    let Some(metadata) = metadata_mut(object) else { return };
-    if metadata.contains_key("deletionTimestamp") {
-        return;
-    }
-    metadata.insert("deletionTimestamp", format_time(cx.server.clock().now()));
-    metadata.insert("deletionGracePeriodSeconds", 0_i64);
-    if let Some(generation) = metadata.get("generation").and_then(Value::as_i64).filter(|count| *count > 0) {
-        metadata.insert("generation", generation + 1);
-    }
-    resource.kind.strategy.begin_deletion(object);
 }

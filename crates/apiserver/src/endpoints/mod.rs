@@ -29,6 +29,7 @@ mod services;
 mod snapshot;
 mod store;
 mod table;
+mod termination;
 mod update;
 mod watch;
 
@@ -55,6 +56,7 @@ pub(crate) use options::Propagation;
 pub(crate) use pods::wait_for_default_account;
 pub(crate) use route::negotiate;
 pub(crate) use store::{MAX_OBJECT_BYTES, api_error};
+pub(crate) use termination::is_finalized;
 
 /// A request to a registered resource.
 pub(crate) struct Call<'a> {

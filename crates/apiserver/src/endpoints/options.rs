@@ -241,6 +241,8 @@ pub(crate) enum Propagation {
 pub(crate) struct DeleteOptions {
     pub(crate) dry_run: bool,
     pub(crate) propagation: Option<Propagation>,
+    /// `gracePeriodSeconds`, which only Pods honor.
+    pub(crate) grace_period: Option<i64>,
     pub(crate) uid: Option<String>,
     pub(crate) resource_version: Option<String>,
     /// Set by `orphanDependents: false`. A deletion that does not complete immediately then returns 202.
@@ -263,6 +265,7 @@ impl DeleteOptions {
 struct RawDeleteOptions {
     dry_run: Vec<String>,
     propagation: Option<String>,
+    grace_period: Option<i64>,
     orphan: Option<bool>,
     uid: Option<String>,
     resource_version: Option<String>,
@@ -270,8 +273,8 @@ struct RawDeleteOptions {
 
 impl RawDeleteOptions {
     fn from_query(query: &Query) -> Result<Self, ApiError> {
-        integer(query, "gracePeriodSeconds")?;
         Ok(RawDeleteOptions {
+            grace_period: integer(query, "gracePeriodSeconds")?,
             dry_run: query.all("dryRun").map(str::to_owned).collect(),
             propagation: query.get("propagationPolicy").map(str::to_owned),
             orphan: query.get("orphanDependents").map(|_| query.flag("orphanDependents")),
@@ -291,6 +294,7 @@ impl RawDeleteOptions {
         Ok(RawDeleteOptions {
             dry_run: dry_run.iter().map(|value| value.as_str().unwrap_or_default().to_owned()).collect(),
             propagation: text(&["propagationPolicy"]),
+            grace_period: body.get("gracePeriodSeconds").and_then(Value::as_i64),
             orphan: body.get("orphanDependents").and_then(Value::as_bool),
             uid: text(&["preconditions", "uid"]),
             resource_version: text(&["preconditions", "resourceVersion"]),
@@ -323,6 +327,7 @@ impl RawDeleteOptions {
         Ok(DeleteOptions {
             dry_run: !dry_run.is_empty(),
             propagation: propagation.or(from_orphan),
+            grace_period: self.grace_period,
             uid: self.uid.filter(|uid| !uid.is_empty()),
             resource_version: self.resource_version.filter(|version| !version.is_empty()),
             respond_accepted: self.orphan == Some(false),

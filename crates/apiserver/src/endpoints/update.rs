@@ -410,14 +410,6 @@ fn repeat_errors(errors: &[FieldError], times: usize) -> Vec<FieldError> {
     (0..times).flat_map(|_| errors.iter().cloned()).collect()
 }
 
-/// Returns whether the object is terminating and nothing blocks its deletion any longer.
-fn is_finalized(resource: &RegisteredResource, object: &Map) -> bool {
-    let metadata = object.get("metadata").and_then(Value::as_object);
-    let deleting = metadata.is_some_and(|metadata| metadata.contains_key("deletionTimestamp"));
-    let finalizers = metadata.and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
-    deleting && finalizers.unwrap_or_default().is_empty() && !resource.kind.strategy.holds_deletion(object)
-}
-
 async fn write(
     cx: &Context,
     resource: &RegisteredResource,
@@ -429,7 +421,7 @@ async fn write(
     let encoded =
         if dry_run { store::encode(resource, &object) } else { store::encode_to_write(resource, &mut object) }?;
     let unchanged = Bytes::from(encoded.at_revision(current.revision.0));
-    let finalized = is_finalized(resource, &object);
+    let finalized = super::is_finalized(Some(&*resource.kind.strategy), &object);
     if (finalized && dry_run) || (!finalized && current.has_body(&unchanged)) {
         return Ok(unchanged);
     }

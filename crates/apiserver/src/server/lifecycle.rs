@@ -56,7 +56,7 @@ impl Lifecycle {
         }
     }
 
-    fn request_resync(&self, tenant: &Tenant) {
+    pub(super) fn request_resync(&self, tenant: &Tenant) {
         self.lock().resync.insert(tenant.clone());
         self.resync_requested.notify_one();
     }

@@ -39,7 +39,7 @@ pub(crate) use cpu::{INLINE_STEPS, Meter};
 use flow_control::FlowControl;
 pub(crate) use flow_control::Seat;
 pub use options::{Component, ServerOptions, ServiceRange, ServiceRangeError};
-pub use pod_host::PodHost;
+pub use pod_host::{ApiServiceAddresses, PodHost};
 pub(crate) use quota::QuotaPermit;
 pub use quota::{Quota, QuotaPolicy, QuotaScope};
 pub use replication::TenantSource;

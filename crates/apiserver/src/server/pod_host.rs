@@ -1,6 +1,7 @@
 //! The interface to the system that runs the Pods of some tenants.
 
 use std::fmt::Debug;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use allotment_store::Tenant;
@@ -14,6 +15,22 @@ use super::ApiServer;
 pub trait PodHost: Debug + Send + Sync + 'static {
     /// Returns whether the tenant runs Pods. The result for one tenant never changes.
     fn runs_pods(&self, tenant: &Tenant) -> bool;
+
+    /// Returns the addresses of the tenant's `default/kubernetes` Service, or `None` while they are unknown. The server
+    /// then keeps the stored addresses. Call [`ApiServer::api_service_changed`] after the result changes.
+    fn api_service(&self, _tenant: &Tenant) -> Option<ApiServiceAddresses> {
+        None
+    }
+}
+
+/// The addresses at which a tenant's Pods reach its API.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ApiServiceAddresses {
+    /// The cluster IP that the host allocated.
+    pub cluster_ip: IpAddr,
+    /// The listener behind the cluster IP.
+    pub endpoint: SocketAddr,
 }
 
 impl ApiServer {
@@ -21,5 +38,16 @@ impl ApiServer {
     #[doc(hidden)]
     pub fn pod_host(&self, tenant: &Tenant) -> Option<&Arc<dyn PodHost>> {
         self.options().pod_host.as_ref().filter(|host| host.runs_pods(tenant))
+    }
+
+    /// Makes the built-in controllers read [`PodHost::api_service`] again.
+    #[doc(hidden)]
+    pub fn api_service_changed(&self, tenant: &Tenant) {
+        self.shared.lifecycle.request_resync(tenant);
+    }
+
+    /// Returns whether a kubelet, or a client in its role, removes the tenant's terminating Pods.
+    pub(crate) fn has_kubelets(&self, tenant: &Tenant) -> bool {
+        self.options().external_kubelets || self.pod_host(tenant).is_some()
     }
 }

@@ -45,13 +45,14 @@ pub fn run(options: ApiserverOptions) -> LocalBoxFuture<'static, Outcome> {
         let ApiserverOptions {
             address,
             authentication: flags,
-            server: options,
+            server: mut options,
             etcd,
             oidc,
             audit_log,
             kubernetes_version,
             built_in_controllers,
         } = options;
+        options.external_kubelets = true;
         let files = CertificateFiles::read(&flags);
         let certificates = Arc::new(ServingCertificates::new(&authentication::serving_certificate(&flags)?)?);
         let tls = server_config(certificates.clone())?;

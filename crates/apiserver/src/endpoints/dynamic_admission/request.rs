@@ -71,6 +71,9 @@ impl<'a> Request<'a> {
         if let Some(propagation) = options.propagation {
             self.options.insert("propagationPolicy", format!("{propagation:?}"));
         }
+        if let Some(seconds) = options.grace_period {
+            self.options.insert("gracePeriodSeconds", seconds);
+        }
         for (field, value) in [("uid", &options.uid), ("resourceVersion", &options.resource_version)] {
             if let Some(value) = value
                 && let Some(preconditions) = self.options.object_mut("preconditions")

@@ -246,5 +246,8 @@ async fn evict(
     let encoded = store::encode(resource, &pod).map_err(WriteError::Failed)?;
     let expect = Expect::Revision(entry.revision);
     let updated = store::put(cx, entry.key(&cx.tenant.tenant), expect, encoded).await?;
-    delete_evicted(cx, resource, updated, options).await.map_err(WriteError::Failed)
+    // A status update can arrive between the two writes.
+    let retried =
+        |error: ApiError| if error.code == 409 { WriteError::Conflict(None) } else { WriteError::Failed(error) };
+    delete_evicted(cx, resource, updated, options).await.map_err(retried)
 }

@@ -81,3 +81,7 @@ fn set_condition(cx: &Context, pod: &mut Map, mut condition: Map) {
         None => conditions.push(Value::Object(condition)),
     }
 }
+
+pub(super) fn is_pod(resource: &RegisteredResource) -> bool {
+    resource.kind.group.is_empty() && resource.kind.plural == "pods"
+}
