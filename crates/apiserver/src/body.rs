@@ -1,4 +1,4 @@
-//! Response bodies: a single buffer, a sequence of segments sent in chunks, or a stream.
+//! Request and response bodies. A response is a single buffer, a sequence of segments sent in chunks, or a stream.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -14,11 +14,15 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::{Stream, StreamExt as _};
 use http_body::{Body, Frame, SizeHint};
+use http_body_util::combinators::UnsyncBoxBody;
 
 use crate::status::ApiError;
 
 /// Target chunk size in bytes. A list of small objects needs few writes, and a large list is never copied at once.
 pub(crate) const CHUNK_SIZE: usize = 64 * 1024;
+
+/// A request body without its type. The pipeline is then compiled once, in this crate, and not by each caller.
+pub(crate) type RequestBody = UnsyncBoxBody<Bytes, ()>;
 
 type FrameStream = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
 type ChunkStream = Pin<Box<dyn Stream<Item = Result<Bytes, ApiError>> + Send>>;
@@ -91,6 +95,8 @@ enum Inner {
     Stream(FrameStream),
     /// The chunks of one document, and their encoder if they are compressed.
     Chunks(ChunkStream, Option<GzEncoder<Vec<u8>>>),
+    /// The body of another server's response.
+    Relayed(ChunkStream),
     /// A document that ended early.
     Failed,
 }
@@ -130,6 +136,11 @@ impl ResponseBody {
         Inner::Chunks(Box::pin(chunks), None).into()
     }
 
+    /// Like [`ResponseBody::chunks`], but sends each frame as it arrives, without compression.
+    pub(crate) fn relayed(frames: impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static) -> Self {
+        Inner::Relayed(Box::pin(frames)).into()
+    }
+
     /// Keeps `guard` until the body has been sent or dropped.
     pub(crate) fn set_guard(&mut self, guard: Arc<dyn Send + Sync>) {
         self.guard = Some(guard);
@@ -149,7 +160,7 @@ impl ResponseBody {
     pub(crate) fn len(&self) -> Option<usize> {
         match &self.inner {
             Inner::Segments(_, remaining) => Some(*remaining),
-            Inner::Gzip(..) | Inner::Stream(_) | Inner::Chunks(..) | Inner::Failed => None,
+            Inner::Gzip(..) | Inner::Stream(_) | Inner::Chunks(..) | Inner::Relayed(_) | Inner::Failed => None,
         }
     }
 
@@ -165,6 +176,9 @@ impl ResponseBody {
     pub(crate) fn holding(self, guard: impl Send + 'static) -> Self {
         let inner = match self.inner {
             Inner::Stream(frames) => Inner::Stream(Box::pin(frames.inspect(move |_| {
+                let _held = &guard;
+            }))),
+            Inner::Relayed(frames) => Inner::Relayed(Box::pin(frames.inspect(move |_| {
                 let _held = &guard;
             }))),
             Inner::Chunks(chunks, encoder) => {
@@ -288,6 +302,13 @@ impl Body for ResponseBody {
                     None
                 }
             },
+            Inner::Relayed(frames) => match ready!(frames.as_mut().poll_next(cx)) {
+                Some(Ok(frame)) => Some(frame),
+                end => {
+                    *inner = if end.is_some() { Inner::Failed } else { Inner::Segments(VecDeque::new(), 0) };
+                    None
+                }
+            },
             Inner::Failed => None,
         };
         let frame = match guard {
@@ -301,7 +322,7 @@ impl Body for ResponseBody {
         match &self.inner {
             Inner::Segments(segments, _) => segments.is_empty(),
             Inner::Gzip(_, encoder) => encoder.is_none(),
-            Inner::Stream(_) | Inner::Chunks(..) | Inner::Failed => false,
+            Inner::Stream(_) | Inner::Chunks(..) | Inner::Relayed(_) | Inner::Failed => false,
         }
     }
 

@@ -20,6 +20,7 @@ mod negotiation;
 mod nonresource;
 mod openapi;
 pub mod protobuf;
+mod proxy;
 mod query;
 pub mod registry;
 pub mod request;

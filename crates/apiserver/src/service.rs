@@ -25,19 +25,19 @@ use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::BodyExt;
-use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::audit::{AUDIT_ID, Audit, audit_id};
 use crate::auth::{self, Attributes, Decision, UserInfo};
-use crate::body::ResponseBody;
+use crate::body::{RequestBody, ResponseBody};
 use crate::endpoints::render::{Rendered, encoded};
 use crate::endpoints::{self, Call};
 use crate::listener::ConnectionState;
 use crate::negotiation::{self, Accept, ContentKind, Media};
 use crate::nonresource;
+use crate::proxy::Route;
 use crate::query::Query;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
@@ -101,9 +101,6 @@ impl ApiService {
         RequestFuture { server: self.server.clone(), work: Some(work), is_write, _running: self.server.tasks().token() }
     }
 }
-
-/// A request body without its type. The pipeline is then compiled once, in this crate, and not by each caller.
-type RequestBody = UnsyncBoxBody<Bytes, ()>;
 
 /// A request's future. The error is a panic payload.
 type Work = Pin<Box<dyn Future<Output = std::thread::Result<Response<ResponseBody>>> + Send>>;
@@ -272,7 +269,10 @@ async fn serve_tenant(
     }
     let user_agent = text(&parts.headers, &header::USER_AGENT).unwrap_or_default();
     cx.manager = endpoints::manager_name(query.text("fieldManager"), user_agent);
-    let mut response = if cx.info.is_resource {
+    let mut response = if let Some(route) = Route::of(&cx, &parts.method) {
+        let served = Box::pin(serve_proxied(&cx, route, parts, query, body)).await;
+        served.unwrap_or_else(|error| status_response(&error, errors_accept(parts)))
+    } else if cx.info.is_resource {
         match serve_resource(&cx, parts, query, body, audit).await {
             Ok(response) => response,
             Err(ResourceError::UnknownPath) => plain_not_found(),
@@ -386,6 +386,18 @@ async fn serve_resource(
     auth::reauthorize_write(cx, parts, &resource, authorized).await?;
     let Rendered { code, content_type, body } = endpoints::handle(&call).await?;
     Ok(response(code, content_type, body))
+}
+
+/// Handles a request that a Pod or its host responds to.
+async fn serve_proxied(
+    cx: &Context,
+    route: Route,
+    parts: &Parts,
+    query: &Query,
+    body: RequestBody,
+) -> Result<Response<ResponseBody>, ApiError> {
+    cx.slot.hold(acquire_seat(cx).await?);
+    route.serve(cx, parts, query, body).await
 }
 
 /// Handles a non-resource request. All but health and metrics requests go through flow control.

@@ -23,6 +23,7 @@ mod quota;
 mod resource_quota;
 mod rules;
 mod shares;
+mod streams;
 mod tenants;
 mod tokens;
 

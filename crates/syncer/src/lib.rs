@@ -4,6 +4,7 @@
 
 #![expect(dead_code, reason = "the syncer uses the settings")]
 
+mod relay;
 pub mod role;
 mod settings;
 

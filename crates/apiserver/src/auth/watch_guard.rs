@@ -1,4 +1,4 @@
-//! Ends a watch when its client loses its identity or permission.
+//! Ends a watch or another stream when its client loses its identity or permission.
 //!
 //! The guard repeats authentication and authorization only after a dependency has changed or a credential has expired.
 //! The cache sync task reports changes in revision order. A watch holds back each batch until that task has reached it,
@@ -30,6 +30,8 @@ pub(crate) struct WatchGuard {
     server: ApiServer,
     tenant: Arc<TenantState>,
     info: RequestInfo,
+    /// A second permission that the client must keep.
+    also: Option<Box<RequestInfo>>,
     credentials: Parts,
     subscription: Arc<Subscription>,
     /// The time at which the last check stops being valid.
@@ -55,11 +57,18 @@ impl WatchGuard {
             server: cx.server.clone(),
             tenant: Arc::clone(&cx.tenant),
             info: cx.info.clone(),
+            also: None,
             credentials: credentials(parts),
             subscription: cx.tenant.access.watchers.subscribe(objects),
             expires: Timestamp::MAX,
             timer: Box::pin(sleep(MAX_TIMER_DELAY)),
         })
+    }
+
+    /// Makes the guard check a second permission.
+    pub(crate) fn also_requiring(mut self, info: Option<RequestInfo>) -> Self {
+        self.also = info.map(Box::new);
+        self
     }
 
     /// Waits until an idle watch must call [`WatchGuard::check`]. This method is cancel-safe.
@@ -91,11 +100,13 @@ impl WatchGuard {
     }
 
     async fn reauthorize(&mut self) -> Result<(), ApiError> {
-        let WatchGuard { server, tenant, credentials, info, .. } = &*self;
+        let WatchGuard { server, tenant, credentials, info, also, .. } = &*self;
         // Read the clock first, so that an expiry during the check causes another one.
         let now = server.clock().now();
         let check = async {
-            authenticate_and_authorize(server, tenant, credentials, info, &mut Audit::default()).await?;
+            for info in std::iter::once(info).chain(also.as_deref()) {
+                authenticate_and_authorize(server, tenant, credentials, info, &mut Audit::default()).await?;
+            }
             next_expiry(server, tenant, credentials, now).await
         };
         let removed = || ApiError::unavailable("the cluster is no longer served");

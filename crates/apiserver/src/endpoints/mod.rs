@@ -48,7 +48,7 @@ use crate::status::ApiError;
 
 pub(crate) use conversion::Conversions;
 pub(crate) use delete::delete_entry;
-pub(crate) use dynamic_admission::{ConfigurationCache, is_configuration};
+pub(crate) use dynamic_admission::{ConfigurationCache, admit_connect, is_configuration};
 pub(crate) use list::ListPage;
 pub(crate) use managed_fields::manager_name;
 pub(crate) use memory::reserve_memory;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -39,6 +39,8 @@ pub struct ConnectionState {
     /// The client's address, once the connection has been accepted.
     pub(super) peer: OnceLock<IpAddr>,
     pub(crate) holder: CachedHolder,
+    /// Set when the connection switches to another protocol, which has its own timeouts.
+    pub(super) upgraded: Arc<AtomicBool>,
     state: Mutex<State>,
     /// Counts against the connection limit.
     _permit: OwnedSemaphorePermit,
@@ -99,6 +101,7 @@ impl ConnectionState {
             evicted: CancellationToken::new(),
             peer: OnceLock::new(),
             holder: CachedHolder::default(),
+            upgraded: Arc::default(),
             state: Mutex::new(State {
                 authenticated: false,
                 unlimited: false,

@@ -2,6 +2,9 @@
 //!
 //! The listener limits connections, streams and header sizes. It times out handshakes, request headers, idle
 //! connections and unread responses. At the connection limit, it evicts connections without work (see `slots`).
+//!
+//! The body of a response with the status 101 has no content, and reading it serves the upgraded connection. That
+//! connection keeps its slot, and the listener's timeouts no longer apply to it.
 
 mod connection;
 mod limits;
@@ -12,10 +15,12 @@ use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::service::service_fn;
@@ -202,7 +207,7 @@ impl Server {
         slot.state.peer.get_or_init(|| from.ip().to_canonical());
         // Disable Nagle's algorithm, so small responses are not delayed.
         let _ = stream.set_nodelay(true);
-        let stream = WriteTimeout::new(stream, self.limits.stalled);
+        let stream = WriteTimeout::new(stream, self.limits.stalled, Arc::clone(&slot.state.upgraded));
         let Some(tls) = &self.tls else { return self.http(stream, Peer::default(), &slot.state).await };
         let handshake = tokio::time::timeout(self.limits.handshake, Box::pin(self.handshake(stream, tls.clone())));
         let result = tokio::select! {
@@ -239,6 +244,8 @@ impl Server {
     {
         let handler = ConnectionService {
             service: self.service.clone(),
+            tasks: self.tasks.clone(),
+            stop: self.stop.child_token(),
             tenant: peer.tenant.as_deref().map(|id| ConnectionTenant(Tenant::logical(id))),
             certificates: peer.certificates,
             state: Arc::clone(state),
@@ -246,7 +253,7 @@ impl Server {
         };
         let handler = service_fn(move |request| handler.clone().handle(request));
         let builder = self.builder();
-        let connection = builder.serve_connection(TokioIo::new(stream), handler);
+        let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), handler);
         let mut connection = std::pin::pin!(connection);
         let ended = tokio::select! {
             biased;
@@ -329,6 +336,8 @@ async fn wait_for_timeout(state: &ConnectionState) -> CloseMode {
 #[derive(Clone)]
 struct ConnectionService {
     service: Arc<dyn DynHandler>,
+    tasks: TaskTracker,
+    stop: CancellationToken,
     tenant: Option<ConnectionTenant>,
     certificates: Option<PeerCertificates>,
     state: Arc<ConnectionState>,
@@ -343,14 +352,19 @@ impl ConnectionService {
         if let Ok(stream) = self.streams.acquire_owned().await {
             extensions.insert(StreamPermit { _permit: Arc::new(stream) });
         }
-        extensions.insert(self.state);
+        extensions.insert(Arc::clone(&self.state));
         if let Some(certificates) = self.certificates {
             extensions.insert(certificates);
         }
         if let Some(tenant) = self.tenant {
             extensions.insert(tenant);
         }
-        let response = self.service.answer(request).await;
+        let mut response = self.service.answer(request).await;
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            self.state.upgraded.store(true, Ordering::Relaxed);
+            let tunnel = TrackedBody::new(std::mem::take(response.body_mut()), self.state.begin());
+            self.tasks.spawn(self.stop.run_until_cancelled_owned(tunnel.collect()));
+        }
         Ok(response.map(|body| TrackedBody::new(body, guard)))
     }
 }

@@ -5,6 +5,8 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -16,18 +18,20 @@ use tokio::time::{Sleep, sleep};
 pub(super) struct WriteTimeout<S> {
     stream: S,
     timeout: Duration,
+    /// Disables the timeout once it is set.
+    disabled: Arc<AtomicBool>,
     /// Set while a write is blocked.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S> WriteTimeout<S> {
-    pub(super) fn new(stream: S, timeout: Duration) -> Self {
-        WriteTimeout { stream, timeout, timer: None }
+    pub(super) fn new(stream: S, timeout: Duration, disabled: Arc<AtomicBool>) -> Self {
+        WriteTimeout { stream, timeout, disabled, timer: None }
     }
 
     /// Returns the result of a write, or an error if it has been blocked for too long.
     fn check_timeout<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if written.is_ready() {
+        if written.is_ready() || self.disabled.load(Ordering::Relaxed) {
             self.timer = None;
             return written;
         }
@@ -87,7 +91,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn times_out_stalled_peer_but_not_slow_peer() {
         let (server, mut client) = tokio::io::duplex(10);
-        let mut server = WriteTimeout::new(server, TIMEOUT);
+        let mut server = WriteTimeout::new(server, TIMEOUT, Arc::default());
         let start = tokio::time::Instant::now();
         let reading = async {
             let mut byte = [0];

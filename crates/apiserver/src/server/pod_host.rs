@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use allotment_store::Tenant;
 use async_trait::async_trait;
+use http::Response;
 
-use super::ApiServer;
+use super::{ApiServer, PodError, PodId, PodStream, RelayBody, RelayRequest};
 
 /// Runs Pods for tenants. Those tenants get the workload controllers, and their Pods terminate gracefully.
 #[doc(hidden)]
@@ -15,6 +16,17 @@ use super::ApiServer;
 pub trait PodHost: Debug + Send + Sync + 'static {
     /// Returns whether the tenant runs Pods. The result for one tenant never changes.
     fn runs_pods(&self, tenant: &Tenant) -> bool;
+
+    /// Sends a request for a subresource of a Pod to the host, and returns a response with the status 101 or 2xx. After
+    /// a 101, the response's extensions hold hyper's `OnUpgrade`. The caller limits the time.
+    async fn relay(&self, _pod: PodId<'_>, _request: RelayRequest) -> Result<Response<RelayBody>, PodError> {
+        Err(PodError::NotRunning)
+    }
+
+    /// Opens a connection to a TCP port of a Pod. It must not use an address that the tenant can write.
+    async fn connect(&self, _pod: PodId<'_>, _port: u16) -> Result<PodStream, PodError> {
+        Err(PodError::NotRunning)
+    }
 
     /// Returns the addresses of the tenant's `default/kubernetes` Service, or `None` while they are unknown. The server
     /// then keeps the stored addresses. Call [`ApiServer::api_service_changed`] after the result changes.

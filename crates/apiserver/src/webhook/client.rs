@@ -1,6 +1,5 @@
 //! Sends one review to a webhook over HTTP/1.1 and TLS.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use allotment_machinery::json::{self, Value};
@@ -16,8 +15,8 @@ use tokio_rustls::TlsConnector;
 
 use super::address::{self, BlockedAddress};
 use super::limits::{CONNECTION_LIFETIME, Connection};
-use super::target::{Target, host};
-use crate::server::Context;
+use super::target::{Peer, Target, host};
+use crate::server::{ByteStream, Context};
 use crate::status::ApiError;
 
 /// Maximum size of a response. It fits a patch that replaces the largest object, in base64.
@@ -101,12 +100,13 @@ impl Call<'_> {
     }
 
     /// Resolves the target. Only the returned addresses are dialed, so a name cannot change after the check.
-    async fn permitted_addresses(&self, uri: &Uri) -> Result<Vec<SocketAddr>, CallError> {
+    async fn permitted_addresses(&self, uri: &Uri) -> Result<Vec<Peer>, CallError> {
         let mut addresses = self.target.resolve(self.cx, uri).await.map_err(|cause| self.failed(cause))?;
         addresses.truncate(MAX_ADDRESSES);
         let (allowed, mut blocked) = (self.cx.server.webhook_allowed_addresses(), None);
         let private = self.cx.server.private_webhook_addresses(&self.cx.tenant.tenant);
         addresses.retain(|candidate| {
+            let Peer::Address(candidate) = candidate else { return true };
             let verdict = address::check(candidate.ip(), allowed, private, address::is_local);
             blocked = blocked.or(verdict.err());
             verdict.is_ok()
@@ -117,22 +117,32 @@ impl Call<'_> {
         }
     }
 
-    async fn dial(&self, addresses: &[SocketAddr]) -> Result<(SocketAddr, TcpStream), CallError> {
+    async fn dial(&self, addresses: &[Peer]) -> Result<(Peer, Box<dyn ByteStream>), CallError> {
         let Some((last, others)) = addresses.split_last() else { return Err(self.failed("the host has no address")) };
         for address in others {
-            if let Ok(Ok(stream)) = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(*address)).await {
-                return Ok((*address, stream));
+            if let Ok(Ok(stream)) = tokio::time::timeout(CONNECT_TIMEOUT, self.open(address)).await {
+                return Ok((address.clone(), stream));
             }
         }
-        let stream = TcpStream::connect(*last).await;
-        Ok((*last, stream.map_err(|error| self.failed(format!("dial tcp {last}: connect: {error}").to_lowercase()))?))
+        Ok((last.clone(), self.open(last).await?))
     }
 
-    async fn connect(&self, uri: &Uri, addresses: &[SocketAddr]) -> Result<Connection, CallError> {
+    async fn open(&self, peer: &Peer) -> Result<Box<dyn ByteStream>, CallError> {
+        let address = match peer {
+            Peer::Pod(pod) => return pod.connect(self.cx).await.map_err(|error| self.failed(error.message)),
+            Peer::Address(address) => *address,
+        };
+        let stream = TcpStream::connect(address).await;
+        let stream =
+            stream.map_err(|error| self.failed(format!("dial tcp {address}: connect: {error}").to_lowercase()))?;
+        stream.set_nodelay(true).map_err(|error| self.failed(error))?;
+        Ok(Box::new(stream))
+    }
+
+    async fn connect(&self, uri: &Uri, addresses: &[Peer]) -> Result<Connection, CallError> {
         let connector = TlsConnector::from(self.target.tls().map_err(|cause| self.failed(cause))?);
         let name = ServerName::try_from(host(uri).to_owned()).map_err(|error| self.failed(error))?;
         let (address, stream) = self.dial(addresses).await?;
-        stream.set_nodelay(true).map_err(|error| self.failed(error))?;
         let stream = connector.connect(name, stream).await.map_err(|error| self.failed(format!("tls: {error}")))?;
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (sender, driver) = handshake.map_err(|error| self.failed(error))?;

@@ -1,7 +1,6 @@
 //! Per-tenant limits on webhook calls, and the connections that calls reuse.
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use hyper::client::conn::http1::SendRequest;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
+use super::target::Peer;
 use crate::server::Seat;
 
 /// Maximum requests of a tenant that call webhooks at the same time. Each holds an object of up to 3 MiB.
@@ -40,7 +40,7 @@ pub(crate) struct TenantCalls {
 pub(super) struct Connection {
     /// Identifies the host name and the CA bundle against which the peer was verified.
     pub(super) identity: [u8; 32],
-    pub(super) address: SocketAddr,
+    pub(super) address: Peer,
     pub(super) opened: Instant,
     pub(super) sender: SendRequest<Full<Bytes>>,
 }
@@ -55,7 +55,7 @@ impl Default for TenantCalls {
 
 impl TenantCalls {
     /// Removes and returns an idle connection to one of `addresses`.
-    pub(super) fn take_idle(&self, identity: &[u8; 32], addresses: &[SocketAddr]) -> Option<Connection> {
+    pub(super) fn take_idle(&self, identity: &[u8; 32], addresses: &[Peer]) -> Option<Connection> {
         let mut idle = self.lock();
         idle.retain(|connection| !connection.sender.is_closed() && connection.opened.elapsed() < MAX_REUSE_AGE);
         let fits =

@@ -1,4 +1,4 @@
-//! A webhook's `clientConfig`, and its resolution to socket addresses.
+//! A webhook's `clientConfig`, and its resolution to socket addresses or Pods.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, OnceLock};
@@ -13,6 +13,7 @@ use rustls::ClientConfig;
 
 use super::tls;
 use crate::builtin::accessors::{int, items, object, object_at, string, strings};
+use crate::proxy::{Backend, ServicePort};
 use crate::server::Context;
 
 const HTTPS_PORT: u16 = 443;
@@ -29,6 +30,13 @@ pub(crate) struct Target {
     /// A digest of the URL's host and the CA bundle. Targets with equal digests can share connections.
     pub(super) identity: [u8; 32],
     tls: OnceLock<Result<Arc<ClientConfig>, &'static str>>,
+}
+
+/// A destination of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Peer {
+    Address(SocketAddr),
+    Pod(Backend),
 }
 
 impl Target {
@@ -53,8 +61,9 @@ impl Target {
         self.tls.get_or_init(|| tls::client_config(&self.ca_bundle)).clone()
     }
 
-    /// Returns the addresses of the webhook at `uri`. A Service resolves to its ready endpoints in the tenant.
-    pub(super) async fn resolve(&self, cx: &Context, uri: &Uri) -> Result<Vec<SocketAddr>, String> {
+    /// Returns the addresses of the webhook at `uri`. A Service resolves to its ready Pods if the tenant runs
+    /// Pods, and otherwise to its ready endpoints.
+    pub(super) async fn resolve(&self, cx: &Context, uri: &Uri) -> Result<Vec<Peer>, String> {
         let port = uri.port_u16().unwrap_or(HTTPS_PORT);
         let Some((namespace, name)) = &self.service else { return lookup(cx, host(uri), port).await };
         let (store, tenant, namespace) = (cx.server.store(), &cx.tenant.tenant, Arc::<str>::from(namespace.as_str()));
@@ -67,6 +76,10 @@ impl Target {
         if string(spec, "type") == "ExternalName" {
             return lookup(cx, string(spec, "externalName"), port).await;
         }
+        if let Some(service) = service.as_ref().filter(|_| cx.server.pod_host(tenant).is_some()) {
+            let pods = Backend::of_service(cx, service, ServicePort::Number(port)).await;
+            return Ok(pods.map_err(|error| error.message)?.into_iter().map(Peer::Pod).collect());
+        }
         let service_port = items(spec, "ports").find(|(_, candidate)| int(candidate, "port") == Some(port.into()));
         let (_, service_port) =
             service_port.ok_or_else(|| format!("no service port {port} found for service {name:?}"))?;
@@ -76,7 +89,8 @@ impl Target {
         let mut addresses = Vec::new();
         for entry in page.map_err(|error| error.to_string())?.entries {
             if let Ok(Value::Object(slice)) = json::parse(&entry.body()) {
-                addresses.extend(ready_endpoints(&slice, name, string(service_port, "name")));
+                addresses
+                    .extend(ready_endpoints(&slice, name, string(service_port, "name")).into_iter().map(Peer::Address));
             }
         }
         if addresses.is_empty() { Err(format!("no endpoints available for service {name:?}")) } else { Ok(addresses) }
@@ -90,9 +104,9 @@ pub(super) fn host(uri: &Uri) -> &str {
 
 /// Resolves a host. A lookup cannot be cancelled and all tenants share the blocking threads, so the thread holds one of
 /// the tenant's permits until it is done.
-async fn lookup(cx: &Context, host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
+async fn lookup(cx: &Context, host: &str, port: u16) -> Result<Vec<Peer>, String> {
     if let Ok(address) = host.parse::<IpAddr>() {
-        return Ok(vec![SocketAddr::new(address, port)]);
+        return Ok(vec![Peer::Address(SocketAddr::new(address, port))]);
     }
     let permit = Arc::clone(&cx.tenant.webhook_calls().lookups).acquire_owned().await;
     let target = (host.to_owned(), port);
@@ -101,7 +115,7 @@ async fn lookup(cx: &Context, host: &str, port: u16) -> Result<Vec<SocketAddr>, 
         target.to_socket_addrs()
     });
     let addresses = task.await.unwrap_or_else(|error| Err(std::io::Error::other(error)));
-    addresses.map(Iterator::collect).map_err(|error| format!("lookup {host}: {error}"))
+    addresses.map(|found| found.map(Peer::Address).collect()).map_err(|error| format!("lookup {host}: {error}"))
 }
 
 /// Returns the ready endpoints of an EndpointSlice, if it belongs to `service` and has the port `port_name`.

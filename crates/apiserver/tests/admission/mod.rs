@@ -3,7 +3,7 @@
 mod conversion;
 mod origins;
 mod policies;
-mod server;
+pub(crate) mod server;
 mod webhooks;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};

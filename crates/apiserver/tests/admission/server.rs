@@ -24,19 +24,19 @@ use super::with;
 const VALIDITY: (i64, i64) = (1_577_836_800, 200 * 365 * 86_400);
 
 /// Returns the `response` of a review, given the URL's path and the review's `request`.
-pub(super) type Handler = fn(&str, &Value) -> Value;
+pub(crate) type Handler = fn(&str, &Value) -> Value;
 type Log = Arc<Mutex<Vec<Value>>>;
 
 /// A server that answers reviews with a [`Handler`]. The paths `/hang`, `/huge` and `/redirect` misbehave.
-pub(super) struct WebhookServer {
-    pub(super) port: u16,
-    pub(super) ca_bundle: String,
+pub(crate) struct WebhookServer {
+    pub(crate) port: u16,
+    pub(crate) ca_bundle: String,
     requests: Log,
     _task: JoinSet<()>,
 }
 
 impl WebhookServer {
-    pub(super) async fn start(handler: Handler) -> Self {
+    pub(crate) async fn start(handler: Handler) -> Self {
         let key = || RandomKeys.generate().expect("a key");
         let authority = CertificateAuthority::new("test", key(), VALIDITY.0, VALIDITY.1).expect("a CA");
         let leaf = Leaf {
@@ -70,12 +70,12 @@ impl WebhookServer {
         WebhookServer { port, ca_bundle: STANDARD.encode(authority.bundle().to_pem()), requests, _task: task }
     }
 
-    pub(super) fn client_config(&self, path: &str) -> Value {
+    pub(crate) fn client_config(&self, path: &str) -> Value {
         json!({"url": (format!("https://127.0.0.1:{}{path}", self.port)), "caBundle": (self.ca_bundle.as_str())})
     }
 
     /// Removes and returns the `request` of each review so far.
-    pub(super) fn take_requests(&self) -> Vec<Value> {
+    pub(crate) fn take_requests(&self) -> Vec<Value> {
         std::mem::take(&mut *self.requests.lock().expect("not poisoned"))
     }
 }

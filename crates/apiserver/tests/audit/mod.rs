@@ -20,7 +20,21 @@ use super::{CONFIG_MAPS, config_map};
 const HEADER: &str = "apiVersion: audit.k8s.io/v1\nkind: Policy\n";
 
 #[derive(Clone, Default)]
-struct Buffer(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct Buffer(Arc<Mutex<Vec<u8>>>);
+
+impl Buffer {
+    pub(crate) fn events(&self) -> Vec<Value> {
+        let text = String::from_utf8(self.0.lock().expect("not poisoned").clone()).expect("text");
+        text.lines().map(|line| parse(line.as_bytes()).expect("JSON")).collect()
+    }
+}
+
+/// Logs the metadata of every request.
+pub(crate) fn start_metadata_log(fixture: &Fixture) -> Buffer {
+    let (log, policy) = (Buffer::default(), parse_policy("rules: [{level: Metadata}]"));
+    fixture.server.set_audit_log(Some(AuditLog::start(policy, log.clone()).expect("a thread")));
+    log
+}
 
 impl Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -52,8 +66,9 @@ impl Audited {
     /// Removes and returns the events so far.
     async fn take(&self) -> Vec<Value> {
         self.fixture.server.flush_audit_log().await;
-        let bytes = std::mem::take(&mut *self.log.0.lock().expect("not poisoned"));
-        String::from_utf8(bytes).expect("text").lines().map(|line| parse(line.as_bytes()).expect("JSON")).collect()
+        let events = self.log.events();
+        self.log.0.lock().expect("not poisoned").clear();
+        events
     }
 
     /// Builds a request from a network user, or without credentials if `name` is empty.

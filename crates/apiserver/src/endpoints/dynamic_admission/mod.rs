@@ -31,6 +31,7 @@ use allotment_machinery::json::{Map, Value};
 use super::admission::Admission;
 use super::options::DeleteOptions;
 use crate::builtin::admissionregistration::GROUP;
+use crate::server::{AdmissionOperation, Context};
 use crate::status::ApiError;
 use configuration::Configuration;
 pub(crate) use configuration::{ConfigurationCache, is_configuration};
@@ -94,6 +95,15 @@ pub(super) async fn admit_subresource(
     let changed = Box::pin(run_mutating(&configuration, &request, object)).await?;
     Box::pin(run_validating(&configuration, &request, object)).await?;
     Ok(changed)
+}
+
+/// Runs both phases for a connection to a Pod or a Service. `options` is a kind such as PodExecOptions.
+pub(crate) async fn admit_connect(cx: &Context, options: &mut Value) -> Result<(), ApiError> {
+    let (info, operation) = (&cx.info, AdmissionOperation::Connect);
+    let resource = cx.tenant.registry().find("", "v1", &info.resource).ok_or_else(ApiError::unknown_resource)?;
+    let admission =
+        Admission { cx, resource: &resource, operation, namespace: &info.namespace, name: &info.name, dry_run: false };
+    admit_subresource(&admission, options, None).await.map(drop)
 }
 
 /// Returns whether any webhook or policy could apply to a write.

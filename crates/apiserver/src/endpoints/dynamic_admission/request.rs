@@ -53,7 +53,8 @@ impl<'a> Request<'a> {
         static NULL: Value = Value::Null;
         let Admission { cx, resource, operation, namespace, name, dry_run } = *admission;
         let (operation, options_kind) = match operation {
-            AdmissionOperation::Create | AdmissionOperation::Connect => ("CREATE", "CreateOptions"),
+            AdmissionOperation::Create => ("CREATE", "CreateOptions"),
+            AdmissionOperation::Connect => ("CONNECT", ""),
             AdmissionOperation::Update => ("UPDATE", "UpdateOptions"),
             AdmissionOperation::Delete => ("DELETE", "DeleteOptions"),
         };
@@ -226,7 +227,9 @@ impl<'a> Request<'a> {
         attributes.insert("operation", self.operation);
         attributes.insert("userInfo", user_info(&self.cx.user));
         attributes.insert("dryRun", self.dry_run);
-        attributes.insert("options", self.options.clone());
+        // The options of a connection are its object.
+        attributes
+            .insert("options", if self.operation == "CONNECT" { Value::Null } else { self.options.clone().into() });
         attributes.into()
     }
 }

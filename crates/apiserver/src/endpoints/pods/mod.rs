@@ -22,7 +22,7 @@ pub(crate) use admission::wait_for_default_account;
 pub(super) use admission::{before_create, check_ephemeral_containers, check_overhead};
 pub(crate) use binding::Binding;
 pub(crate) use eviction::Eviction;
-pub(crate) use streams::Stream;
+pub(crate) use streams::{Stream, check_container, check_log_options, no_host_assigned};
 
 /// Identifies a Pod in errors.
 fn pod_subject(name: &str) -> ErrorSubject<'_> {

@@ -1,5 +1,5 @@
-//! The `log`, `exec`, `attach`, `portforward` and `proxy` subresources. There is no kubelet to connect to, but requests
-//! are validated as in `k8s.io/kubernetes/pkg/registry/core/pod`.
+//! The `log`, `exec`, `attach`, `portforward` and `proxy` subresources of a tenant that runs no Pods. There is no
+//! kubelet to connect to, but requests are validated as in `k8s.io/kubernetes/pkg/registry/core/pod`.
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
@@ -52,13 +52,16 @@ impl Connect for Stream {
                 }
                 let node = node_name(&pod);
                 if node.is_empty() {
-                    let message = format!("pod {} does not have a host assigned", cx.info.name);
-                    return Err(ApiError::bad_request(message));
+                    return Err(no_host_assigned(&cx.info.name));
                 }
                 connect_to_node(cx, node).await
             }
         }
     }
+}
+
+pub(crate) fn no_host_assigned(pod: &str) -> ApiError {
+    ApiError::bad_request(format!("pod {pod} does not have a host assigned"))
 }
 
 fn node_name(pod: &Map) -> &str {
@@ -74,7 +77,7 @@ async fn connect_to_node(cx: &Context, node: &str) -> Result<(), ApiError> {
 }
 
 /// Checks that the named container exists, or that the Pod has exactly one if `name` is empty.
-fn check_container(pod: &Map, name: &str) -> Result<(), ApiError> {
+pub(crate) fn check_container(pod: &Map, name: &str) -> Result<(), ApiError> {
     let pod_name = metadata_str(pod, "name").unwrap_or_default();
     let names = |list: &str| -> Vec<String> {
         let containers = pod.get("spec").and_then(|spec| spec.get(list)).and_then(Value::as_array).unwrap_or_default();
@@ -104,10 +107,7 @@ fn check_container(pod: &Map, name: &str) -> Result<(), ApiError> {
 
 /// Handles a log request. An unscheduled Pod has an empty log.
 async fn log(cx: &Context, query: &Query) -> Result<(), ApiError> {
-    let errors = validate_log_options(query)?;
-    if !errors.is_empty() {
-        return Err(ApiError::invalid("", "PodLogOptions", &cx.info.name, &errors));
-    }
+    check_log_options(cx, query)?;
     let resource = builtin_resource(cx, "", "pods")?;
     let (_, pod) = pod(cx, &resource).await?;
     check_container(&pod, query.text("container"))?;
@@ -117,7 +117,7 @@ async fn log(cx: &Context, query: &Query) -> Result<(), ApiError> {
     }
 }
 
-fn validate_log_options(query: &Query) -> Result<Vec<FieldError>, ApiError> {
+pub(crate) fn check_log_options(cx: &Context, query: &Query) -> Result<(), ApiError> {
     let number = |name: &str| -> Result<Option<i64>, ApiError> {
         match query.text(name) {
             "" => Ok(None),
@@ -144,7 +144,7 @@ fn validate_log_options(query: &Query) -> Result<Vec<FieldError>, ApiError> {
         }
         _ => {}
     }
-    Ok(errors)
+    if errors.is_empty() { Ok(()) } else { Err(ApiError::invalid("", "PodLogOptions", &cx.info.name, &errors)) }
 }
 
 /// Handles a proxy request to `NAME`, `NAME:PORT` or `SCHEME:NAME:PORT`. Special IPs, such as loopback, are rejected.

@@ -1,0 +1,80 @@
+//! Serves the requests that reach into the Pods of a tenant with a [`PodHost`](crate::server::PodHost): logs, `exec`,
+//! `attach`, port forwarding, the Pod and Service proxies, and aggregated APIs.
+//!
+//! # Guarantees
+//! - Every connection goes through the host and names a Pod by its UID. No address that a tenant wrote is dialed.
+//! - Neither the host nor a Pod receives the client's credentials.
+//! - A stream holds no flow control seat. It counts against its client's shares, and ends with its access.
+
+mod backend;
+mod forward;
+mod ports;
+mod relay;
+mod session;
+mod tunnel;
+
+use std::sync::Arc;
+
+use http::request::Parts;
+use http::{Method, Response};
+
+use crate::body::{RequestBody, ResponseBody};
+use crate::query::Query;
+use crate::server::{Context, PodHost};
+use crate::status::ApiError;
+
+pub(crate) use backend::{Backend, ServicePort};
+
+/// A request that a Pod or its host responds to.
+pub(crate) enum Route {
+    /// A subresource of the Pod on the host.
+    Relay(&'static str),
+    /// The proxy of a Pod or a Service.
+    Port,
+}
+
+impl Route {
+    /// Returns the route of a request, or `None` if the server itself responds to it.
+    pub(crate) fn of(cx: &Context, method: &Method) -> Option<Self> {
+        let info = &cx.info;
+        let is_core = info.group.is_empty() && info.version == "v1";
+        if !is_core || !info.names_object || info.namespace.is_empty() || info.verb == "watch" {
+            return None;
+        }
+        let route = match (info.resource.as_str(), info.subresource.as_str(), method.as_str()) {
+            ("pods" | "services", "proxy", "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE" | "OPTIONS") => {
+                Route::Port
+            }
+            _ if info.has_surplus => return None,
+            ("pods", "log", "GET") => Route::Relay("log"),
+            ("pods", "exec", "GET" | "POST") => Route::Relay("exec"),
+            ("pods", "attach", "GET" | "POST") => Route::Relay("attach"),
+            ("pods", "portforward", "GET" | "POST") => Route::Relay("portforward"),
+            _ => return None,
+        };
+        cx.server.pod_host(&cx.tenant.tenant).map(|_| route)
+    }
+
+    /// Serves an authorized request. Its flow control seat is released before it leaves the server.
+    pub(crate) async fn serve(
+        self,
+        cx: &Context,
+        parts: &Parts,
+        query: &Query,
+        body: RequestBody,
+    ) -> Result<Response<ResponseBody>, ApiError> {
+        match self {
+            Route::Relay(subresource) => relay::serve(cx, parts, query, subresource).await,
+            Route::Port => ports::serve(cx, parts, body).await,
+        }
+    }
+}
+
+fn host(cx: &Context) -> Result<&Arc<dyn PodHost>, ApiError> {
+    cx.server.pod_host(&cx.tenant.tenant).ok_or_else(|| service_unavailable("this cluster runs no Pods"))
+}
+
+/// Builds a 503 error without `Retry-After`, which would make kubectl retry ten times.
+fn service_unavailable(message: impl Into<String>) -> ApiError {
+    ApiError::new(503, "ServiceUnavailable", message)
+}

@@ -1,0 +1,164 @@
+//! A [`PodHost`] that leads to an HTTP server on loopback, which plays both the host's API server and the Pods.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use allotment_apiserver::server::{PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest};
+use allotment_store::Tenant;
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use http::request::Parts;
+use http::{Request, Response};
+use http_body::Frame;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Empty, Full, StreamBody};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+
+/// The last output of an upgraded connection, which follows the end of its input.
+pub(super) const FAREWELL: &[u8] = b"bye";
+
+type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+/// Runs the Pods of every tenant whose name starts with `virtual`.
+#[derive(Debug)]
+pub(super) struct LoopbackHost {
+    /// The server that receives relayed requests.
+    api: SocketAddr,
+    /// The servers behind each Pod's ports.
+    ports: Mutex<BTreeMap<(String, u16), SocketAddr>>,
+    /// The UID and port of each connection so far.
+    pub(super) dialed: Mutex<Vec<(String, u16)>>,
+}
+
+impl LoopbackHost {
+    pub(super) fn new(api: SocketAddr) -> Self {
+        LoopbackHost { api, ports: Mutex::default(), dialed: Mutex::default() }
+    }
+
+    pub(super) fn listen(&self, pod: &str, port: u16, server: SocketAddr) {
+        self.ports.lock().expect("not poisoned").insert((pod.to_owned(), port), server);
+    }
+}
+
+#[async_trait::async_trait]
+impl PodHost for LoopbackHost {
+    fn runs_pods(&self, tenant: &Tenant) -> bool {
+        tenant.as_str().starts_with("virtual")
+    }
+
+    async fn relay(&self, pod: PodId<'_>, relay: RelayRequest) -> Result<Response<RelayBody>, PodError> {
+        if pod.name == "starting" {
+            let message = "container \"app\" in pod \"starting-allot-v-1\" of allot-v-1 is waiting to start".to_owned();
+            let (host_namespace, host_name) = ("allot-v-1".to_owned(), "starting-allot-v-1".to_owned());
+            return Err(PodError::Rejected { code: 400, message, host_namespace, host_name });
+        }
+        let uri = format!("/{}/{}?{}", pod.uid, relay.subresource, relay.query);
+        let mut request = Request::builder().method(relay.method).uri(uri).body(Empty::new()).expect("a request");
+        *request.headers_mut() = relay.headers;
+        let stream = TcpStream::connect(self.api).await.expect("a connection");
+        Ok(exchange(stream, request.map(Body::new)).await.map(RelayBody::new))
+    }
+
+    async fn connect(&self, pod: PodId<'_>, port: u16) -> Result<PodStream, PodError> {
+        self.dialed.lock().expect("not poisoned").push((pod.uid.to_owned(), port));
+        let server = self.ports.lock().expect("not poisoned").get(&(pod.name.to_owned(), port)).copied();
+        Ok(Box::new(TcpStream::connect(server.ok_or(PodError::NotRunning)?).await.expect("a connection")))
+    }
+}
+
+/// Sends one HTTP/1.1 request over `stream`.
+pub(super) async fn exchange<S>(stream: S, request: Request<Body>) -> Response<Incoming>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let (mut sender, driver) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.expect("a handshake");
+    TaskTracker::new().spawn(driver.with_upgrades());
+    sender.send_request(request).await.expect("a response")
+}
+
+/// A server that echoes an upgraded connection or a request's body. A header `x-reply-NAME` sets a header of the
+/// response, and `follow=true` or `watch=true` keeps the response open.
+pub(super) struct EchoServer {
+    pub(super) address: SocketAddr,
+    requests: Arc<Mutex<Vec<Parts>>>,
+    /// The open connections.
+    pub(super) connections: TaskTracker,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl EchoServer {
+    pub(super) async fn start(tls: Option<Arc<rustls::ServerConfig>>) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address");
+        let (requests, connections) = (Arc::<Mutex<Vec<Parts>>>::default(), TaskTracker::new());
+        let (log, tasks) = (Arc::clone(&requests), connections.clone());
+        let task = TaskTracker::new().spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (log, tls, upgrades) = (Arc::clone(&log), tls.clone(), tasks.clone());
+                tasks.spawn(async move {
+                    let (stream, peer): (PodStream, _) = match tls {
+                        None => (Box::new(stream), None),
+                        Some(tls) => {
+                            let Ok(stream) = TlsAcceptor::from(tls).accept(stream).await else { return };
+                            let peer = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
+                            (Box::new(stream), peer)
+                        }
+                    };
+                    let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+                        request.extensions_mut().insert(peer.clone().unwrap_or_default());
+                        respond(request, Arc::clone(&log), upgrades.clone())
+                    });
+                    let connection = hyper::server::conn::http1::Builder::new();
+                    let _ = connection.serve_connection(TokioIo::new(stream), service).with_upgrades().await;
+                });
+            }
+        });
+        connections.close();
+        EchoServer { address, requests, connections, _task: AbortOnDropHandle::new(task) }
+    }
+
+    /// Returns the head of the last request. Its extensions hold the client's certificates.
+    pub(super) fn last_request(&self) -> Option<Parts> {
+        self.requests.lock().expect("not poisoned").last().cloned()
+    }
+}
+
+async fn respond(
+    mut request: Request<Incoming>,
+    log: Arc<Mutex<Vec<Parts>>>,
+    tasks: TaskTracker,
+) -> Result<Response<Body>, Infallible> {
+    let upgrade = hyper::upgrade::on(&mut request);
+    let (head, body) = request.into_parts();
+    log.lock().expect("not poisoned").push(head.clone());
+    let mut response = Response::builder().header("x-server", "echo");
+    for (name, value) in &head.headers {
+        if let Some(name) = name.as_str().strip_prefix("x-reply-") {
+            response = response.header(name, value).status(if name == "location" { 302 } else { 200 });
+        }
+    }
+    let query = head.uri.query().unwrap_or_default();
+    let body = if let Some(protocol) = head.headers.get("upgrade") {
+        response = response.status(101).header("connection", "Upgrade").header("upgrade", protocol);
+        response = response.header("x-stream-protocol-version", "v4.channel.k8s.io");
+        tasks.spawn(async move {
+            let (mut input, mut output) = tokio::io::split(TokioIo::new(upgrade.await.expect("an upgrade")));
+            let _ = tokio::io::copy(&mut input, &mut output).await;
+            let _ = output.write_all(FAREWELL).await;
+        });
+        Body::default()
+    } else if query.contains("follow=true") || query.contains("watch=true") {
+        let frames = stream::iter([Ok(Frame::data(Bytes::from("line\n")))]).chain(stream::pending());
+        Body::new(StreamBody::new(frames))
+    } else {
+        Body::new(Full::new(body.collect().await.expect("a body").to_bytes()))
+    };
+    Ok(response.body(body).expect("a response"))
+}
