@@ -1,0 +1,67 @@
+//! Controller references: which objects a controller owns, adopts and releases.
+
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::selector::LabelSelector;
+
+use crate::{Action, Fields, Kind, Object, Write};
+
+const REFERENCES: &str = "metadata.ownerReferences";
+
+/// The result of [`claim`].
+#[derive(Debug, Default)]
+pub(crate) struct Claim<'a> {
+    /// The objects that the owner controls once the writes are done.
+    pub(crate) owned: Vec<&'a Object>,
+    /// The adoptions and releases. They change the `resourceVersion`, so a further update needs another reconcile.
+    pub(crate) writes: Vec<Write>,
+}
+
+/// Returns the reference that makes `owner` an object's controller.
+pub(crate) fn reference(kind: Kind, owner: &Object) -> Value {
+    json!({
+        "apiVersion": (kind.api_version()), "kind": (kind.name()), "name": (owner.name()), "uid": (owner.uid()),
+        "controller": true, "blockOwnerDeletion": true
+    })
+}
+
+pub(crate) fn is_controlled_by(object: &Object, owner: &Object) -> bool {
+    object.controller().is_some_and(|controller| controller.uid == owner.uid())
+}
+
+/// Returns the selector in `spec.selector`. A missing or invalid one matches nothing.
+pub(crate) fn selector(owner: &Object) -> LabelSelector {
+    LabelSelector::from_object(Some(owner.field("spec.selector"))).unwrap_or(LabelSelector::nothing())
+}
+
+/// Adopts the matching candidates that have no controller, and releases the owner's that no longer match.
+///
+/// A terminating owner does neither, and a terminating candidate is not adopted.
+pub(crate) fn claim<'a>(
+    (owner_kind, owner): (Kind, &Object),
+    kind: Kind,
+    candidates: impl IntoIterator<Item = &'a Object>,
+    matches: impl Fn(&Object) -> bool,
+) -> Claim<'a> {
+    let (mut claim, uid, is_live) = (Claim::default(), owner.uid(), !owner.is_terminating());
+    for object in candidates {
+        let new_reference = match object.controller() {
+            Some(controller) if controller.uid != uid => continue,
+            Some(_) if matches(object) => {
+                claim.owned.push(object);
+                continue;
+            }
+            Some(_) if is_live => None,
+            None if is_live && !object.is_terminating() && matches(object) => {
+                claim.owned.push(object);
+                Some(reference(owner_kind, owner))
+            }
+            _ => continue,
+        };
+        let others = object.list(REFERENCES).iter().filter(|other| other.text("uid") != uid).cloned();
+        let mut value = object.to_value();
+        value.set(REFERENCES, others.chain(new_reference).collect::<Vec<_>>());
+        claim.writes.push(Write::new(kind, Action::Update(value)));
+    }
+    claim
+}
