@@ -10,6 +10,8 @@ pub(crate) struct LruCache<K, V> {
     max_bytes: usize,
     /// A logical clock that advances on each use.
     clock: u64,
+    /// The clock at the last call of [`LruCache::evict_unused`].
+    swept: u64,
 }
 
 #[derive(Debug)]
@@ -22,7 +24,7 @@ struct Entry<V> {
 impl<K: Clone + Ord, V: Clone> LruCache<K, V> {
     /// Creates a cache that holds at most `max_bytes`.
     pub(crate) fn new(max_bytes: usize) -> Self {
-        LruCache { entries: BTreeMap::new(), bytes: 0, max_bytes, clock: 0 }
+        LruCache { entries: BTreeMap::new(), bytes: 0, max_bytes, clock: 0, swept: 0 }
     }
 
     /// Returns the value of `key` and marks it as recently used.
@@ -52,7 +54,14 @@ impl<K: Clone + Ord, V: Clone> LruCache<K, V> {
         }
     }
 
-    fn remove(&mut self, key: &K) {
+    /// Evicts the values that were not used since the previous call.
+    pub(crate) fn evict_unused(&mut self) {
+        let swept = std::mem::replace(&mut self.swept, self.clock);
+        let unused = self.entries.extract_if(.., |_, entry| entry.last_used <= swept);
+        self.bytes -= unused.map(|(_, entry)| entry.bytes).sum::<usize>();
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) {
         if let Some(removed) = self.entries.remove(key) {
             self.bytes -= removed.bytes;
         }
@@ -74,6 +83,16 @@ mod tests {
         assert_eq!([0, 1, 2, 3].map(|name| cache.get(&name)), [Some(0), None, Some(2), Some(3)]);
         cache.insert(3, 4, 1);
         assert_eq!((cache.get(&3), cache.bytes), (Some(4), 7));
+    }
+
+    #[test]
+    fn evicts_values_unused_since_the_last_sweep() {
+        let mut cache = LruCache::new(10);
+        (0..2).for_each(|name| cache.insert(name, name, 3));
+        cache.evict_unused();
+        assert_eq!(cache.get(&0), Some(0));
+        cache.evict_unused();
+        assert_eq!((cache.get(&0), cache.get(&1), cache.bytes), (Some(0), None, 3));
     }
 
     #[test]

@@ -60,6 +60,10 @@ const TENANT_PREFIX: &str = "/clusters/";
 #[derive(Clone, Debug)]
 pub struct ConnectionTenant(pub Tenant);
 
+/// A request extension that skips authorization. Quotas, shares and admission still apply to the request's user.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Preauthorized;
+
 /// The API as a tower service.
 ///
 /// In-process callers authenticate by putting a [`UserInfo`] in the request's extensions. No header is trusted in this
@@ -329,7 +333,10 @@ pub(crate) async fn authenticate_and_authorize(
     }
     let user = auth::impersonate(server, tenant, Arc::clone(&authenticated), parts, info, audit).await?;
     let attributes = Attributes { user: &user, request: info, verb: info.verb };
-    let decision = auth::authorize(server, tenant, &attributes).await;
+    let decision = match parts.extensions.get::<Preauthorized>() {
+        Some(Preauthorized) => Decision::Allow { reason: String::new() },
+        None => auth::authorize(server, tenant, &attributes).await,
+    };
     audit.authorized(&decision);
     match decision {
         Decision::Allow { .. } => Ok((authenticated, user)),

@@ -241,7 +241,7 @@ fn mentions_deletion_timestamp(entry: &Entry, body: &[u8]) -> bool {
 }
 
 /// Returns the stored bytes before the resourceVersion. They include all metadata fields that the index searches for.
-fn head<'a>(entry: &Entry, body: &'a [u8]) -> &'a [u8] {
+pub(super) fn head<'a>(entry: &Entry, body: &'a [u8]) -> &'a [u8] {
     body.get(..entry.splice()).unwrap_or(body)
 }
 

@@ -1,6 +1,6 @@
 //! The kube-controller-manager controllers that a cluster without nodes needs: namespace deletion, garbage collection,
 //! default objects, token Secrets, quota status, CRD cleanup, APIService conditions and simulated rollouts.
-//! ClusterRole aggregation is in [`crate::auth`].
+//! ClusterRole aggregation is in [`crate::auth`]. Tenants that run Pods also get the workload controllers.
 //!
 //! All tenants share one set of controllers. A single watch on the store feeds an index and a work queue, which a
 //! bounded number of workers drains. Adding a tenant starts no task.
@@ -29,6 +29,7 @@ mod rollouts;
 #[cfg(test)]
 mod tests;
 mod token_secrets;
+mod workloads;
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
@@ -45,6 +46,7 @@ pub(crate) use event_expiry::expire_events;
 use index::Index;
 use queue::{Item, Queue, Work};
 pub use rollouts::is_simulated_resource;
+use workloads::Runner;
 
 use crate::resource_quota;
 use crate::server::{ApiServer, Component};
@@ -69,9 +71,10 @@ impl SharedIndex {
 pub(crate) async fn run(server: ApiServer) {
     let index = Arc::new(SharedIndex::default());
     let mut queue = Queue::default();
+    let mut runner = Runner::new(server.clone());
     let stopping = server.stopping().clone();
     while !stopping.is_cancelled() {
-        if let Err(error) = list_and_watch(&server, &index, &mut queue).await {
+        if let Err(error) = list_and_watch(&server, &index, &mut queue, &mut runner).await {
             tracing::warn!(%error, "built-in controllers failed to list or watch the store, relisting");
             tokio::select! {
                 biased;
@@ -80,12 +83,18 @@ pub(crate) async fn run(server: ApiServer) {
             }
         }
     }
+    runner.shutdown().await;
 }
 
 /// Lists all objects, then processes events until the server stops or the watch fails.
-async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mut Queue) -> Result<(), StoreError> {
+async fn list_and_watch(
+    server: &ApiServer,
+    index: &Arc<SharedIndex>,
+    queue: &mut Queue,
+    runner: &mut Runner,
+) -> Result<(), StoreError> {
     *index.lock() = Index::default();
-    let mut from = scan(server, index, queue).await?;
+    let mut from = scan(server, index, queue, runner).await?;
     let mut source = server.store().watch(WatchScope::All, from).await?;
     let mut workers: JoinSet<(Item, Result<(), ReconcileError>)> = JoinSet::new();
     let mut prune = tokio::time::interval(PRUNE_INTERVAL);
@@ -94,7 +103,8 @@ async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mu
         while let Some(item) = queue.take(tokio::time::Instant::now()) {
             workers.spawn(run_item(server.clone(), Arc::clone(index), item));
         }
-        let next_retry = queue.next_retry();
+        runner.start_ready();
+        let next_retry = queue.next_retry().into_iter().chain(runner.next_retry()).min();
         tokio::select! {
             biased;
             () = server.stopping().cancelled() => {
@@ -104,7 +114,9 @@ async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mu
             Some(result) = workers.join_next(), if !workers.is_empty() => {
                 finish(queue, result);
             }
+            () = runner.finish_next() => {}
             tenants = server.next_resync() => {
+                runner.retry_now(&tenants);
                 if let Err(error) = resync(server, index, queue, tenants).await {
                     drain(&mut workers, queue).await;
                     return Err(error);
@@ -119,13 +131,14 @@ async fn list_and_watch(server: &ApiServer, index: &Arc<SharedIndex>, queue: &mu
                     }
                 };
                 from = from.max(event.revision);
+                runner.on_event(&event);
                 let tenant = event.tenant.clone();
                 for work in index.lock().apply(&event) {
                     queue.add(Item { tenant: tenant.clone(), work });
                 }
             }
             () = sleep_until(next_retry), if next_retry.is_some() => {}
-            _ = prune.tick() => prune_tenants(server, index, queue).await,
+            _ = prune.tick() => prune_tenants(server, index, queue, runner).await,
         }
     }
 }
@@ -157,17 +170,24 @@ fn finish(queue: &mut Queue, result: Result<(Item, Result<(), ReconcileError>), 
 }
 
 /// Indexes every stored object as if it had just been added. Returns the revision of the list.
-async fn scan(server: &ApiServer, index: &SharedIndex, queue: &mut Queue) -> Result<Revision, StoreError> {
+async fn scan(
+    server: &ApiServer,
+    index: &SharedIndex,
+    queue: &mut Queue,
+    runner: &mut Runner,
+) -> Result<Revision, StoreError> {
     let revision = server.store().revision().await?;
     let tenants: BTreeSet<_> = server.store().tenants().await?.into_iter().collect();
     // Items from the previous watch may belong to tenants that were deleted since.
     queue.retain(|item| tenants.contains(&item.tenant));
+    runner.retain_tenants(|tenant| tenants.contains(tenant));
     for tenant in tenants {
         for (resource, _) in server.store().resources(&tenant).await? {
             let scope = Scope { tenant: tenant.clone(), resource, namespace: None };
             let page = server.store().list(ListQuery { scope, at: Some(revision), after: None, limit: 0 }).await?;
             let mut index = index.lock();
             for entry in &page.entries {
+                runner.add_existing(&tenant, entry);
                 for work in index.add_existing(&tenant, entry) {
                     queue.add(Item { tenant: tenant.clone(), work });
                 }
@@ -197,13 +217,15 @@ async fn resync(
 }
 
 /// Removes deleted tenants from the index and the queue.
-async fn prune_tenants(server: &ApiServer, index: &SharedIndex, queue: &mut Queue) {
+async fn prune_tenants(server: &ApiServer, index: &SharedIndex, queue: &mut Queue, runner: &mut Runner) {
+    runner.release_idle();
     let Ok(tenants) = server.store().tenants().await else { return };
     let deleted = index.lock().retain_tenants(&tenants.into_iter().collect());
     // Every queued item belongs to an indexed tenant. The queue can be very long, so scan it only if a tenant was
     // deleted.
     if !deleted.is_empty() {
         queue.retain(|item| !deleted.contains(&item.tenant));
+        runner.retain_tenants(|tenant| !deleted.contains(tenant));
     }
 }
 

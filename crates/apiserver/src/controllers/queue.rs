@@ -23,9 +23,9 @@ const MAX_WORKERS: usize = 64;
 
 /// A work item of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Item {
+pub(super) struct Item<W = Work> {
     pub(super) tenant: Tenant,
-    pub(super) work: Work,
+    pub(super) work: W,
 }
 
 /// The object to reconcile.
@@ -56,21 +56,49 @@ pub(super) enum Work {
 }
 
 /// A work queue that serves tenants round-robin. Items are deduplicated, so the number of objects bounds its size.
-#[derive(Debug, Default)]
-pub(super) struct Queue {
-    ready: RoundRobin<Tenant, Item>,
+#[derive(Debug)]
+pub(super) struct Queue<W = Work> {
+    workers: Workers,
+    ready: RoundRobin<Tenant, Item<W>>,
     /// The items in `ready`.
-    queued: BTreeSet<Item>,
-    running: BTreeSet<Item>,
+    queued: BTreeSet<Item<W>>,
+    running: BTreeSet<Item<W>>,
+    /// The number of running items of each tenant that has any.
+    running_by_tenant: BTreeMap<Tenant, usize>,
     /// Items that were added while running. They are requeued when they finish.
-    dirty: BTreeSet<Item>,
-    delayed: BTreeSet<(Instant, Item)>,
-    failures: BTreeMap<Item, u32>,
+    dirty: BTreeSet<Item<W>>,
+    delayed: BTreeSet<(Instant, Item<W>)>,
+    /// The time of each item in `delayed`.
+    deadlines: BTreeMap<Item<W>, Instant>,
+    failures: BTreeMap<Item<W>, u32>,
 }
 
-impl Queue {
-    /// Adds an item. An item in backoff becomes ready immediately, because its input has changed.
-    pub(super) fn add(&mut self, item: Item) {
+/// The limits on a queue's concurrent reconciles.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Workers {
+    pub(super) per_tenant: usize,
+    /// The number beyond which only tenants that have none running get one.
+    pub(super) shared: usize,
+    pub(super) max: usize,
+}
+
+impl Default for Queue {
+    fn default() -> Self {
+        Queue::new(Workers { per_tenant: SHARED_WORKERS, shared: SHARED_WORKERS, max: MAX_WORKERS })
+    }
+}
+
+impl<W: Clone + Ord> Queue<W> {
+    pub(super) fn new(workers: Workers) -> Self {
+        let (ready, queued, running, running_by_tenant, dirty, delayed, deadlines, failures) = Default::default();
+        Queue { workers, ready, queued, running, running_by_tenant, dirty, delayed, deadlines, failures }
+    }
+
+    /// Adds an item. A delayed item becomes ready immediately, because its input has changed.
+    pub(super) fn add(&mut self, item: Item<W>) {
+        if let Some(deadline) = self.deadlines.remove(&item) {
+            self.delayed.remove(&(deadline, item.clone()));
+        }
         if self.running.contains(&item) {
             self.dirty.insert(item);
         } else if self.queued.insert(item.clone()) {
@@ -79,22 +107,28 @@ impl Queue {
         }
     }
 
-    /// Dequeues the next item that may start, and marks it as running.
-    pub(super) fn take(&mut self, now: Instant) -> Option<Item> {
-        while let Some((deadline, _)) = self.delayed.first() {
-            if *deadline > now {
-                break;
-            }
-            if let Some((_, item)) = self.delayed.pop_first() {
-                self.add(item);
-            }
+    /// Adds a finished item at `deadline`, unless it is added earlier.
+    pub(super) fn add_at(&mut self, item: Item<W>, deadline: Instant) {
+        if !self.queued.contains(&item) {
+            self.deadlines.insert(item.clone(), deadline);
+            self.delayed.insert((deadline, item));
         }
-        let running = &self.running;
-        let item = match running.len() {
-            ..SHARED_WORKERS => self.ready.pop(),
-            MAX_WORKERS.. => None,
-            _ => self.ready.pop_where(|tenant| running.iter().all(|item| item.tenant != *tenant)),
-        }?;
+    }
+
+    /// Dequeues the next item that may start, and marks it as running.
+    pub(super) fn take(&mut self, now: Instant) -> Option<Item<W>> {
+        while self.next_retry().is_some_and(|deadline| deadline <= now) {
+            let (_, item) = self.delayed.pop_first()?;
+            self.add(item);
+        }
+        let limit = match self.running.len() {
+            running if running >= self.workers.max => return None,
+            running if running >= self.workers.shared => 1,
+            _ => self.workers.per_tenant,
+        };
+        let counts = &mut self.running_by_tenant;
+        let item = self.ready.pop_where(|tenant| counts.get(tenant).is_none_or(|count| *count < limit))?;
+        *counts.entry(item.tenant.clone()).or_default() += 1;
         self.queued.remove(&item);
         self.running.insert(item.clone());
         Some(item)
@@ -116,33 +150,36 @@ impl Queue {
     }
 
     /// Finishes a running item and resets its backoff.
-    pub(super) fn succeeded(&mut self, item: &Item) {
+    pub(super) fn succeeded(&mut self, item: &Item<W>) {
         self.failures.remove(item);
         self.finish(item);
     }
 
     /// Finishes a running item and schedules a retry.
-    pub(super) fn failed(&mut self, item: Item, now: Instant) {
+    pub(super) fn failed(&mut self, item: Item<W>, now: Instant) {
         let failures = self.failures.entry(item.clone()).or_default();
         let delay = backoff::exponential(INITIAL_BACKOFF, MAX_BACKOFF, *failures);
         *failures += 1;
         self.finish(&item);
-        if !self.queued.contains(&item) {
-            self.delayed.insert((now + delay, item));
-        }
+        self.add_at(item, now + delay);
     }
 
     /// Removes the items that `keep` rejects. Running items are not affected.
-    pub(super) fn retain(&mut self, keep: impl Fn(&Item) -> bool) {
+    pub(super) fn retain(&mut self, keep: impl Fn(&Item<W>) -> bool) {
         self.ready.retain(&keep);
         self.queued.retain(&keep);
         self.dirty.retain(&keep);
         self.delayed.retain(|(_, item)| keep(item));
+        self.deadlines.retain(|item, _| keep(item));
         self.failures.retain(|item, _| keep(item));
     }
 
-    fn finish(&mut self, item: &Item) {
+    fn finish(&mut self, item: &Item<W>) {
         self.running.remove(item);
+        match self.running_by_tenant.get_mut(&item.tenant) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.running_by_tenant.remove(&item.tenant)),
+        }
         if let Some(item) = self.dirty.take(item) {
             self.add(item);
         }

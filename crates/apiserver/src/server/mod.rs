@@ -196,7 +196,9 @@ impl ApiServer {
         server
     }
 
-    /// Starts deleting the platform's Events after an hour, and all but the newest 10,000. Call it at most once.
+    /// Starts deleting the platform's Events after an hour, and all but the newest 10,000. Events of tenants that
+    /// run Pods expire too. Call it at most once.
+    ///
     /// With [`ServerOptions::leader_elected`], [`ApiServer::run_controllers`] does this instead.
     pub fn start_event_expiry(&self) {
         if !self.options().leader_elected {

@@ -1,6 +1,7 @@
 //! Simulated rollouts. The controller gives workloads with the label [`LABEL`] a ready status, although nothing runs.
 //!
-//! Objects without the label are neither parsed nor enqueued. No Pods are created.
+//! Objects without the label are neither parsed nor enqueued. No Pods are created. Tenants that run Pods have
+//! real rollouts instead.
 
 mod status;
 
@@ -35,7 +36,8 @@ fn renderer(resource: &Resource) -> Option<status::Renderer> {
 
 /// Writes the ready status of a labeled object.
 pub(super) async fn simulate(client: &Client, key: &ObjectKey) -> Result<(), ReconcileError> {
-    let Some(render) = renderer(&key.resource) else { return Ok(()) };
+    let runs_pods = client.context().server.pod_host(&client.tenant().tenant).is_some();
+    let Some(render) = renderer(&key.resource).filter(|_| !runs_pods) else { return Ok(()) };
     let Some(object) = client.get(key).await? else { return Ok(()) };
     let label = object.metadata().and_then(|metadata| metadata.get("labels")?.get(LABEL)?.as_str());
     if label != Some("true") || object.is_deleting() || client.tenant().tenant.is_platform() {

@@ -1,0 +1,168 @@
+//! Runs the workload controllers for the tenants that run Pods (ADR 60).
+//!
+//! The runner shares the built-in controllers' watch. It has its own queue and workers, because its writes wait for
+//! tenants' webhooks. It keeps no index: a change names its object and that object's controller, and otherwise the
+//! store lists the objects to reconcile.
+
+mod inputs;
+mod reconcile;
+mod recorder;
+mod state;
+mod writer;
+
+use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use allotment_machinery::json::{self, Value};
+use allotment_store::{Entry, Event, Tenant};
+use allotment_workloads::{CONTROLLERS, Fields as _, Kind, Related};
+use futures::FutureExt as _;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::client::ReconcileError;
+use super::index::head;
+use super::queue::{Item, Queue, Workers};
+use crate::server::{ApiServer, Component};
+use reconcile::Outcome;
+use state::{Shared, Target};
+
+/// Every tenant can get a worker, so their number limits the total. The CPU meter limits those that compute.
+const WORKERS: Workers = Workers { per_tenant: 8, shared: 64, max: usize::MAX };
+
+/// The queue and the workers of the workload controllers.
+pub(super) struct Runner {
+    server: ApiServer,
+    shared: Arc<Shared>,
+    queue: Queue<Target>,
+    workers: JoinSet<(Item<Target>, Result<Outcome, ReconcileError>)>,
+}
+
+impl Runner {
+    pub(super) fn new(server: ApiServer) -> Self {
+        Runner { server, shared: Arc::default(), queue: Queue::new(WORKERS), workers: JoinSet::new() }
+    }
+
+    /// Enqueues an object from the initial list.
+    pub(super) fn add_existing(&mut self, tenant: &Tenant, entry: &Entry) {
+        if let Some(kind) = self.kind(tenant, entry) {
+            self.add_object(tenant, kind, entry);
+        }
+    }
+
+    /// Enqueues the changed object, and the objects whose controllers read it.
+    pub(super) fn on_event(&mut self, event: &Event) {
+        let (tenant, entry) = (&event.tenant, &event.entry);
+        let Some(kind) = self.kind(tenant, entry) else { return };
+        self.add_object(tenant, kind, entry);
+        let mut owners: Option<Vec<Option<Value>>> = None;
+        for (index, controller) in CONTROLLERS.iter().enumerate() {
+            let mut add = |name: Option<&str>| {
+                let namespace = if controller.kind.is_namespaced() { entry.namespace.clone() } else { "".into() };
+                let work = Target { controller: index, namespace, name: name.map(Arc::from) };
+                self.queue.add(Item { tenant: tenant.clone(), work });
+            };
+            match controller.related.iter().find(|related| related.kind() == kind) {
+                Some(Related::Any(_)) => add(None),
+                Some(Related::Owned(_)) => {
+                    let read = || event.previous.iter().chain([entry]).map(|entry| controller_of(entry)).collect();
+                    let owners = owners.get_or_insert_with(read);
+                    if owners.last().is_some_and(Option::is_none) {
+                        add(None);
+                    }
+                    let owners = owners.iter().flatten().filter(|owner| owner.text("kind") == controller.kind.name());
+                    owners.for_each(|owner| add(Some(owner.text("name"))));
+                }
+                Some(Related::Read(_)) | None => {}
+            }
+        }
+    }
+
+    /// Starts a worker for each item that may run.
+    pub(super) fn start_ready(&mut self) {
+        while let Some(item) = self.queue.take(Instant::now()) {
+            let (server, shared) = (self.server.clone(), Arc::clone(&self.shared));
+            self.workers.spawn(async move {
+                let result = AssertUnwindSafe(reconcile::run(&server, &shared, &item)).catch_unwind().await;
+                (item, result.unwrap_or(Err(ReconcileError::Panicked)))
+            });
+        }
+    }
+
+    /// Waits for a worker to finish, and records its result. It is cancel-safe.
+    pub(super) async fn finish_next(&mut self) {
+        let Some(joined) = self.workers.join_next().await else { return std::future::pending().await };
+        // A task is cancelled only at shutdown.
+        let Ok((item, result)) = joined else { return };
+        match result {
+            Ok(outcome) => {
+                self.queue.succeeded(&item);
+                match outcome {
+                    Outcome::Done => {}
+                    Outcome::RequeueAt(deadline) => self.queue.add_at(item, deadline),
+                    Outcome::Listed(targets) => {
+                        targets.into_iter().for_each(|work| self.queue.add(Item { tenant: item.tenant.clone(), work }));
+                    }
+                }
+            }
+            Err(error) => {
+                if error.should_log() {
+                    let (tenant, controller) = (item.tenant.as_str(), item.work.controller().name);
+                    tracing::warn!(tenant, controller, work = ?item.work, %error, "reconcile failed, retrying");
+                }
+                self.queue.failed(item, Instant::now());
+            }
+        }
+    }
+
+    pub(super) fn next_retry(&self) -> Option<Instant> {
+        self.queue.next_retry()
+    }
+
+    /// Ends the delays of these tenants' items.
+    pub(super) fn retry_now(&mut self, tenants: &BTreeSet<Tenant>) {
+        self.queue.retry_now(tenants);
+    }
+
+    /// Forgets the tenants that `keep` rejects.
+    pub(super) fn retain_tenants(&mut self, keep: impl Fn(&Tenant) -> bool) {
+        self.queue.retain(|item| keep(&item.tenant));
+        self.shared.retain_tenants(keep);
+    }
+
+    /// Frees the memory that was not used since the previous call.
+    pub(super) fn release_idle(&self) {
+        self.shared.release_idle();
+    }
+
+    pub(super) async fn shutdown(mut self) {
+        self.workers.shutdown().await;
+    }
+
+    /// Returns the entry's kind if the workload controllers run for its tenant.
+    fn kind(&self, tenant: &Tenant, entry: &Entry) -> Option<Kind> {
+        self.server.pod_host(tenant).filter(|_| self.server.options().is_enabled(Component::ControllerManager))?;
+        let resource = entry.resource.as_str();
+        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
+        Kind::of(group, plural)
+    }
+
+    fn add_object(&mut self, tenant: &Tenant, kind: Kind, entry: &Entry) {
+        for (controller, _) in CONTROLLERS.iter().enumerate().filter(|(_, controller)| controller.kind == kind) {
+            let work = Target { controller, namespace: entry.namespace.clone(), name: Some(entry.name.clone()) };
+            self.queue.add(Item { tenant: tenant.clone(), work });
+        }
+    }
+}
+
+/// Returns the reference to an object's controller without parsing the rest of the object.
+fn controller_of(entry: &Entry) -> Option<Value> {
+    const FIELD: &[u8] = b"\"ownerReferences\":";
+    let body = entry.body();
+    let head = head(entry, &body);
+    // Fields are sorted, so this one follows the labels and annotations that could have the same name.
+    let start = memchr::memmem::rfind(head, FIELD)? + FIELD.len();
+    let (references, _) = json::parse_first(std::str::from_utf8(&head[start..]).ok()?).ok()?;
+    references.value.list("").iter().find(|reference| reference.flag("controller")).cloned()
+}

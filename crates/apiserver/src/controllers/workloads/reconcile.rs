@@ -1,0 +1,212 @@
+//! One reconcile: it reads the inputs, runs the decision and applies the plan.
+
+use std::mem::discriminant;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_machinery::backoff;
+use allotment_machinery::json::Value;
+use allotment_store::with_one_read_barrier;
+use allotment_workloads::{Action, Event, Failure, Fields as _, Object, Observed, Plan, Write};
+use futures::future::join_all;
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::inputs::{self, Inputs, STEPS_PER_OBJECT};
+use super::recorder::hash;
+use super::state::{Rejection, Shared, Target};
+use super::writer::{WriteError, Writer};
+use crate::controllers::client::{Client, ReconcileError};
+use crate::controllers::graph::ObjectKey;
+use crate::controllers::queue::Item;
+use crate::server::ApiServer;
+
+/// Maximum concurrent writes of one reconcile. Batches start with one write and double.
+const MAX_BATCH: usize = 32;
+/// The delay after an object's first rejected write. Each further rejection doubles it.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// The limits of a requested delay. The upper one bounds the error after the clock was set or the machine slept.
+const MIN_DELAY: Duration = Duration::from_millis(10);
+const MAX_DELAY: Duration = Duration::from_secs(600);
+/// The pause after a reconcile, for each object that it read. In a large namespace, one reconcile then covers many
+/// changes.
+const PAUSE_PER_OBJECT: Duration = Duration::from_micros(20);
+const MIN_PAUSE: Duration = Duration::from_millis(2);
+
+/// The result of a work item.
+pub(super) enum Outcome {
+    Done,
+    RequeueAt(Instant),
+    /// The objects that an item without a name stands for.
+    Listed(Vec<Target>),
+}
+
+pub(super) async fn run(server: &ApiServer, shared: &Shared, item: &Item<Target>) -> Result<Outcome, ReconcileError> {
+    let tenant = server.tenant(&item.tenant).filter(|_| !server.has_paused_controllers(&item.tenant));
+    let tenant = tenant.ok_or(ReconcileError::NotServed)?;
+    let (client, target) = (Client::new(server.clone(), Arc::clone(&tenant)), &item.work);
+    let work = async {
+        let Some(name) = &target.name else { return list(&client, target).await };
+        let (activity, controller) = (shared.activity(&item.tenant), target.controller());
+        let writer =
+            Writer { client: &client, activity: &activity, account: controller.name, namespace: &target.namespace };
+        let (resource, namespace) = (inputs::resource(controller.kind), target.namespace.clone());
+        let key = ObjectKey { resource, namespace, name: Arc::clone(name) };
+        Reconcile { shared, writer, target, key, events: Vec::new(), objects_read: 0 }.run().await
+    };
+    tenant.run_until_removed(client.context().metered(Box::pin(work))).await.ok_or(ReconcileError::NotServed)??
+}
+
+async fn list(client: &Client, target: &Target) -> Result<Outcome, ReconcileError> {
+    let namespace = Some(&target.namespace).filter(|namespace| !namespace.is_empty());
+    let (entries, _) = client.list(&inputs::resource(target.controller().kind), namespace, 0).await?;
+    client.context().meter.spend(entries.len() * STEPS_PER_OBJECT).await;
+    pause(entries.len()).await;
+    let targets = entries.iter().map(|entry| Target {
+        controller: target.controller,
+        namespace: entry.namespace.clone(),
+        name: Some(entry.name.clone()),
+    });
+    Ok(Outcome::Listed(targets.collect()))
+}
+
+async fn pause(objects: usize) {
+    let pause = PAUSE_PER_OBJECT * u32::try_from(objects).unwrap_or(u32::MAX);
+    if pause >= MIN_PAUSE {
+        tokio::time::sleep(pause).await;
+    }
+}
+
+struct Reconcile<'a> {
+    shared: &'a Shared,
+    writer: Writer<'a>,
+    target: &'a Target,
+    key: ObjectKey,
+    /// The Events of the changes so far.
+    events: Vec<Event>,
+    objects_read: usize,
+}
+
+impl Reconcile<'_> {
+    async fn run(mut self) -> Result<Outcome, ReconcileError> {
+        let Some((object, plan)) = self.decide(None).await? else {
+            self.writer.activity.set_rejection(self.target, None);
+            return Ok(Outcome::Done);
+        };
+        let result = self.apply(object.clone(), plan).await;
+        self.shared.recorder.record(self.writer, (self.target.controller().kind, &object), self.events).await;
+        pause(self.objects_read).await;
+        Ok(result?.map_or(Outcome::Done, Outcome::RequeueAt))
+    }
+
+    /// Returns `None` if the object does not exist.
+    async fn decide(&mut self, failure: Option<&Failure>) -> Result<Option<(Object, Plan)>, ReconcileError> {
+        let (Writer { client, activity, .. }, controller) = (self.writer, self.target.controller());
+        let _deciding = activity.deciding.lock().await;
+        let inputs = with_one_read_barrier(self.shared.cache.read(client, controller, &self.key)).await?;
+        let Some(Inputs { object, related }) = inputs else { return Ok(None) };
+        self.objects_read = related.values().map(Vec::len).sum();
+        let now = client.context().server.clock().now();
+        let plan = (controller.decide)(&Observed { object: &object, related: &related, now, failure });
+        Ok(Some((object, plan)))
+    }
+
+    /// Applies a plan, and returns the time of the next reconcile.
+    ///
+    /// During a backoff, a write like the rejected one counts as rejected again without being sent. Changes of the
+    /// inputs thus keep the status current, but cause no further attempts.
+    async fn apply(&mut self, mut object: Object, mut plan: Plan) -> Result<Option<Instant>, ReconcileError> {
+        let (activity, spec) = (self.writer.activity, hash((object.uid(), object.field("spec"))));
+        let previous = activity.rejection(self.target).filter(|rejection| rejection.spec == spec);
+        let held = previous.as_ref().filter(|rejection| Instant::now() < rejection.retry_at).and_then(|rejection| {
+            Some((plan.writes.iter().position(|write| is_similar(write, &rejection.failure.write))?, rejection))
+        });
+        plan.writes.truncate(held.map_or(usize::MAX, |(index, _)| index));
+        let failure = self.write_all(&mut object, std::mem::take(&mut plan.writes)).await?;
+        let is_new = failure.is_some();
+        let rejection = match failure {
+            Some(failure) => {
+                let retries = previous.as_ref().map_or(0, |previous| previous.retries.saturating_add(1));
+                let retry_at = Instant::now() + backoff::exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries);
+                Some(Arc::new(Rejection { failure, spec, retries, retry_at }))
+            }
+            None => held.map(|(_, rejection)| Arc::clone(rejection)),
+        };
+        activity.set_rejection(self.target, rejection.clone());
+        if let Some(rejection) = &rejection {
+            (object, plan) = self.decide(Some(&rejection.failure)).await?.ok_or(ReconcileError::Conflict)?;
+        }
+        // A rejection is reported even if the status cannot be written. Other Events may describe the new status.
+        if is_new {
+            self.events.append(&mut plan.events);
+        }
+        self.write_status(&object, plan.status).await?;
+        if rejection.is_none() {
+            self.events.append(&mut plan.events);
+        }
+        let requeue_at = plan.requeue_at.map(|time| self.instant(time));
+        Ok(requeue_at.into_iter().chain(rejection.map(|rejection| rejection.retry_at)).min())
+    }
+
+    /// Sends writes until one fails, and returns a rejected one. `object` follows the writes that change it.
+    async fn write_all(&mut self, object: &mut Object, writes: Vec<Write>) -> Result<Option<Failure>, ReconcileError> {
+        let (writer, kind) = (self.writer, self.target.controller().kind);
+        for mut rest in writes.chunk_by(is_similar).collect::<Vec<_>>() {
+            let mut size = 1;
+            while !rest.is_empty() {
+                let batch;
+                (batch, rest) = rest.split_at(size.min(rest.len()));
+                size = MAX_BATCH.min(2 * size);
+                let results = join_all(batch.iter().map(|write| writer.write(write.kind, &write.action))).await;
+                let (mut failure, mut must_retry) = (None, false);
+                for (write, result) in batch.iter().zip(results) {
+                    match result {
+                        Ok(Some(written)) => {
+                            self.events.extend(write.event.as_ref().map(|event| with_name(event, &written)));
+                            if write.kind == kind && written.text("metadata.uid") == object.uid() {
+                                *object = Object::new(written);
+                            }
+                        }
+                        Ok(None) => {}
+                        Err(WriteError::Retry) => must_retry = true,
+                        Err(WriteError::Rejected(message)) => {
+                            failure = failure.or_else(|| Some(Failure { write: write.clone(), message }));
+                        }
+                    }
+                }
+                if failure.is_some() || must_retry {
+                    return failure.map(Some).ok_or(ReconcileError::Conflict);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn write_status(&mut self, object: &Object, status: Option<Value>) -> Result<(), ReconcileError> {
+        let Some(status) = status.filter(|status| status != object.field("status")) else { return Ok(()) };
+        let mut value = object.to_value();
+        value.set("status", status);
+        match self.writer.write(self.target.controller().kind, &Action::UpdateStatus(value)).await {
+            Ok(_) => return Ok(()),
+            Err(WriteError::Retry) => {}
+            Err(WriteError::Rejected(message)) => {
+                self.events.push(Event::warning("FailedUpdateStatus", format!("Error updating status: {message}")));
+            }
+        }
+        Err(ReconcileError::Conflict)
+    }
+
+    fn instant(&self, time: Timestamp) -> Instant {
+        let delay = time.duration_since(self.writer.client.context().server.clock().now());
+        Instant::now() + Duration::try_from(delay).unwrap_or_default().clamp(MIN_DELAY, MAX_DELAY)
+    }
+}
+
+fn is_similar(left: &Write, right: &Write) -> bool {
+    left.kind == right.kind && discriminant(&left.action) == discriminant(&right.action)
+}
+
+fn with_name(event: &Event, written: &Value) -> Event {
+    Event { message: event.message.replace(Event::NAME, written.text("metadata.name")), ..*event }
+}
