@@ -9,6 +9,9 @@ metadata:
 spec:
   dedicated: false
   maxClusters: 1
+  traits:
+  - trait: kubernetes.io/apis/compute
+    optional: true
   permissionCeiling:
   # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
   - apiGroups: ["*"]
@@ -67,6 +70,9 @@ metadata:
 spec:
   dedicated: false
   maxTenants: 20
+  traits:
+  - trait: kubernetes.io/apis/compute
+    optional: true
   # Tenants have full access in their own namespaces, and can manage namespaces and CRDs within their prefix.
   permissionCeiling:
   - apiGroups: ["*"]

@@ -166,6 +166,11 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
             report.warnings.push(format!("{at}: {package} {detail}"));
         }
     }
+    let is_virtual = snapshot.is_some_and(|snapshot| snapshot.is_virtual(&reference.name, &reference.profile));
+    if is_virtual && cluster.dedicated == Some(false) {
+        let detail = "a virtual cluster has one tenant; set it to true, or omit it to accept no requests";
+        report.errors.push(FieldError::forbidden(&spec().child("dedicated"), detail));
+    }
     version(cluster.kubernetes.version.as_deref(), &spec().child("kubernetes").child("version"), report);
     object_names(&cluster.purposes, &spec().child("purposes"), report);
     duration(cluster.idle_grace.as_deref(), &spec().child("idleGrace"), false, report);

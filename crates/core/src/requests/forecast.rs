@@ -90,7 +90,8 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
     }
     match destination(snapshot, request, now) {
         Destination::Refused(refusal) => match Room::for_request(snapshot, request, now) {
-            Some(Room { provider, profile, version, requirements, .. }) => {
+            Some(Room { provider, profile, version, mut requirements, .. }) => {
+                requirements.dedicated |= snapshot.is_virtual(&provider, &profile);
                 Forecast::NewCluster { provider, profile, version, prefix: not_honored(request, &requirements, &[]) }
             }
             None => Forecast::Refused(refusal),
@@ -154,14 +155,19 @@ pub(crate) enum Destination {
 
 /// Schedules an unbound request. The request does not need a name.
 pub(crate) fn destination(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Destination {
-    let requirements = match snapshot.resolve(request) {
+    let mut requirements = match snapshot.resolve(request) {
         Ok(requirements) => Box::new(requirements),
         Err(refusal) => return Destination::Refused(refusal),
     };
     match snapshot.place(request, &requirements, now) {
         Placement::None(refusal) => Destination::Refused(refusal),
-        Placement::Existing { cluster } => Destination::Existing { cluster, requirements },
+        Placement::Existing { cluster } => {
+            let profile = snapshot.cluster(&cluster).and_then(|cluster| snapshot.profile_of(cluster));
+            requirements.dedicated |= profile.is_some_and(|profile| profile.is_virtual);
+            Destination::Existing { cluster, requirements }
+        }
         Placement::New { provider, profile, version } => {
+            requirements.dedicated |= snapshot.is_virtual(&provider, &profile);
             let namespace = match &requirements.namespace {
                 Some(namespace) if !snapshot.namespaces.contains_key(namespace) => {
                     let message = format!(

@@ -31,6 +31,7 @@ mod snapshot;
 mod spares;
 mod status;
 mod versions;
+mod virtual_clusters;
 mod what_if;
 
 pub use crate::selectors::selects;
@@ -56,6 +57,7 @@ pub use snapshot::{
 pub use spares::decide_purpose;
 pub(crate) use spares::is_spare;
 pub use versions::{ChosenVersion, SupportedVersions, Version};
+pub use virtual_clusters::{PLATFORM_PURPOSE, has_trait};
 pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};
 
 pub(crate) use cluster::list_names;

@@ -66,7 +66,11 @@ fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &
         return plan;
     }
     let resolved = match snapshot.resolve(request) {
-        Ok(requirements) => requirements.resolved(&request.spec.purposes),
+        Ok(mut requirements) => {
+            // A virtual cluster is dedicated even if the request allows sharing.
+            requirements.dedicated |= tenant.prefix.is_empty();
+            requirements.resolved(&request.spec.purposes)
+        }
         // A Purpose was deleted after scheduling. Use the Cluster's settings instead.
         Err(_) => allotment_api::requests::ResolvedRequest {
             purposes: request.spec.purposes.clone(),

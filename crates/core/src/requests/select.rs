@@ -9,12 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, FindingReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
+use allotment_api::traits::ADMINISTRATORS_ONLY;
 use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::findings::{Audience, Findings, Unmet};
+use super::limits::is_from_tenant;
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{ChosenVersion, Version};
+use super::virtual_clusters::has_trait;
 use crate::conditions::is_true;
 use crate::fleet;
 use crate::metadata::annotation;
@@ -127,7 +130,8 @@ impl Snapshot {
             let reason = RequestReason::NamespaceNotAllowed;
             return Err(Refusal::of_purposes(FindingReason::NamespaceNotAllowed, reason, message, &forbidden));
         }
-        aggregate(&request.spec, &purposes, &self.equivalences).map_err(|contradiction| match contradiction {
+        let aggregated = aggregate(&request.spec, &purposes, &self.equivalences);
+        let mut requirements = aggregated.map_err(|contradiction| match contradiction {
             Contradiction::Conflicting { first, second } => {
                 let message = format!(
                     "traits {first:?} and {second:?} conflict because they refer to the same trait; remove one of them"
@@ -141,7 +145,9 @@ impl Snapshot {
                 );
                 Refusal::plain(RequestReason::ImpossibleTraits, message)
             }
-        })
+        })?;
+        self.add_exclusions(&mut requirements, &request.spec.purposes, is_from_tenant(request));
+        Ok(requirements)
     }
 
     /// Selects an existing Cluster or a profile for an unbound request.
@@ -237,11 +243,13 @@ impl Snapshot {
 
     /// Selects the existing Cluster that a request would join.
     pub(crate) fn best_existing(&self, search: &Search<'_>) -> Option<ObjectKey> {
-        if search.requirements.dedicated { self.best_spare(search) } else { self.best_shared(search) }
+        let shared = if search.requirements.dedicated { None } else { self.best_shared(search) };
+        shared.or_else(|| self.best_spare(search))
     }
 
     fn best_shared(&self, search: &Search<'_>) -> Option<ObjectKey> {
-        let eligible = self.shared.iter().filter_map(|(shape, members)| {
+        let shared = self.shared.iter().filter(|(shape, _)| !self.is_virtual(&shape.provider, &shape.profile));
+        let eligible = shared.filter_map(|(shape, members)| {
             let rank = self.rank_shape(shape, search)?;
             let strategy = search.requirements.strategy;
             let (tenants, key) = self.first_not_overdue(members, strategy, search.now)?;
@@ -295,12 +303,16 @@ impl Snapshot {
         None
     }
 
+    /// Selects an unused dedicated Cluster. A request that allows sharing takes only a virtual one.
     fn best_spare(&self, search: &Search<'_>) -> Option<ObjectKey> {
         let Search { purposes, now, .. } = *search;
         let spares = self.spares.get(purposes)?.iter();
         let eligible = spares.filter_map(|key| {
             let cluster = self.clusters.get(key).filter(|cluster| !self.is_overdue(cluster, now))?;
             let reference = &cluster.spec.cluster_provider_ref;
+            if !search.requirements.dedicated && !self.is_virtual(&reference.name, &reference.profile) {
+                return None;
+            }
             let shape = Shape {
                 purposes: purposes.clone(),
                 provider: reference.name.clone(),
@@ -324,9 +336,11 @@ impl Snapshot {
         all.filter(|(provider, _, profile)| opts_in(requirements, provider, profile))
     }
 
-    /// Returns whether restrictions or reserved Seeds keep some namespaces from a profile.
+    /// Returns whether restrictions, reserved Seeds or an unisolated host keep some requests from a profile.
     pub(crate) fn is_limited(&self, profile: &ProfileEntry) -> bool {
-        !profile.allowed_namespaces.is_empty() || !self.profile_reservations(profile).is_empty()
+        !profile.allowed_namespaces.is_empty()
+            || has_trait(&profile.profile, ADMINISTRATORS_ONLY)
+            || !self.profile_reservations(profile).is_empty()
     }
 
     /// Returns whether `consumer` may get a new Cluster of a profile. A spare has no namespace to check, so it uses a

@@ -73,7 +73,9 @@ pub struct DirtyKeys {
 pub(crate) struct ProfileEntry {
     pub(crate) ready: bool,
     pub(crate) traits: BTreeSet<String>,
-    /// The traits without `optInTrait`, if the profile has one.
+    /// Whether the Clusters are virtual, so that each has one tenant.
+    pub(crate) is_virtual: bool,
+    /// The traits without those that opt in, if the profile has an `optInTrait` or is virtual.
     pub(crate) traits_without_opt_in: Option<BTreeSet<String>>,
     pub(crate) versions: SupportedVersions,
     /// The selectors that a request's namespace must match, from the ClusterProvider's `spec.restrictions`.

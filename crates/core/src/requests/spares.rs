@@ -169,7 +169,9 @@ fn pool_state(
          capacity";
         let mut profiles = snapshot.profiles.values().flat_map(BTreeMap::values);
         let hint = match profiles.any(|profile| snapshot.is_limited(profile)) {
-            true => "; to use a profile that is limited to some namespaces, list it in spec.profiles",
+            true => {
+                "; to use a profile that is limited to some namespaces or to administrators, list it in spec.profiles"
+            }
             false => "",
         };
         return PoolState::Missing(SparesReason::NoProfileFits, format!("{message}{hint}"));
@@ -181,6 +183,8 @@ fn pool_state(
     let recorded = annotation(&purpose.metadata, names::SPARE_NAME).and_then(ObjectKey::parse);
     match recorded.filter(|key| key.namespace == namespace && !snapshot.clusters.contains_key(key)) {
         Some(key) => {
+            let dedicated = requirements.dedicated || snapshot.is_virtual(&provider, &profile);
+            let requirements = &Aggregated { dedicated, ..requirements.clone() };
             let profile = ClusterProviderRef { name: provider, profile };
             let purposes = [name.to_owned()];
             let mut spare = new_cluster(snapshot, &purposes, requirements, &key, profile, version.text, Vec::new());
@@ -248,7 +252,9 @@ fn decide_status(
 /// Returns the requirements of a request for only this Purpose. Spares are created to match them.
 fn spare_requirements(snapshot: &Snapshot, name: &str) -> Option<Aggregated> {
     let request = ClusterRequestSpec { purposes: vec![name.to_owned()], ..ClusterRequestSpec::default() };
-    aggregate(&request, &[(name, snapshot.purpose(name)?)], &snapshot.equivalences).ok()
+    let mut requirements = aggregate(&request, &[(name, snapshot.purpose(name)?)], &snapshot.equivalences).ok()?;
+    snapshot.add_exclusions(&mut requirements, &request.purposes, false);
+    Some(requirements)
 }
 
 /// Ranks a Purpose's spares. `requirements` is `None` if the Purpose contradicts itself.
@@ -274,7 +280,13 @@ fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated,
             && opts_in(requirements, provider, profile)
             && snapshot.may_use(Consumer::Pool, requirements, provider, profile)
     });
-    if !fits || cluster.spec.dedicated != Some(requirements.dedicated) || snapshot.is_overdue(cluster, now) {
+    // A host's profile is withdrawn during an outage, and its spares can serve requests again afterwards.
+    let may_be_virtual = cluster.spec.dedicated == Some(true);
+    let is_virtual = snapshot.profile_of(cluster).map_or(may_be_virtual, |profile| profile.is_virtual);
+    if !fits
+        || cluster.spec.dedicated != Some(requirements.dedicated || is_virtual)
+        || snapshot.is_overdue(cluster, now)
+    {
         return Usefulness::Useless;
     }
     if snapshot.unschedulable_reason(cluster).is_some() { Usefulness::Unavailable } else { Usefulness::Available }

@@ -21,4 +21,5 @@ mod store;
 mod tenancy;
 mod transfer;
 mod updater;
+mod virtual_clusters;
 mod what_if;

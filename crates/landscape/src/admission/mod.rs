@@ -9,6 +9,7 @@ mod chain;
 mod claims;
 mod context;
 pub(crate) mod controlplanes;
+pub(crate) mod direct_clusters;
 pub(crate) mod event_rate;
 mod freeze;
 pub(crate) mod gardener;

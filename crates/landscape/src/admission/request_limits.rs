@@ -75,17 +75,7 @@ impl RequestLimits {
         let is_missing = self.applies_to(request)
             && !is_marked(request.object)
             && (is_marked(request.old) || request.object.get("spec") != request.old.get("spec"));
-        Ok(is_missing && !self.is_operator(request).await?)
-    }
-
-    async fn is_operator(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
-        let client = self.context.client().ok_or(LookupError::NoClient)?;
-        let permission = Permission { verb: "update", group: GROUP, resource: "purposes", namespace: "", name: "" };
-        match with_timeout(is_allowed(client, request.user, permission)).await {
-            // Without the catalog, the platform may lack the permission to review access.
-            Err(LookupError::Request { source: kube::Error::Api(status), .. }) if status.code == 403 => Ok(false),
-            result => result,
-        }
+        Ok(is_missing && !is_operator(&self.context, request).await?)
     }
 
     /// Claims room under the limits of the Purposes that a tenant adds to a request. Returns the denial if it has none.
@@ -122,7 +112,7 @@ impl RequestLimits {
                  an operator to raise the Purpose's annotation {MAX_REQUESTS_PER_NAMESPACE}"
             )
         };
-        Ok((!self.is_operator(request).await?).then_some(denial))
+        Ok((!is_operator(&self.context, request).await?).then_some(denial))
     }
 
     /// Returns the usage of each Purpose that has a limit. Without a cache, it counts only the stored requests.
@@ -146,6 +136,17 @@ impl RequestLimits {
             for_each_object(&requests, add_request).await.map_err(failed("ClusterRequests"))?;
         }
         Ok(read(&snapshot))
+    }
+}
+
+/// Returns whether the caller may update Purposes.
+pub(super) async fn is_operator(context: &Context, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+    let client = context.client().ok_or(LookupError::NoClient)?;
+    let permission = Permission { verb: "update", group: GROUP, resource: "purposes", namespace: "", name: "" };
+    match with_timeout(is_allowed(client, request.user, permission)).await {
+        // Without the catalog, the platform may lack the permission to review access.
+        Err(LookupError::Request { source: kube::Error::Api(status), .. }) if status.code == 403 => Ok(false),
+        result => result,
     }
 }
 

@@ -8,6 +8,7 @@ use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
 use crate::admission::Chain;
+use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
 use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
@@ -33,7 +34,8 @@ pub(crate) const AREA: Area = Area {
     }],
     admission: |context| {
         let rules = Box::new(RequestsAdmission::new(context.clone()));
-        Box::new(Chain::new(vec![rules, Box::new(RequestLimits::new(context))]))
+        let limits = Box::new(RequestLimits::new(context.clone()));
+        Box::new(Chain::new(vec![rules, limits, Box::new(DirectClusters(context))]))
     },
     // Every AccessRequest needs `spec.requestedBy`, including those that the platform creates.
     mutates_platform_writes: &["accessrequests"],

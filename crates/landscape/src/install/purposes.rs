@@ -2,6 +2,7 @@
 //! that they lack.
 
 use allotment_api::requests::{Purpose, PurposeSpec};
+use allotment_api::traits::COMPUTE;
 use allotment_controllers::framework::is_not_found;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
@@ -28,7 +29,9 @@ pub(super) async fn upgrade(client: &Client, manager: &str, defaults: Vec<Manife
         if default.spec.permission_ceiling.is_none() || !is_unprotected(&stored.spec) {
             continue;
         }
-        let unedited = PurposeSpec { permission_ceiling: None, ..default.spec.clone() };
+        let mut unedited = PurposeSpec { permission_ceiling: None, ..default.spec.clone() };
+        // Those versions did not prefer compute either. The upgrade does not add that, because it would move requests.
+        unedited.traits.retain(|entry| entry.key() != Some(COMPUTE));
         if stored.metadata.generation != Some(1) || stored.spec != unedited {
             warn!("tenants of Purpose {name} can request access to each other's objects; set spec.permissionCeiling");
             continue;

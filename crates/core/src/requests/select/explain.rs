@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::{FindingReason, RequestReason};
+use allotment_api::traits::COMPUTE;
 
 use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_demands, unmet_traits};
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
+use crate::requests::virtual_clusters::Exclusion;
 
 /// Maximum number of alternative Purposes or versions that a message lists.
 const MAX_SUGGESTIONS: usize = 8;
@@ -121,10 +123,25 @@ impl Snapshot {
         })
     }
 
+    /// Returns a message if no profile has the required traits, and only an [`Exclusion`] rules out one of them.
+    fn exclusion_message(&self, requirements: &Aggregated, from: &str) -> Option<&'static str> {
+        let mut message = None;
+        for profile in self.allowed_profiles(requirements, from).filter(|profile| profile.ready) {
+            let exclusions: Option<Vec<_>> = unmet_demands(profile, requirements).map(Exclusion::of).collect();
+            if let Some(exclusions) = exclusions {
+                message = Some(exclusions.first()?.message);
+            }
+        }
+        message
+    }
+
     /// Returns the reason and message for the profile that passed the most filters.
     pub(super) fn closest_mismatch(&self, requirements: &Aggregated, from: &str) -> (RequestReason, String) {
         if let Some(message) = self.restriction_message(requirements, from) {
             return (RequestReason::NamespaceNotAllowed, message);
+        }
+        if let Some(message) = self.exclusion_message(requirements, from) {
+            return (RequestReason::NoProfileWithTrait, message.to_owned());
         }
         let mismatches = self.allowed_profiles(requirements, from).map(|profile| {
             if !profile.ready {
@@ -271,9 +288,10 @@ pub(super) fn unmet_in(
     for missing in purposes.iter().filter(|purpose| !class.purposes.contains(purpose)) {
         report(FindingReason::PurposesNotCovered, missing);
     }
-    if requirements.dedicated && !class.dedicated {
+    let dedicated = requirements.dedicated || offered.profile.is_some_and(|profile| profile.is_virtual);
+    if dedicated && !class.dedicated {
         report(FindingReason::Dedicated, "the request needs a dedicated cluster");
-    } else if class.dedicated && !requirements.dedicated {
+    } else if class.dedicated && !dedicated {
         report(FindingReason::Dedicated, "the request needs a shared cluster");
     } else if class.dedicated && !class.never_used {
         report(FindingReason::Dedicated, "the cluster is dedicated to another request");
@@ -286,7 +304,7 @@ pub(super) fn unmet_in(
         report(FindingReason::NoProfileWithTrait, &demand.written);
     }
     if let Some(profile) = offered.profile.filter(|_| !offered.opted_in) {
-        report(FindingReason::NotOpened, profile.profile.opt_in_trait.as_deref().unwrap_or_default());
+        report(FindingReason::NotOpened, profile.profile.opt_in_trait.as_deref().unwrap_or(COMPUTE));
     }
     if !offered.allowed {
         report(FindingReason::NamespaceNotAllowed, from);

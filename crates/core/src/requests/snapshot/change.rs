@@ -7,6 +7,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ObjectRef, Profile,
     Purpose,
 };
+use allotment_api::traits::{COMPUTE, VIRTUAL};
 use allotment_api::{gardener, names};
 
 use super::waiting::needs_own_group;
@@ -15,6 +16,7 @@ use crate::metadata::annotation;
 use crate::requests::expressions::Equivalences;
 use crate::requests::limits::is_operator_created;
 use crate::requests::versions::SupportedVersions;
+use crate::requests::virtual_clusters::has_trait;
 use crate::write::ObjectKey;
 
 impl Snapshot {
@@ -301,7 +303,10 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
     let entry = |profile: Profile| {
         let traits = profile.supported_traits.iter().filter_map(|supported| supported.key());
         let traits: BTreeSet<String> = traits.map(|name| equivalences.canonical(name).to_owned()).collect();
-        let without = |name| traits.iter().filter(|other| *other != equivalences.canonical(name)).cloned().collect();
+        let is_virtual = has_trait(&profile, VIRTUAL);
+        let implied = [COMPUTE, VIRTUAL].into_iter().filter(|_| is_virtual);
+        let opt_in = implied.chain(profile.opt_in_trait.as_deref());
+        let opt_in: BTreeSet<String> = opt_in.map(|name| equivalences.canonical(name).to_owned()).collect();
         let restrictions = provider.spec.restrictions.iter().filter(|restriction| restriction.applies_to(&profile));
         let config = profile.provider_config_ref.as_ref().filter(|_| provider.spec.package == gardener::PACKAGE);
         let entry = ProfileEntry {
@@ -309,7 +314,8 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
             is_restricted_by_name: restrictions.clone().any(|restriction| !restriction.profiles.is_empty()),
             gardener_config: provider.metadata.name.clone().zip(config.map(|config| config.name.clone())),
             allowed_namespaces: restrictions.map(|restriction| restriction.allowed_namespaces.clone()).collect(),
-            traits_without_opt_in: profile.opt_in_trait.as_deref().map(without),
+            is_virtual,
+            traits_without_opt_in: (!opt_in.is_empty()).then(|| &traits - &opt_in),
             traits,
             versions: SupportedVersions::of(&profile.supported_versions),
             profile: profile.clone(),

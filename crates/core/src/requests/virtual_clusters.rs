@@ -1,0 +1,89 @@
+//! The scheduling rules for virtual clusters, which run their Pods on a shared host.
+//!
+//! # Guarantees
+//! - A virtual cluster has one tenant. It is dedicated even if the request allows sharing.
+//! - A request gets a virtual cluster only if it or its Purposes ask for compute or for a virtual cluster, or list the
+//!   profile. Adding a host therefore moves no other request.
+//! - The Purpose `platform` never gets a virtual cluster, whose data is in the platform's own store.
+//! - A tenant's request never gets a Cluster of a profile that serves only administrators.
+
+use allotment_api::requests::{Profile, ResolvedTrait};
+use allotment_api::traits::{ADMINISTRATORS_ONLY, TraitEntry, VIRTUAL};
+
+use super::aggregate::{Aggregated, TraitRequirement};
+use super::expressions::{Expression, format_entry};
+use super::snapshot::Snapshot;
+
+/// The Purpose of the Cluster that stores a landscape.
+#[doc(hidden)]
+pub const PLATFORM_PURPOSE: &str = "platform";
+
+/// A rule that keeps some requests from the profiles with a trait. A request cannot override it.
+pub(super) struct Exclusion {
+    name: &'static str,
+    /// The denial for a request that only this rule keeps from a profile.
+    pub(super) message: &'static str,
+}
+
+const FOR_PLATFORM: Exclusion = Exclusion {
+    name: VIRTUAL,
+    message: "only a virtual cluster matches the request, and Purpose \"platform\" never uses one; request another \
+              Purpose, or ask an operator for a provider whose clusters have their own nodes",
+};
+
+const FOR_TENANTS: Exclusion = Exclusion {
+    name: ADMINISTRATORS_ONLY,
+    message: "the matching profile serves only administrators, because its host does not enforce NetworkPolicies; ask \
+              an operator to install a network plugin that enforces them, or to set spec.allowUnisolated in the \
+              host's ProviderConfig",
+};
+
+impl Exclusion {
+    /// Returns the rule that added this requirement, if any.
+    pub(super) fn of(demand: &TraitRequirement) -> Option<Exclusion> {
+        [FOR_PLATFORM, FOR_TENANTS].into_iter().find(|exclusion| exclusion.written() == demand.written)
+    }
+
+    /// Returns the text in findings, which differs from that of a trait that a user excluded.
+    fn written(&self) -> String {
+        let entry = TraitEntry { negated: Some(true), ..TraitEntry::plain(self.name) };
+        format!("{} (a rule of the platform)", format_entry(&entry))
+    }
+}
+
+impl Snapshot {
+    /// Adds the exclusions for these Purposes and this requester, as far as they affect a published profile.
+    pub(super) fn add_exclusions(&self, requirements: &mut Aggregated, purposes: &[String], is_from_tenant: bool) {
+        let is_platform = purposes.iter().any(|purpose| purpose == PLATFORM_PURPOSE);
+        for (exclusion, applies) in [(FOR_PLATFORM, is_platform), (FOR_TENANTS, is_from_tenant)] {
+            if applies && self.publishes(exclusion.name) {
+                let name = self.equivalences.canonical(exclusion.name).to_owned();
+                requirements.demands.push(TraitRequirement {
+                    expression: Expression::Not(Box::new(Expression::Trait(name.clone()))),
+                    written: exclusion.written(),
+                    optional: false,
+                    weight: 1,
+                    resolved: ResolvedTrait {
+                        trait_: Some(name),
+                        expression: None,
+                        optional: false,
+                        negated: true,
+                        weight: 1,
+                    },
+                });
+            }
+        }
+    }
+
+    /// Returns whether a profile is published, and its Clusters are virtual.
+    #[doc(hidden)]
+    pub fn is_virtual(&self, provider: &str, profile: &str) -> bool {
+        self.profiles.get(provider).and_then(|profiles| profiles.get(profile)).is_some_and(|entry| entry.is_virtual)
+    }
+}
+
+/// Returns whether a profile lists the trait itself, regardless of TraitEquivalences.
+#[doc(hidden)]
+pub fn has_trait(profile: &Profile, name: &str) -> bool {
+    profile.supported_traits.iter().any(|supported| supported.key() == Some(name))
+}

@@ -1,0 +1,65 @@
+//! The admission plugin that keeps tenants from creating Clusters of a profile that serves only administrators.
+//!
+//! The scheduler applies the same rule to ClusterRequests, but a directly created Cluster bypasses it.
+
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_api::hosts;
+use allotment_api::names::GROUP;
+use allotment_api::requests::ClusterProvider;
+use allotment_api::traits::ADMINISTRATORS_ONLY;
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_core::requests::has_trait;
+use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
+use kube::Api;
+
+use super::context::{Context, caller, denial_error};
+use super::lookup::{LookupError, failed, with_timeout};
+use super::request_limits::is_operator;
+
+/// Admission for the Clusters that users create.
+#[derive(Debug)]
+pub(crate) struct DirectClusters(pub(crate) Arc<Context>);
+
+#[async_impl]
+impl InProcessAdmission for DirectClusters {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        (group, resource) == (GROUP, "clusters")
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        // The reference to the profile is immutable.
+        if request.operation != AdmissionOperation::Create || self.0.config.is_platform(&caller(request.user)) {
+            return Ok(Vec::new());
+        }
+        let field = |name| request.object.at(&["spec", "clusterProviderRef", name]).and_then(Value::as_str);
+        let (name, profile) = (field("name").unwrap_or_default(), field("profile").unwrap_or_default());
+        let providers = Api::<ClusterProvider>::all(self.0.client().ok_or(LookupError::NoClient)?.clone());
+        let provider =
+            with_timeout(async { providers.get_opt(name).await.map_err(failed("ClusterProviders")) }).await?;
+        match obstacle(name, provider.as_ref(), profile) {
+            Some(obstacle) if !is_operator(&self.0, request).await? => {
+                let message = format!("spec.clusterProviderRef: profile {name}/{profile} {obstacle}");
+                Err(denial_error(Denial::Forbidden(message), request))
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+}
+
+/// Returns why a tenant cannot use a profile. A host that has not passed its checks can turn out to be unisolated.
+fn obstacle(name: &str, provider: Option<&ClusterProvider>, profile: &str) -> Option<&'static str> {
+    let mut profiles = provider.and_then(|provider| provider.status.as_ref()).into_iter().flat_map(|it| &it.profiles);
+    match profiles.find(|published| published.name == profile) {
+        Some(published) => has_trait(published, ADMINISTRATORS_ONLY).then_some(
+            "serves only administrators, because its host does not enforce NetworkPolicies; ask an operator to install \
+             a network plugin that enforces them, or to set spec.allowUnisolated in the host's ProviderConfig",
+        ),
+        None => provider
+            .map_or(name == "virtual", |provider| provider.spec.package == hosts::PACKAGE)
+            .then_some("has no ready host; ask an operator to run `allot host list`"),
+    }
+}
