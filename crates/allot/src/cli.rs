@@ -13,6 +13,7 @@ mod controlplanes;
 mod encryption;
 mod envtest;
 mod etcd;
+mod hosts;
 mod inspect;
 mod limits;
 mod local;
@@ -50,6 +51,7 @@ pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotat
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
+pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
@@ -115,6 +117,9 @@ pub(crate) enum Command {
     /// Give a colleague access to a cluster
     #[command(subcommand)]
     Share(Share),
+    /// Manage the hosts that run the Pods of virtual clusters
+    #[command(subcommand)]
+    Host(Host),
     /// Run the platform on this machine
     Up(Up),
     /// Show which platform is in use and whether it is ready

@@ -45,7 +45,7 @@ fn is_about(status: &kube::core::Status, kind: &str) -> bool {
 }
 
 /// Returns whether a 404 message refers to a resource type rather than an object.
-fn is_unknown_resource(message: &str) -> bool {
+pub(crate) fn is_unknown_resource(message: &str) -> bool {
     message.contains("page not found") || message.contains("could not find the requested resource")
 }
 

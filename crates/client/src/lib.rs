@@ -11,6 +11,7 @@ pub mod control_planes;
 pub mod deletion;
 pub mod dry_run;
 pub mod errors;
+pub mod hosts;
 pub mod listing;
 pub mod overview;
 pub mod placement;

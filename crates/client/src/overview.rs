@@ -15,8 +15,8 @@ use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt};
 
 use crate::connection::PlatformClient;
-use crate::errors;
 use crate::listing::{self, ListError, ListItem, ListScope};
+use crate::{errors, hosts};
 
 /// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
 pub fn read_storage(client: &Client) -> LocalBoxFuture<'_, anyhow::Result<Option<UsageReport>>> {
@@ -164,6 +164,13 @@ pub fn read_overview<'a>(
         let partial = [&clusters.as_ref().map(|listed| listed.1), &requests.as_ref().map(|listed| listed.1)]
             .into_iter()
             .any(|coverage| *coverage == Some(Coverage::Fallback));
+        // Most users cannot read hosts and do not need them, so that is not reported as an omission.
+        let mut hosts = hosts::if_allowed(platform).await?;
+        if let Some((rows, _)) = all {
+            for host in hosts.iter_mut().flatten() {
+                host.count(rows.iter().map(|(_, cluster)| (cluster.provider.as_str(), cluster.profile.as_str())));
+            }
+        }
         let usage = read_usage(&platform.client).await?;
         Ok(Overview {
             partial: partial || namespace.is_some(),
@@ -176,6 +183,7 @@ pub fn read_overview<'a>(
                 not_granted: rows.into_iter().flatten().collect(),
             }),
             providers: providers.map(|(rows, _)| rows),
+            hosts,
             storage: usage.as_deref().map(decode_storage).transpose()?,
             shares: usage.as_deref().map(decode_shares).transpose()?,
             access,

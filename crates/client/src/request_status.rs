@@ -10,6 +10,7 @@ use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
+use crate::hosts;
 use crate::wait::{WaitStatus, until_with};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
@@ -58,6 +59,16 @@ pub fn check_not_denied(request: &ClusterRequest) -> Outcome {
     Err(Failure::new(Code::Denied, message))
 }
 
+/// Works like [`check_not_denied`]. If the request needs Pods, the error also says what is wrong with the hosts.
+pub fn check_with_advice<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Outcome> {
+    Box::pin(async move {
+        let (Err(failure), Some(status)) = (check_not_denied(request), denial(request)) else { return Ok(()) };
+        let advice = hosts::advice(platform, &request.spec, &status.reason).await;
+        let advice: String = advice.iter().map(|line| format!("\nhint: {line}")).collect();
+        Err(Failure::new(failure.code, format!("{}{advice}", failure.error)))
+    })
+}
+
 /// Returns the error message for a request that exists with another spec.
 pub fn conflict(namespace: &str, name: &str) -> String {
     format!(
@@ -95,8 +106,9 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
             ));
         }
         if is_workerless(platform, request).await == Some(true) {
-            notes
-                .push("This cluster has no nodes and runs no Pods. For workloads, use the `kind` provider.".to_owned());
+            notes.push(
+                "This cluster has no nodes and runs no Pods. For workloads, create one with `--pods`.".to_owned(),
+            );
         }
         notes
     })

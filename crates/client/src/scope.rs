@@ -118,14 +118,23 @@ impl Scope {
 
     pub async fn wait_for_deletion<K: Object>(&self, object: &K) -> anyhow::Result<()> {
         let (kind, namespace, name) = (K::kind(&()), &self.namespace, object.name_any());
+        let exists = async || Ok(self.get::<K>(&name).await?.is_some_and(|current| current.uid() == object.uid()));
+        self.wait_until_gone(&format!("{kind} {namespace}/{name}"), exists).await
+    }
+
+    pub(crate) async fn wait_until_gone(
+        &self,
+        subject: &str,
+        exists: impl AsyncFn() -> anyhow::Result<bool>,
+    ) -> anyhow::Result<()> {
         let mut progress = Progress::start();
         let mut interval = MIN_POLL_INTERVAL;
-        while self.get::<K>(&name).await?.is_some_and(|current| current.uid() == object.uid()) {
+        while exists().await? {
             if self.remaining().is_zero() {
-                bail!("timed out: {kind} {namespace}/{name} is still being deleted; run `allot tree` to see its users");
+                bail!("timed out: {subject} is still being deleted; run `allot tree` to see its users");
             }
             if interval == MAX_POLL_INTERVAL {
-                progress.set_status(&format!("waiting for {kind} {namespace}/{name} to be deleted"));
+                progress.set_status(&format!("waiting for {subject} to be deleted"));
             }
             tokio::time::sleep(interval).await;
             interval = MAX_POLL_INTERVAL.min(interval * 2);

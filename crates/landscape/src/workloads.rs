@@ -15,8 +15,7 @@ use allotment_macros::async_impl;
 use crate::cluster_index::ClusterIndex;
 use crate::controllers::CurrentControllers;
 
-const WARNING: &str =
-    "this cluster has no nodes and runs no Pods; to run workloads, request a cluster from a provider such as kind";
+const WARNING: &str = "this cluster has no nodes and runs no Pods; to run workloads, use `allot create cluster --pods`";
 const SIMULATION_WARNING: &str = "the rollout is simulated: the object reports ready, but this cluster runs no Pods";
 
 /// The admission plugin for workloads.

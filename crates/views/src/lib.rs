@@ -7,6 +7,7 @@ pub mod comparison;
 pub mod control_plane;
 pub mod fleet;
 pub mod format;
+pub mod host;
 pub mod overview;
 pub mod placement;
 pub mod preview;

@@ -11,6 +11,8 @@ use allotment_core::requests::{MAX_TENANT_RECORDS, counts_against};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
+use crate::host::{HostSummary, HostUsage};
+
 /// Maximum number of prefixes to keep per Cluster.
 const MAX_PREFIXES: usize = 32;
 
@@ -34,6 +36,7 @@ pub struct ClusterSummary {
     pub health: &'static str,
     pub created: Option<Timestamp>,
     pub idle_since: Option<Timestamp>,
+    pub host_usage: Option<Box<HostUsage>>,
 }
 
 /// The displayed fields of a Purpose.
@@ -83,6 +86,7 @@ pub struct Overview {
     pub purposes: Option<Vec<PurposeSummary>>,
     pub requests: Option<Requests>,
     pub providers: Option<Vec<ProviderSummary>>,
+    pub hosts: Option<Vec<HostSummary>>,
     pub storage: Option<UsageReport>,
     pub shares: Option<Vec<ShareUsage>>,
     /// The number of active AccessRequests, by Cluster UID.
@@ -212,6 +216,7 @@ impl ClusterSummary {
             health: health(cluster),
             created: created(cluster),
             idle_since: idle,
+            host_usage: HostUsage::of(cluster).map(Box::new),
         }
     }
 }

@@ -20,7 +20,7 @@ pub struct Preview {
     /// The one-line summary, which starts with "would".
     pub summary: String,
     pub verdict: Option<Verdict>,
-    reason: Option<String>,
+    pub reason: Option<String>,
     cluster: Option<String>,
     /// The `PROVIDER/PROFILE` of the Cluster that would be created.
     profile: Option<String>,

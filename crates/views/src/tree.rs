@@ -9,6 +9,8 @@ use allotment_machinery::printable;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
+use crate::host::{HostSummary, HostUsage};
+
 /// Returns the objects as kubectl arguments. Includes the API group, because the kind names are not unique.
 ///
 /// With a namespace filter, returns only the objects in that namespace. Otherwise appends `-n NAMESPACE` to each name.
@@ -188,14 +190,18 @@ impl<'a> Builder<'a> {
         let status = cluster.status.clone().unwrap_or_default();
         let ready = ConditionType::Ready.is_true(&status.conditions);
         let annotations = cluster.annotations();
-        Some(json!({
+        let mut node = json!({
             "kind": "Cluster", "name": name, "purposes": cluster.spec.purposes,
             "provider": format!("{}/{}", cluster.spec.cluster_provider_ref.name, cluster.spec.cluster_provider_ref.profile),
             "version": status.kubernetes.and_then(|kubernetes| kubernetes.version),
             "state": if ready { "Ready" } else { "NotReady" }, "spare": annotations.contains_key(names::SPARE),
             "draining": annotations.contains_key(names::DRAINING),
             "deleting": cluster.metadata.deletion_timestamp.is_some(), "children": children,
-        }))
+        });
+        if let Some(usage) = HostUsage::of(cluster) {
+            (node["detail"], node["hostUsage"]) = (json!(format!("pods {}", usage.ratio("pods"))), json!(usage));
+        }
+        Some(node)
     }
 
     /// Builds placeholders for Clusters that requests refer to, but that are hidden or deleted.
@@ -235,6 +241,16 @@ impl<'a> Builder<'a> {
         };
         self.policies.get(namespace).into_iter().flatten().copied().filter(applies).map(node).collect()
     }
+}
+
+/// Returns the node of a host. Its Clusters are roots of their own, which name it as their profile.
+pub fn host_node(host: &HostSummary) -> Value {
+    let clusters = host.clusters.map(|count| printable::counted(count, "cluster"));
+    let unmet = host.checks.iter().filter(|check| check.passed != Some(true));
+    let details: Vec<String> =
+        clusters.into_iter().chain(unmet.map(|it| format!("{} {}", it.name, it.result()))).collect();
+    json!({"kind": "Host", "name": host.name, "state": host.state(), "clusters": host.clusters, "checks": host.checks,
+        "detail": details.join("; ")})
 }
 
 /// Returns the Cluster in a request's status.
@@ -299,6 +315,9 @@ fn label(node: &Value) -> String {
     }
     if text("reason") != "Success" && !text("reason").is_empty() {
         words.push(format!("({})", text("reason")));
+    }
+    if !text("detail").is_empty() {
+        words.push(format!("({})", text("detail")));
     }
     if !text("notReady").is_empty() {
         words.push(format!("NotReady ({})", text("notReady")));

@@ -9,7 +9,7 @@ use allotment_system::duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
-use super::{CreateManifests, Format, InstallArgs, ObjectArgs, SpecArgs, namespace, object_name};
+use super::{CreateManifests, Format, HostList, InstallArgs, ObjectArgs, SpecArgs, namespace, object_name};
 
 /// `allot create`
 #[derive(Debug, Subcommand)]
@@ -27,6 +27,9 @@ pub(crate) enum Get {
     /// List the requested clusters
     #[command(alias = "cluster")]
     Clusters(GetClusters),
+    /// Short for `allot host list`
+    #[command(alias = "host", hide = true)]
+    Hosts(HostList),
 }
 
 /// `allot delete`
@@ -49,14 +52,15 @@ pub(crate) enum Share {
 #[command(after_help = "\
 Examples:
   allot create cluster dev
+  allot create cluster dev --pods
   allot create cluster dev --merge
   allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
   allot create cluster shop -n team-a --purpose workload --prefix shop- --role edit --ttl 8h
 
-By default, you get a dedicated cluster (Purpose `mcp`) with full access. It runs no Pods. If no platform is \
-configured, a local one starts in the background. Running the command again keeps the cluster, and keeps its role \
-and TTL unless you pass new ones.
+By default, you get a dedicated cluster (Purpose `mcp`) with full access. It runs no Pods unless you pass \
+--pods, which needs a host (see `allot host add`). If no platform is configured, a local one starts in the background. \
+Running the command again keeps the cluster, and keeps its role and TTL unless you pass new ones.
 
 Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
 pub(crate) struct CreateCluster {

@@ -21,7 +21,7 @@ Examples:
 
 Shows each Cluster with its ClusterRequests and quarantined prefixes, and their AccessRequests and AccessPolicies. \
 Pass -n if you cannot list all namespaces. Objects that you cannot list are reported on stderr. \
-NestedControlPlanes appear only if you can list them.
+NestedControlPlanes and hosts appear only if you can list them, and hosts only without -n.
 
 With -n, `-o name` prints only the objects in that namespace. Without -n, each line ends with `-n NAMESPACE`, so \
 you can pass it to kubectl.")]
@@ -79,6 +79,10 @@ pub(crate) enum Section {
     Requests,
     /// ClusterProviders
     Providers,
+    /// The hosts of virtual clusters, with their checks
+    Hosts,
+    /// The Pods and quotas of virtual clusters
+    Pods,
     /// Objects and bytes in logical clusters, with their limits
     Storage,
     /// The server's connections, watches and memory, and who uses most of them

@@ -42,6 +42,9 @@ pub(crate) struct SpecArgs {
     /// Trait that the cluster must have (repeatable). Use `not:TRAIT` to exclude one and `?TRAIT` to prefer one
     #[arg(long = "trait", value_name = "TRAIT")]
     pub(crate) traits: Vec<String>,
+    /// Require a cluster that runs Pods. Short for `--trait kubernetes.io/apis/compute`
+    #[arg(long)]
+    pub(crate) pods: bool,
     /// Request a dedicated (true) or shared (false) cluster, overriding the Purposes
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) dedicated: Option<bool>,
@@ -54,7 +57,7 @@ pub(crate) struct SpecArgs {
 }
 
 /// The IDs of the [`SpecArgs`] flags other than `--purpose`.
-pub(super) const SPEC_OPTIONS: [&str; 5] = ["version", "traits", "dedicated", "prefix", "priority"];
+pub(super) const SPEC_OPTIONS: [&str; 6] = ["version", "traits", "pods", "dedicated", "prefix", "priority"];
 
 /// `allot request`
 #[derive(Clone, Debug, Args)]

@@ -149,6 +149,9 @@ pub(crate) struct Controllers {
     /// Do not install or manage CloudProfiles, PrivateCloudProfiles and Shoots
     #[arg(long)]
     pub(crate) without_catalog: bool,
+    /// Create the host `in-cluster` if it is missing, so that virtual clusters run their Pods in this Pod's cluster
+    #[arg(long)]
+    pub(crate) in_cluster_host: bool,
     #[command(flatten)]
     pub(crate) server: ServerFlags<NoLogin>,
 }

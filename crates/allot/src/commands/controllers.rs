@@ -2,6 +2,7 @@
 
 use allotment_apiserver::audit::AuditLog;
 use allotment_client::connection::{self, Target};
+use allotment_client::hosts;
 use allotment_controllers::Settings;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_server::outputs::check_output_path;
@@ -30,6 +31,7 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     let recorder = rejections.clone();
     let client = connection::connect_external(target, Box::new(move |status| recorder.record(status))).await?;
     let mut renewal = Box::pin(renew_controllers_token(client.clone(), target.kubeconfig.as_deref()));
+    let (mut host, is_host) = (Box::pin(hosts::ensure_in_cluster(client.clone())), arguments.in_cluster_host);
     let options = options(client, rejections, keyring, audit_log, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
@@ -56,6 +58,7 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
             biased;
             result = &mut running => result,
             never = &mut renewal => match never {},
+            never = &mut host, if is_host => match never {},
             () = &mut stopped => {
                 note("stopping");
                 stop.cancel();

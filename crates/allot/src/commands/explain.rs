@@ -10,7 +10,7 @@ pub(crate) mod shoot;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
-use allotment_client::errors;
+use allotment_client::{errors, hosts};
 use allotment_system::exit::Outcome;
 use allotment_views::rejection::Rejections;
 use anyhow::anyhow;
@@ -54,10 +54,11 @@ pub(super) async fn explain_existing(
     if !matches!(format, ExplainFormat::Text) {
         complete_findings(platform, &mut request).await;
     }
+    let hosts = hosts::explain(platform, &request).await;
     match format {
-        ExplainFormat::Json => output::data(&output::json(&as_value(&request, &grant))?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&as_value(&request, &grant))?),
-        ExplainFormat::Text => output::data(&as_text(&request, &grant)),
+        ExplainFormat::Json => output::data(&output::json(&hosts.add_to_value(as_value(&request, &grant)))?),
+        ExplainFormat::Yaml => output::data(&output::yaml(&hosts.add_to_value(as_value(&request, &grant)))?),
+        ExplainFormat::Text => output::data(&hosts.add_to_text(as_text(&request, &grant))),
     }
 }
 

@@ -17,6 +17,7 @@ mod dry_run;
 mod envtest;
 mod explain;
 mod help;
+mod hosts;
 mod local;
 mod manifests;
 mod merge;
@@ -42,8 +43,8 @@ use allotment_system::exit::Outcome;
 use futures::future::LocalBoxFuture;
 
 use crate::cli::{
-    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, PlacementCommand,
-    Share, ShootCommand, Store,
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Host,
+    PlacementCommand, Share, ShootCommand, Store,
 };
 
 /// Runs the selected command.
@@ -69,6 +70,15 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         }
         Command::Share(Share::Cluster(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::share::run(target, arguments))))
+        }
+        Command::Host(Host::Add(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::add(target, *arguments))))
+        }
+        Command::Host(Host::List(arguments)) | Command::Get(Get::Hosts(arguments)) => {
+            Box::pin(hosts::list(target, arguments))
+        }
+        Command::Host(Host::Remove(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::remove(target, arguments))))
         }
         Command::Up(arguments) => Box::pin(up::run(target, arguments)),
         Command::Status(arguments) => Box::pin(local::status(target, arguments)),

@@ -44,7 +44,7 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
     let id = format!("clusterrequest.cluster.openmcp.cloud/{name}");
     output::object(&latest, arguments.output, &id, || summary(&latest, &namespace))?;
     if arguments.waiting.wait {
-        request_status::check_not_denied(&latest)?;
+        request_status::check_with_advice(&platform, &latest).await?;
     } else if latest.status.is_none() && arguments.output.is_none() {
         output::note(&format!("hint: to see its status and prefix, run `allot get clusters -n {namespace}`"));
     }

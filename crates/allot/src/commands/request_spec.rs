@@ -4,6 +4,7 @@ use std::path::Path;
 
 use allotment_api::names;
 use allotment_api::requests::{ClusterRequestSpec, KubernetesVersion};
+use allotment_api::traits::COMPUTE;
 use allotment_client::request_spec::{parse_trait, unnamed_manifest};
 use anyhow::bail;
 use serde_json::Value;
@@ -15,11 +16,12 @@ pub(super) const KIND: GroupKind = (names::GROUP, "ClusterRequest");
 
 /// Builds a spec from the flags.
 pub(crate) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
+    let compute = Some(COMPUTE).filter(|name| spec_args.pods && !spec_args.traits.iter().any(|text| text == name));
     ClusterRequestSpec {
         kubernetes: spec_args.version.clone().map(|version| KubernetesVersion { version: Some(version) }),
         dedicated: spec_args.dedicated,
         purposes: spec_args.purposes.clone(),
-        traits: spec_args.traits.iter().map(|text| parse_trait(text)).collect(),
+        traits: spec_args.traits.iter().map(String::as_str).chain(compute).map(parse_trait).collect(),
         prefix: spec_args.prefix.clone(),
         priority: spec_args.priority,
     }

@@ -2,6 +2,7 @@
 //!
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
+mod hosts;
 mod rows;
 mod shares;
 mod storage;

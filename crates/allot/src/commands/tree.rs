@@ -4,9 +4,10 @@ mod control_planes;
 
 use allotment_api::requests::{AccessPolicy, AccessRequest, Cluster, ClusterRequest};
 use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::hosts;
 use allotment_client::listing::{self, ListError, ListScope};
 use allotment_system::exit::Outcome;
-use allotment_views::tree::{Builder, Clusters, Objects, key, render, resource_names};
+use allotment_views::tree::{Builder, Clusters, Objects, host_node, key, render, resource_names};
 use anyhow::anyhow;
 
 use crate::cli::{Format, Tree};
@@ -34,6 +35,15 @@ pub(crate) async fn run(target: &Target, arguments: Tree) -> Outcome {
     lister.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}{hint}")));
     let mut tree = Builder::new(&objects, filter).build();
     control_planes::attach(&mut tree, &planes, &objects.clusters.visible, filter);
+    if let (None, Some(roots)) = (filter, tree.as_array_mut()) {
+        for mut host in hosts::if_allowed(&platform).await?.unwrap_or_default() {
+            if objects.clusters.complete {
+                let profiles = objects.clusters.visible.iter().map(|cluster| &cluster.spec.cluster_provider_ref);
+                host.count(profiles.map(|it| (it.name.as_str(), it.profile.as_str())));
+            }
+            roots.push(host_node(&host));
+        }
+    }
     match arguments.output {
         Some(Format::Json | Format::Yaml) => output::object(&tree, arguments.output, "", String::new),
         Some(Format::Name) => output::data(&resource_names(&tree, filter).join("\n")),

@@ -37,6 +37,7 @@ mod gardener_manifests;
 mod harness;
 mod high_availability;
 mod hostile_neighbor;
+mod hosts;
 mod identities;
 mod kind;
 mod kube_rs;

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use maud::{Markup, html};
 
 use super::summaries::{self, AccessRow, ClusterRow};
-use super::{access, clusters};
+use super::{access, clusters, hosts};
 use crate::cache::Cached as _;
 use crate::context::Context;
 use crate::links;
@@ -55,6 +55,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
                 @if all.is_complete || !rows.is_empty() { (table) }
             }
         })))
+        @if let Some(usage) = &summary.host_usage { (hosts::quota(usage)) }
         @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }
         (ui::card("Conditions", ui::conditions(cx, conditions)))
     };

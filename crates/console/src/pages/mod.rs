@@ -8,6 +8,7 @@ pub(super) mod clusters;
 pub(super) mod control_plane;
 pub(super) mod control_planes;
 mod diagram;
+mod hosts;
 mod lists;
 pub(super) mod new_request;
 pub(super) mod overview;

@@ -11,6 +11,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 
 use super::control_planes::ControlPlaneSummary;
+use super::hosts;
 use super::requests::new_button;
 use super::summaries::{self, AccessRow, ClusterRow, ProfileRow, RequestRow};
 use crate::cache::Objects;
@@ -29,6 +30,7 @@ pub(crate) async fn show(cx: &Context) -> View {
         tokio::join!(cx.list::<RequestRow>(), cx.list::<ClusterRow>(), cx.list::<AccessRow>());
     let purposes = summaries::purposes(cx, clusters.as_ref().ok()).await;
     let expiring = expiring(cx, &clusters, &access).await;
+    let hosts = hosts::card(cx, clusters.as_ref().ok()).await;
     let waiting = ui::or_problem(&requests, |requests| waiting(cx, requests));
     let body = html! {
         (stats(requests.as_ref().ok(), clusters.as_ref().ok()))
@@ -42,6 +44,7 @@ pub(crate) async fn show(cx: &Context) -> View {
                 (ui::card_with("Expiring soon", format!("Next {EXPIRY_DAYS} days"), expiring))
             }
         }
+        (hosts)
     };
     Ok(Page::new("Overview", body).subtitle("What is waiting, and why").actions(new_button()))
 }

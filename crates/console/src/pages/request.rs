@@ -3,6 +3,7 @@
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_api::traits::TraitEntry;
+use allotment_client::hosts;
 use allotment_core::write::ObjectKey;
 use allotment_views::overview;
 use allotment_views::rejection::Rejections;
@@ -10,6 +11,7 @@ use kube::ResourceExt as _;
 use maud::{Markup, html};
 
 use super::access;
+use super::reader::CacheReader;
 use super::summaries::{self, AccessRow, ClusterRow, RequestRow};
 use crate::cache::Objects;
 use crate::context::Context;
@@ -30,6 +32,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let is_for_request = |access: &AccessRow| access.request.as_ref() == Some(&key);
     let own_access = own_access.ok().filter(|own| is_for_request(own));
     let rejections = Rejections::of(&status);
+    let host_advice = hosts::advice(&CacheReader::new(cx), spec, &status.reason).await;
 
     let cluster = status.cluster_ref.as_ref().map_or_else(ui::none, |cluster| {
         let key = ObjectKey::new(cluster.namespace.as_deref().unwrap_or(namespace), &cluster.name);
@@ -66,6 +69,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         } @else {
             (ui::notice(summaries::tone(verdict.as_str()), &format!("{verdict}: {}", status.reason), &status.message))
         }
+        @for line in &host_advice { (ui::notice(Tone::Info, "Hosts", line)) }
         @if !rejections.remedies.is_empty() { (ui::card("What would change the outcome", remedies(&rejections))) }
         @if !rejections.candidates.is_empty() { (ui::card("Rejected candidates", candidates(&rejections))) }
         (ui::card("Details", details))

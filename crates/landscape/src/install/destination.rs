@@ -21,6 +21,7 @@ const AREAS: &[Area] = &[
     areas::tenancy::AREA,
     areas::controlplanes::AREA,
     areas::gardener::AREA,
+    areas::hosts::AREA,
 ];
 
 /// An installer for the API server that a landscape moves to.

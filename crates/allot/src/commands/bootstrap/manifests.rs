@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_core::requests::PLATFORM_PURPOSE;
 use anyhow::{Context as _, Result, bail};
 use kube::api::{DynamicObject, GroupVersionKind, Patch, PatchParams};
 use kube::discovery::{Scope, pinned_kind};
@@ -13,7 +14,6 @@ use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
 use crate::commands::manifests::{ALL_KINDS, Input, decode_error};
 
 pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
-const PLATFORM_PURPOSE: &str = "platform";
 const RBAC: &str = include_str!("../../../embedded/controllers/rbac.yaml");
 const DEPLOYMENT: &str = include_str!("../../../embedded/controllers/deployment.yaml");
 

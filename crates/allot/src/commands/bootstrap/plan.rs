@@ -6,6 +6,7 @@ use std::fmt;
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::controlplanes::names::{GROUP as PLANES_GROUP, PROVIDER_GROUP as NESTED_GROUP, RUNTIME};
 use allotment_api::gardener::GROUP as GARDENER_GROUP;
+use allotment_api::hosts;
 use allotment_api::names::{
     ACCESS_REQUEST, ADMIN_CREDENTIALS, EXISTING_GROUP, EXTERNAL_FINALIZER_PREFIX, GROUP, KIND_GROUP, LOCAL_GROUP,
     SUBGROUP, SYSTEM_NAMESPACE,
@@ -44,6 +45,7 @@ const ORDER: &[GroupKind] = &[
     (EXISTING_GROUP, "ProviderConfig"),
     (KIND_GROUP, "ProviderConfig"),
     (NESTED_GROUP, "ProviderConfig"),
+    (hosts::GROUP, "ProviderConfig"),
     (GARDENER_GROUP, "ProviderConfig"),
     (GARDENER_GROUP, "ClusterConfig"),
     REQUEST,
@@ -115,6 +117,8 @@ pub(super) enum Obstacle {
          of another provider in its request"
     )]
     Logical(String),
+    #[error("{0} is a virtual cluster, whose data is in the bootstrap server's store; request it after the move")]
+    Virtual(Key),
     #[error("{0} belongs to an external provider, which would not recognize the copy; delete it")]
     ExternalProvider(Key),
     #[error("{0} is of a kind that does not move; delete it, and create it again after the move")]
@@ -131,7 +135,9 @@ impl Plan {
         let used: BTreeSet<String> = objects.iter().filter_map(ResourceExt::namespace).collect();
         namespaces.retain(|namespace| used.contains(&namespace.name_any()));
         objects.sort_by_cached_key(|object| (ORDER.iter().position(|kind| *kind == kind_of(object)), Key::of(object)));
-        let obstacles = namespaces.iter().chain(&objects).filter_map(obstacle).collect();
+        let is_virtual = |object: &&DynamicObject| object.data["spec"]["package"] == hosts::PACKAGE;
+        let virtual_providers: Vec<String> = objects.iter().filter(is_virtual).map(ResourceExt::name_any).collect();
+        let obstacles = namespaces.iter().chain(&objects).filter_map(|it| obstacle(it, &virtual_providers)).collect();
         Plan { namespaces, objects, obstacles }
     }
 
@@ -188,11 +194,13 @@ fn runs_on(object: &DynamicObject, runtime: RuntimeKind) -> bool {
     kind_of(object) == CONTROL_PLANE && object.annotations().get(RUNTIME).is_some_and(|it| it == runtime.as_str())
 }
 
-fn obstacle(object: &DynamicObject) -> Option<Obstacle> {
+fn obstacle(object: &DynamicObject, virtual_providers: &[String]) -> Option<Obstacle> {
     let (kind, key) = (kind_of(object), Key::of(object));
     let has_finalizer = |prefix| kind == CLUSTER && object.finalizers().iter().any(|name| name.starts_with(prefix));
     if object.metadata.deletion_timestamp.is_some() {
         Some(Obstacle::Terminating(key))
+    } else if virtual_providers.iter().any(|name| object.data["spec"]["clusterProviderRef"]["name"] == **name) {
+        Some(Obstacle::Virtual(key))
     } else if has_finalizer(LOCAL_FINALIZER) || runs_on(object, RuntimeKind::Logical) {
         let cluster = object.annotations().get(CLUSTER_ANNOTATION).map(|cluster| format!("Cluster {cluster}"));
         Some(Obstacle::Logical(cluster.unwrap_or_else(|| key.to_string())))

@@ -92,6 +92,20 @@ fn plan_orders_objects_by_their_references_and_leaves_credentials() {
 }
 
 #[test]
+fn plan_moves_hosts_but_not_virtual_clusters() {
+    let mut objects = vec![
+        object("virtual.cluster.openmcp.cloud/v1alpha1", "ProviderConfig", "lab", json!({})),
+        object(API_VERSION, "ClusterProvider", "hosts", json!({"spec": {"package": "builtin:virtual"}})),
+        object("v1", "Secret", "virtual-host-lab", json!({"metadata": {"namespace": "allot-planes"}})),
+    ];
+    let plan = Plan::of(objects.clone());
+    assert_eq!((plan.objects.len(), plan.obstacles), (3, Vec::new()));
+    let cluster = object(API_VERSION, "Cluster", "dev", json!({"spec": {"clusterProviderRef": {"name": "hosts"}}}));
+    objects.push(cluster.clone());
+    assert_eq!(Plan::of(objects).obstacles, [Obstacle::Virtual(Key::of(&cluster))]);
+}
+
+#[test]
 fn plan_reports_objects_that_cannot_move() {
     let check = |api_version, kind, metadata: Value, expected: fn(Key) -> Option<Obstacle>| {
         let object = object(api_version, kind, "x", json!({"metadata": metadata}));

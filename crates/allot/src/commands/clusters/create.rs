@@ -185,7 +185,7 @@ async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, F
     if is_lost(&request) {
         return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
     }
-    request_status::check_not_denied(&request)?;
+    request_status::check_with_advice(&scope.platform, &request).await?;
     Ok(request)
 }
 

@@ -11,6 +11,7 @@ use allotment_client::roles;
 use allotment_client::scope::Object;
 use allotment_system::exit::Outcome;
 use allotment_views::format::age;
+use allotment_views::host::HostUsage;
 use allotment_views::overview::request_state;
 use anyhow::anyhow;
 use jiff::Timestamp;
@@ -40,6 +41,8 @@ struct Row {
     prefix: Option<String>,
     cluster: Option<String>,
     created: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    host_usage: Option<HostUsage>,
 }
 
 /// The objects that add details to a row.
@@ -119,6 +122,7 @@ impl Related {
             access,
             shared_with: shares.map(|(person, _)| person.to_owned()).collect(),
             prefix: (!prefix.is_empty()).then_some(prefix),
+            host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             cluster,
             created: request.creation_timestamp().map(|time| time.0),
         }
@@ -146,12 +150,15 @@ fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {
         "VERSION",
         "ACCESS",
         "PREFIX",
+        "PODS",
         "AGE",
         "SHARED-WITH",
         "CLUSTER",
         "MESSAGE",
     ];
     let columns = usize::from(!with_namespace)..heading.len() - if wide { 0 } else { 3 };
+    let has_pods = rows.iter().any(|row| row.host_usage.is_some());
+    let columns: Vec<usize> = columns.filter(|column| has_pods || heading[*column] != "PODS").collect();
     let now = Timestamp::now();
     let cells = |row: &Row| {
         let cells = [
@@ -162,12 +169,15 @@ fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {
             row.version.clone().unwrap_or_default(),
             row.access.clone().unwrap_or_default(),
             row.prefix.clone().unwrap_or_default(),
+            row.host_usage.as_ref().map(|usage| usage.ratio("pods")).unwrap_or_default(),
             age(row.created, now),
             row.shared_with.join(","),
             row.cluster.clone().unwrap_or_default(),
             row.message.clone(),
         ];
-        cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell })[columns.clone()].to_vec()
+        let cells = cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell });
+        columns.iter().map(|column| cells[*column].clone()).collect()
     };
-    output::table(&heading[columns.clone()], &rows.iter().map(cells).collect::<Vec<_>>())
+    let heading: Vec<&str> = columns.iter().map(|column| heading[*column]).collect();
+    output::table(&heading, &rows.iter().map(cells).collect::<Vec<_>>())
 }

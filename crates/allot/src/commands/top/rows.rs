@@ -12,7 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::table::{Row, Table};
-use super::{shares, storage};
+use super::{hosts, shares, storage};
 use crate::cli::{Section, SortBy, Top};
 use crate::output;
 
@@ -34,6 +34,16 @@ pub(super) fn sections(snapshot: &Overview, arguments: &Top, now: Timestamp) -> 
     }
     if is_selected(Section::Providers) {
         tables.push(providers(snapshot, arguments, now));
+    }
+    // The overview has these sections only on a platform with virtual clusters.
+    let is_shown = |section, has_rows: bool| arguments.section.map_or(has_rows, |only| only == section);
+    if is_shown(Section::Hosts, snapshot.hosts.as_ref().is_some_and(|all| !all.is_empty())) {
+        let table = snapshot.hosts.as_ref().map(|all| hosts::hosts(all, arguments));
+        tables.push(table.unwrap_or_else(|| forbidden("hosts", "Hosts")));
+    }
+    if is_shown(Section::Pods, snapshot.clusters.iter().flatten().any(|cluster| cluster.host_usage.is_some())) {
+        let table = snapshot.clusters.as_ref().map(|all| hosts::pods(all, arguments));
+        tables.push(table.unwrap_or_else(|| forbidden("pods", "Clusters")));
     }
     match &snapshot.storage {
         Some(report) if is_selected(Section::Storage) => tables.push(storage::table(report, arguments)),
@@ -333,6 +343,7 @@ mod tests {
             health,
             created: Some(at(-7200)),
             idle_since: (tenants == 0).then(|| at(-90)),
+            host_usage: None,
         }
     }
 
@@ -380,6 +391,7 @@ mod tests {
             }]),
             access: Some([("uid-n/a".to_owned(), 2)].into()),
             clusters_by_provider: Some([("p".to_owned(), 3)].into()),
+            hosts: None,
             storage: None,
             shares: None,
             partial: false,

@@ -345,3 +345,21 @@ async fn follows_a_rollout(env: &TestEnv, garden: &Garden, admin: &Session<'_>, 
     Page::next(&mut events, "The rollout has stopped").await.has("PayloadNotUsable");
     admin.page("/releases/local/%3Cscript%3E", "Not found").await.has("fleet local/<script>");
 }
+
+#[tokio::test]
+async fn hosts_and_quotas_appear_where_the_user_can_read_them() {
+    use allotment_api::traits::{COMPUTE, VIRTUAL};
+
+    embedded_only!("the console behaves the same in both modes");
+    let fixture = crate::hosts::Fixture::new().await;
+    fixture.check("create cluster dev --pods", 2, "allot host add");
+    let admin = Session::admin(&fixture.env).await;
+    admin.page("/requests/default/dev", "this platform has none").await;
+    fixture.create_host(&[COMPUTE, VIRTUAL]).await;
+    fixture.report(1, &["NetworkIsolated"]).await;
+    fixture.check("create cluster dev --pods", 0, "Created");
+    let cluster = fixture.report_usage("dev").await;
+    admin.page("/", "1/9").await.has("AdministratorsOnly").has("NetworkIsolated failed: repair NetworkIsolated");
+    admin.page(&format!("/clusters/default/{cluster}"), "Pods and quota").await.has("3/50").has("30m/8");
+    Session::tenant(&fixture.env, "alice", "default").await.page("/", "Capacity").await.lacks("Hosts");
+}

@@ -1,0 +1,109 @@
+//! Arguments of `allot host`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use allotment_api::requests::ObjectRef;
+use allotment_system::duration;
+use clap::{ArgGroup, Args, Subcommand};
+
+use super::{Format, namespace, object_name};
+
+/// `allot host`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Host {
+    /// Make a cluster a host, or repair or change a host
+    Add(Box<HostAdd>),
+    /// List the hosts with the results of their checks
+    List(HostList),
+    /// Remove a host that has no clusters
+    Remove(HostRemove),
+}
+
+/// `allot host add`
+#[derive(Clone, Debug, Args)]
+#[command(group = ArgGroup::new("source").args(["host_kubeconfig", "cluster"]).required(true))]
+#[command(after_help = "\
+Examples:
+  allot host add lab --host-kubeconfig lab.kubeconfig
+  allot host add lab --host-kubeconfig ~/.kube/config --host-context kind-lab --dry-run
+  allot host add pool --cluster allot-clusters/pool --storage-class fast
+
+Installs a ServiceAccount with a narrow role on the host. The platform stores its token, and never your own \
+credentials. If no platform is configured, a local one starts in the background. Running the command again keeps the \
+settings that you do not pass. An empty address or image restores the default.
+
+Exits with 0 when the host is ready, and 1 if it is not or on timeout.")]
+pub(crate) struct HostAdd {
+    /// Name of the host, and of its profile
+    #[arg(value_name = "NAME", value_parser = namespace)]
+    pub(crate) name: String,
+    /// Kubeconfig of an administrator of the host
+    #[arg(long, value_name = "FILE")]
+    pub(crate) host_kubeconfig: Option<PathBuf>,
+    /// Context in that file. Required if it has several
+    #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
+    pub(crate) host_context: Option<String>,
+    /// Use a Cluster of this platform. The platform installs its role there
+    #[arg(long, value_name = "[NAMESPACE/]NAME", value_parser = cluster)]
+    pub(crate) cluster: Option<ObjectRef>,
+    /// Serve all users, even if the host does not enforce NetworkPolicies
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) allow_unisolated: Option<bool>,
+    /// Address at which the host's Pods reach the platform, if it is translated on the way
+    #[arg(long, value_name = "IP:PORT")]
+    pub(crate) platform_address: Option<String>,
+    /// Image of CoreDNS
+    #[arg(long, value_name = "IMAGE")]
+    pub(crate) dns_image: Option<String>,
+    /// Image of BusyBox, which runs the checks
+    #[arg(long, value_name = "IMAGE")]
+    pub(crate) busybox_image: Option<String>,
+    /// StorageClass that claims can use (repeatable, the default first) [default: the host's default class]
+    #[arg(long = "storage-class", value_name = "NAME")]
+    pub(crate) storage_classes: Vec<String>,
+    /// Print the manifests for the host, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}
+
+/// `allot host list`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot host list
+  allot host list -o json")]
+pub(crate) struct HostList {
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// `allot host remove`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot host remove lab
+  allot host remove --print-role | kubectl --kubeconfig lab.kubeconfig delete --ignore-not-found -f -
+
+Deletes the host's ProviderConfig and Secret. The role stays on the host, because other platforms may use it. It is \
+not an error if the host does not exist.")]
+pub(crate) struct HostRemove {
+    /// Name of the host
+    #[arg(value_name = "NAME", value_parser = namespace, required_unless_present = "print_role")]
+    pub(crate) name: Option<String>,
+    /// Print the manifests that `add` installs on a host, and change nothing
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) print_role: bool,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}
+
+fn cluster(text: &str) -> Result<ObjectRef, String> {
+    let (home, name) = text.split_once('/').map_or((None, text), |(home, name)| (Some(home), name));
+    Ok(ObjectRef { name: object_name(name)?, namespace: home.map(namespace).transpose()? })
+}

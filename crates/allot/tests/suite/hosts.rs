@@ -1,0 +1,251 @@
+//! `allot host`, `--pods` and the views of virtual clusters.
+//!
+//! A logical cluster is the host. Where a test needs a ready host, it writes the host's status itself, and the provider
+//! `existing` publishes the profile.
+
+use allotment_api::hosts::{self, HostConfig};
+use allotment_api::names::{API_VERSION, PLANES_NAMESPACE};
+use allotment_api::requests::{Cluster, ClusterProvider, ExistingConfig};
+use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
+use k8s_openapi::api::core::v1::{Node, Secret};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use serde_json::{Value, json};
+
+use crate::create_cluster::check_command;
+use crate::harness::{
+    Server, TestEnv, allot, client, client_from, code, create, create_namespace, eventually, external_only,
+    retry_forbidden, wait_for,
+};
+use crate::permissions::restricted_kubeconfig;
+
+pub(crate) struct Fixture {
+    _server: Server,
+    admin: Client,
+    hosts: Api<HostConfig>,
+    pub(crate) env: TestEnv,
+}
+
+impl Fixture {
+    pub(crate) async fn new() -> Self {
+        Fixture::with_flags(&[]).await
+    }
+
+    async fn with_flags(flags: &[&str]) -> Self {
+        let env = TestEnv::new();
+        let server = Server::start_with(&env, flags).await;
+        let admin = client(&env.kubeconfig()).await;
+        let definitions = Api::<CustomResourceDefinition>::all(admin.clone());
+        assert!(matches!(code(definitions.create(&PostParams::default(), &hosts::crds()[0]).await), 200 | 409));
+        let hosts = Api::<HostConfig>::all(admin.clone());
+        eventually(async || hosts.list(&ListParams::default()).await).await;
+        Fixture { _server: server, admin, hosts, env }
+    }
+
+    #[track_caller]
+    pub(crate) fn check(&self, line: &str, code: i32, expect: &str) -> String {
+        self.check_as("kubeconfig", line, code, expect)
+    }
+
+    #[track_caller]
+    fn check_as(&self, kubeconfig: &str, line: &str, code: i32, expect: &str) -> String {
+        let mut command = allot(&self.env);
+        command.current_dir(self.env.path()).env("KUBECONFIG", self.env.path().join(kubeconfig));
+        check_command(&mut command, line, code, expect)
+    }
+
+    /// Creates the host `lab`, whose provider is `existing`, so that only the test writes its status. It has one Cluster.
+    pub(crate) async fn create_host(&self, traits: &[&str]) {
+        let spec = json!({"providerRef": "existing", "host": {"kubeconfigRef": {"name": "none"}}, "maxClusters": 9});
+        create(&self.hosts, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
+        let kubeconfig = self.check("create cluster imported --static --write-kubeconfig -", 0, "Created");
+        let secret = json!({"metadata": {"name": "imported"}, "stringData": {"kubeconfig": kubeconfig}});
+        create(&Api::<Secret>::namespaced(self.admin.clone(), PLANES_NAMESPACE), secret).await;
+        let spec = json!({"providerRef": "existing", "kubeconfigRef": {"name": "imported"}, "traits": traits});
+        create(&Api::<ExistingConfig>::all(self.admin.clone()), json!({"metadata": {"name": "lab"}, "spec": spec}))
+            .await;
+        let providers = Api::<ClusterProvider>::all(self.admin.clone());
+        create(&providers, json!({"metadata": {"name": "existing"}, "spec": {"package": "builtin:existing"}})).await;
+        wait_for(&providers, "existing", |it| it.status.as_ref().is_some_and(|status| status.profiles.len() == 1))
+            .await;
+    }
+
+    /// Reports the checks of a generation. `failed` are the conditions that are false.
+    pub(crate) async fn report(&self, generation: i64, failed: &[&str]) {
+        let conditions = ["Ready", "Connected", "PlatformReachable", "NetworkIsolated"].map(|kind| {
+            let (status, reason) = if failed.contains(&kind) { ("False", "ProbeFailed") } else { ("True", "Passed") };
+            json!({"type": kind, "status": status, "reason": reason, "message": format!("repair {kind}"),
+                "observedGeneration": generation, "lastTransitionTime": "2027-01-01T00:00:00Z"})
+        });
+        let patch = Patch::Merge(json!({"status": {"conditions": conditions}}));
+        self.hosts.patch_status("lab", &PatchParams::default(), &patch).await.expect("the write succeeds");
+    }
+
+    async fn cluster_of(&self, request: &str) -> String {
+        let clusters = Api::<Cluster>::default_namespaced(self.admin.clone());
+        let all = clusters.list(&ListParams::default()).await.expect("the read succeeds").items;
+        all.iter().find(|cluster| cluster.spec.tenants[0].name == request).expect(request).name_any()
+    }
+
+    /// Records three Pods on a request's Cluster, and returns its name.
+    pub(crate) async fn report_usage(&self, request: &str) -> String {
+        let usage = json!({"hard": {"pods": "50", "requests.cpu": "8"}, "used": {"pods": "3", "requests.cpu": "30m"}});
+        let annotations = json!({allotment_views::host::USAGE_ANNOTATION: usage.to_string()});
+        let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
+        let (clusters, name) = (Api::<Cluster>::default_namespaced(self.admin.clone()), self.cluster_of(request).await);
+        clusters.patch(&name, &PatchParams::default(), &patch).await.expect("the write succeeds");
+        name
+    }
+
+    async fn stored_kubeconfig(&self) -> Option<String> {
+        let secrets = Api::<Secret>::namespaced(self.admin.clone(), PLANES_NAMESPACE);
+        let secret = secrets.get_opt("virtual-host-lab").await.expect("the read succeeds")?;
+        String::from_utf8(secret.data?.remove("kubeconfig")?.0).ok()
+    }
+}
+
+#[test]
+fn add_never_picks_a_context_and_a_dry_run_needs_no_platform() {
+    let env = TestEnv::new();
+    let authority = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/v0.2/data/pki/ca.crt");
+    let server = format!("https://127.0.0.1:{}", allotment_testkit::ports::unused::<1>().expect("a port")[0]);
+    let context = |name: &str| json!({"name": name, "context": {"cluster": name}});
+    let file = json!({"current-context": "a", "contexts": [context("a"), context("insecure")], "clusters": [
+        {"name": "a", "cluster": {"server": server, "certificate-authority": authority}},
+        {"name": "insecure", "cluster": {"server": server, "insecure-skip-tls-verify": true}}]});
+    std::fs::write(env.path().join("file"), file.to_string()).expect("a file");
+    let check = |flags: &str, code, expect: &str| {
+        let mut command = allot(&env);
+        check_command(command.current_dir(env.path()).env("KUBECONFIG", "file"), &format!("host {flags}"), code, expect)
+    };
+    check("add lab", 64, "--host-kubeconfig");
+    check("add lab --host-kubeconfig file", 1, "--host-context; the kubeconfig file has a, insecure");
+    check("add lab --host-kubeconfig file --host-context typo", 1, "has a, insecure");
+    check("add lab --host-kubeconfig missing", 1, "cannot read the host's kubeconfig");
+    check("add lab --host-kubeconfig file --host-context insecure", 1, "has no CA");
+    let manifests = check("add lab --host-kubeconfig file --host-context a --dry-run", 0, "Nothing was changed");
+    assert_eq!(manifests, check("remove --print-role", 0, "kind: ClusterRoleBinding"));
+}
+
+#[tokio::test]
+async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
+    let fixture = Fixture::new().await;
+    fixture.check("create cluster dev --pods", 2, "run `allot host add NAME --host-kubeconfig FILE`");
+    // This kubeconfig has an exec plugin.
+    fixture.check("create cluster one --write-kubeconfig one", 0, "`--pods`");
+    fixture.check("host add lab --host-kubeconfig one --storage-class a --timeout 2s", 1, "ClusterRole allot-syncer");
+    let host = fixture.hosts.get("lab").await.expect("the host exists");
+    assert_eq!((host.spec.provider_ref.as_str(), host.spec.storage_classes), ("virtual", vec!["a".to_owned()]));
+    let provider =
+        Api::<ClusterProvider>::all(fixture.admin.clone()).get("virtual").await.expect("the provider exists");
+    assert_eq!(provider.spec.package, hosts::PACKAGE);
+
+    let stored = fixture.stored_kubeconfig().await.expect("a kubeconfig");
+    assert!(allotment_controllers::providers::untrusted_client(&stored).is_ok());
+    let (syncer, all) = (client_from(&stored).await, ListParams::default());
+    let nodes = Api::<Node>::all(syncer.clone());
+    retry_forbidden(|| nodes.list(&all)).await;
+    assert_eq!(code(Api::<Secret>::all(syncer).list(&all).await), 403);
+
+    fixture.check("host add other --cluster missing", 1, "Cluster default/missing does not exist");
+    fixture.check("host remove lab", 0, "--print-role | kubectl");
+    assert_eq!(fixture.stored_kubeconfig().await, None);
+    fixture.check("host remove lab", 0, "does not exist");
+    fixture.check("host list", 0, "No hosts found");
+}
+
+#[tokio::test]
+async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
+    let fixture = Fixture::new().await;
+    for name in ["one", "two"] {
+        fixture.check(&format!("create cluster {name} --write-kubeconfig {name}"), 0, "Created");
+    }
+    fixture.create_host(&[COMPUTE, VIRTUAL]).await;
+    fixture.report(2, &["Ready", "PlatformReachable"]).await;
+    let failed = "Check PlatformReachable failed: repair PlatformReachable";
+    fixture.check("host add lab --host-kubeconfig one --dns-image dns:1 --timeout 6s", 1, failed);
+    fixture.report(3, &["NetworkIsolated"]).await;
+    fixture.check("host add lab --host-kubeconfig one --allow-unisolated", 0, "Host lab is ready");
+
+    fixture.check("create cluster plain", 0, "runs no Pods");
+    fixture.check("create cluster dev -p workload", 0, "role cluster-admin");
+    let hosts: Value = serde_json::from_str(&fixture.check("host list -o json", 0, "")).expect("JSON");
+    assert_eq!((&hosts[0]["clusters"], &hosts[0]["checks"][2]["passed"]), (&json!(1), &json!(false)));
+
+    let stored = fixture.stored_kubeconfig().await;
+    fixture.check("host add lab --host-kubeconfig one", 0, "Host lab is ready");
+    fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
+    fixture.check("host remove lab", 1, "allot delete cluster dev -n default");
+    let spec = fixture.hosts.get("lab").await.expect("the host exists").spec;
+    assert_eq!((spec.dns_image.as_deref(), spec.max_clusters, spec.allow_unisolated), (Some("dns:1"), Some(9), true));
+    assert!(fixture.stored_kubeconfig().await == stored);
+
+    fixture.report_usage("dev").await;
+    for (line, expect) in [
+        ("top", "3 Pods in 1 virtual cluster"),
+        ("top hosts", "1/9"),
+        ("get hosts", "1/9"),
+        ("get clusters", "3/50"),
+        ("tree", "Host lab Ready (1 cluster; NetworkIsolated failed)"),
+        ("tree", "Ready (pods 3/50)"),
+        ("explain request dev", "pods 3/50, requests.cpu 30m/8"),
+        ("explain request dev", "host       lab (Ready)"),
+    ] {
+        fixture.check(line, 0, expect);
+    }
+
+    let to_cluster = format!("host add lab --cluster {}", fixture.cluster_of("two").await);
+    fixture.check(&to_cluster, 1, "is not known to be the same cluster");
+    fixture.check("delete cluster dev", 0, "Deleted");
+    fixture.report(4, &[]).await;
+    fixture.check(&to_cluster, 0, "Host lab is ready");
+    assert_eq!(fixture.stored_kubeconfig().await, None);
+}
+
+#[tokio::test]
+async fn unisolated_host_denies_tenants_on_every_path() {
+    let fixture = Fixture::new().await;
+    create_namespace(&fixture.admin, "team").await;
+    let rules = json!([{"apiGroups": ["cluster.openmcp.cloud"], "resources": ["*"], "verbs": ["*"]}]);
+    let kubeconfig = restricted_kubeconfig(&fixture.env, &fixture.admin, "team", rules).await;
+    let tenant = client(kubeconfig.as_ref()).await;
+    let (clusters, all) = (Api::<Cluster>::namespaced(tenant.clone(), "team"), ListParams::default());
+    retry_forbidden(|| clusters.list(&all)).await;
+    fixture.check_as(&kubeconfig, "create cluster dev -n team --pods", 2, "Ask an administrator of the platform");
+    fixture.check_as(&kubeconfig, "host add lab --cluster any", 1, "ask an administrator");
+
+    fixture.create_host(&[COMPUTE, VIRTUAL, ADMINISTRATORS_ONLY]).await;
+    fixture.report(1, &["NetworkIsolated"]).await;
+    fixture.check_as(&kubeconfig, "create cluster dev -n team --pods", 2, "set spec.allowUnisolated");
+    fixture.check_as(&kubeconfig, "explain request --dry-run -n team -p mcp --pods", 0, "set spec.allowUnisolated");
+    fixture.check("explain request dev -n team", 0, "Host lab serves only administrators: repair NetworkIsolated");
+
+    fixture.check("create cluster own --pods", 0, "Created");
+
+    for (client, provider, profile, dedicated, expect) in [
+        (&tenant, "existing", "lab", true, "serves only administrators"),
+        (&tenant, "virtual", "later", true, "has no ready host"),
+        (&tenant, "local", "local", true, "created"),
+        (&fixture.admin, "existing", "lab", true, "created"),
+        (&fixture.admin, "existing", "lab", false, "a virtual cluster has one tenant"),
+    ] {
+        let spec = json!({"clusterProviderRef": {"name": provider, "profile": profile}, "dedicated": dedicated});
+        let cluster =
+            json!({"apiVersion": API_VERSION, "kind": "Cluster", "metadata": {"name": "direct"}, "spec": spec});
+        let (cluster, params) =
+            (serde_json::from_value(cluster).expect("a Cluster"), PostParams { dry_run: true, field_manager: None });
+        let created = Api::<Cluster>::namespaced(client.clone(), "team").create(&params, &cluster).await;
+        let outcome = created.map_or_else(|error| error.to_string(), |_| "created".to_owned());
+        assert!(outcome.starts_with("created") == (expect == "created") && outcome.contains(expect), "{outcome}");
+    }
+}
+
+#[tokio::test]
+async fn controllers_create_the_in_cluster_host() {
+    external_only!("only `allot controllers` has the flag");
+    let fixture = Fixture::with_flags(&["--in-cluster-host"]).await;
+    let host = wait_for(&fixture.hosts, "in-cluster", |host| host.spec.host.in_cluster).await;
+    let provider = Api::<ClusterProvider>::all(fixture.admin.clone()).get(&host.spec.provider_ref).await;
+    assert_eq!(provider.expect("the provider exists").spec.package, hosts::PACKAGE);
+}

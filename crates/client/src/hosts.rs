@@ -1,0 +1,177 @@
+//! Lists, adds and removes the hosts of virtual clusters.
+
+mod add;
+mod in_cluster;
+mod target;
+
+use allotment_api::hosts::HostConfig;
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, ObjectRef};
+use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
+use anyhow::{anyhow, bail};
+use futures::future::LocalBoxFuture;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::DeleteParams;
+use kube::{Api, ResourceExt};
+
+use crate::connection::PlatformClient;
+use crate::errors;
+use crate::listing::{self, ListError, NotServed, PAGE_SIZE};
+use crate::reader::Reader;
+use crate::scope::Scope;
+
+pub use add::{Addition, Settings, Source};
+pub use allotment_syncer::role::MANIFESTS;
+pub use in_cluster::ensure_in_cluster;
+pub use target::HostTarget;
+
+const NOT_SERVED: &str = "this platform does not serve virtual clusters; upgrade it, or in external mode set the chart's \
+    features.virtualClusters or apply deploy/controllers/rbac.yaml, and restart the controllers";
+/// Maximum number of Clusters that an error names.
+const MAX_LISTED_CLUSTERS: usize = 20;
+
+/// Returns the kind and name of each object that the platform needs on a host.
+pub fn role_objects() -> Vec<String> {
+    let describe = |object: &allotment_machinery::json::Value| {
+        let text = |path: &[&str]| object.at(path).and_then(|value| value.as_str());
+        let name: Vec<&str> = ["namespace", "name"].iter().filter_map(|field| text(&["metadata", field])).collect();
+        format!("{} {}", text(&["kind"]).unwrap_or_default(), name.join("/"))
+    };
+    allotment_syncer::role::objects().iter().map(describe).collect()
+}
+
+/// Lists the hosts, without counting their Clusters. A platform that does not serve them has none.
+async fn summaries(reader: &impl Reader) -> Result<Vec<HostSummary>, ListError> {
+    match reader.list::<HostConfig>(None, PAGE_SIZE).await {
+        Err(ListError::Failed(error)) if error.is::<NotServed>() => Ok(Vec::new()),
+        hosts => Ok(hosts?.iter().map(HostSummary::new).collect()),
+    }
+}
+
+/// Lists the hosts without counting their Clusters. Returns `None` if the user may not.
+pub async fn if_allowed(reader: &impl Reader) -> anyhow::Result<Option<Vec<HostSummary>>> {
+    match summaries(reader).await {
+        Ok(hosts) => Ok(Some(hosts)),
+        Err(ListError::Forbidden(_)) => Ok(None),
+        Err(ListError::Failed(error)) => Err(error),
+    }
+}
+
+/// Lists the hosts, and counts their Clusters if the user can list all Clusters.
+pub fn list(platform: &PlatformClient) -> LocalBoxFuture<'_, Result<Vec<HostSummary>, ListError>> {
+    Box::pin(async move {
+        let mut hosts = summaries(platform).await?;
+        if hosts.is_empty() {
+            return Ok(hosts);
+        }
+        let profile = |cluster: Cluster| cluster.spec.cluster_provider_ref;
+        let profiles = match listing::list_with::<Cluster, _, _>(platform, None, profile, drop).await {
+            Err(ListError::Forbidden(_)) => return Ok(hosts),
+            profiles => profiles?,
+        };
+        for host in &mut hosts {
+            host.count(profiles.iter().map(|it| (it.name.as_str(), it.profile.as_str())));
+        }
+        Ok(hosts)
+    })
+}
+
+/// Says what keeps the hosts from serving a request that was denied for `reason`. Is empty if it needs no host.
+pub async fn advice(reader: &impl Reader, spec: &ClusterRequestSpec, reason: &str) -> Vec<String> {
+    if !host::needs_host(spec, reason) {
+        return Vec::new();
+    }
+    host::advice(summaries(reader).await.ok().as_deref())
+}
+
+/// Returns what the user can see of a request's host and quota, or of the hosts that could have served it.
+pub fn explain<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, HostDetails> {
+    Box::pin(async move {
+        let reason = request.status.as_ref().map_or("", |status| &status.reason);
+        let mut details =
+            HostDetails { advice: advice(platform, &request.spec, reason).await, ..HostDetails::default() };
+        let reference = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+        let read = async |it: &ObjectRef| platform.get::<Cluster>(it.namespace.as_deref(), &it.name).await.ok();
+        if let Some(reference) = reference
+            && let Some(cluster) = read(reference).await
+        {
+            let profile = &cluster.spec.cluster_provider_ref;
+            let host = Api::<HostConfig>::all(platform.client.clone()).get(&profile.profile).await.ok();
+            details.host =
+                host.filter(|host| host.spec.provider_ref == profile.name).map(|host| HostSummary::new(&host));
+            details.host_usage = HostUsage::of(&cluster);
+        }
+        details
+    })
+}
+
+/// Deletes a host that has no Clusters, and the Secret that [`Addition`] created. Describes the result.
+pub fn remove<'a>(scope: &'a Scope, name: &'a str) -> LocalBoxFuture<'a, anyhow::Result<String>> {
+    Box::pin(async move {
+        let scope = scope.with_namespace(PLANES_NAMESPACE);
+        let (api, own_secret) = (Api::<HostConfig>::all(scope.platform.client.clone()), secret_name(name));
+        let host = api.get_opt(name).await.map_err(|error| failed(name, &error))?;
+        let mut result = format!("Host {name} does not exist.");
+        if let Some(host) = host {
+            if let Some(clusters) = describe_clusters(&scope.platform, &host).await? {
+                bail!("cannot remove host {name}, because it has {clusters}");
+            }
+            api.delete(name, &DeleteParams::default()).await.map_err(|error| failed(name, &error))?;
+            // The provider may still need the Secret to clean up.
+            let exists = async || {
+                let current = api.get_opt(name).await.map_err(|error| failed(name, &error))?;
+                Ok(current.is_some_and(|current| current.uid() == host.uid()))
+            };
+            scope.wait_until_gone(&format!("host {name}"), exists).await?;
+            result = format!("Removed host {name}.");
+            if let Some(other) = host.spec.host.kubeconfig_ref.filter(|secret| secret.name != own_secret) {
+                let other = other.name;
+                result += &format!(" Secret {PLANES_NAMESPACE}/{other} remains, because allot did not create it.");
+            }
+        }
+        if let Some(secret) = scope.get::<Secret>(&own_secret).await? {
+            scope.delete(&secret).await?;
+        }
+        Ok(result)
+    })
+}
+
+/// Lists a host's Clusters with their requests, and says how to delete them. Returns `None` if it has none.
+async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyhow::Result<Option<String>> {
+    let describe = |cluster: Cluster| {
+        let profile = &cluster.spec.cluster_provider_ref;
+        (profile.name == host.spec.provider_ref && profile.profile == host.name_any()).then(|| {
+            let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+            let command = match cluster.spec.tenants.iter().find(|tenant| !tenant.released) {
+                Some(tenant) => format!("allot delete cluster {} -n {}", tenant.name, tenant.namespace),
+                None => format!("kubectl delete clusters.cluster.openmcp.cloud {name} -n {namespace}"),
+            };
+            format!("\n  {namespace}/{name}: {command}")
+        })
+    };
+    let all = listing::list_with::<Cluster, _, _>(platform, None, describe, drop).await?;
+    let mut lines: Vec<String> = all.into_iter().flatten().collect();
+    let count = lines.len();
+    if count > MAX_LISTED_CLUSTERS {
+        lines.truncate(MAX_LISTED_CLUSTERS);
+        lines.push(format!("\n  and {} more", count - MAX_LISTED_CLUSTERS));
+    }
+    Ok((count > 0).then(|| format!("Clusters; delete them first:{}", lines.concat())))
+}
+
+/// Returns the name of the Secret with a host's kubeconfig.
+fn secret_name(host: &str) -> String {
+    format!("virtual-host-{host}")
+}
+
+fn failed(name: &str, error: &kube::Error) -> anyhow::Error {
+    match error {
+        kube::Error::Api(status) if status.code == 403 => {
+            anyhow!("host {name}: {}; ask an administrator of the platform", status.message)
+        }
+        kube::Error::Api(status) if status.code == 404 && errors::is_unknown_resource(&status.message) => {
+            anyhow!(NOT_SERVED)
+        }
+        error => anyhow!("host {name}: {}", errors::explain(error)),
+    }
+}

@@ -1,0 +1,257 @@
+//! Adds, repairs or changes a host. Every step is idempotent, and nothing changes before all inputs are checked.
+
+use std::time::Duration;
+
+use allotment_api::hosts::{GROUP, HostConfig, PACKAGE};
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
+use allotment_api::traits::ADMINISTRATORS_ONLY;
+use allotment_controllers::framework::is_conflict;
+use allotment_controllers::providers::untrusted_client;
+use allotment_core::requests::has_trait;
+use allotment_machinery::patch::merge;
+use allotment_system::exit::Failure;
+use allotment_views::host::{HostSummary, describe_source};
+use anyhow::{anyhow, bail, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::future::LocalBoxFuture;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use serde_json::{Value, json};
+
+use super::target::{HostTarget, cluster_uid};
+use super::{describe_clusters, failed, secret_name};
+use crate::scope::{Scope, post_params};
+use crate::wait::{WaitStatus, until};
+use crate::{access, errors};
+
+/// The ClusterProvider of new hosts.
+pub(super) const PROVIDER: &str = "virtual";
+const KUBECONFIG_KEY: &str = "kubeconfig";
+/// The annotation of a host's Secret that identifies the cluster, even after the credentials have stopped working.
+const CLUSTER_UID: &str = "allotment.dev/host-uid";
+/// The time that the provider has to replace a failure from before this run, if the spec has not changed.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The cluster that runs the Pods.
+pub enum Source {
+    Kubeconfig(Box<HostTarget>),
+    /// A Cluster of the platform. Its namespace defaults to the scope's.
+    Cluster(ObjectRef),
+}
+
+/// Changes to a host's spec. An unset field keeps its value, and an empty string restores the default.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    pub allow_unisolated: Option<bool>,
+    pub platform_address: Option<String>,
+    pub dns_image: Option<String>,
+    pub busybox_image: Option<String>,
+    pub storage_classes: Vec<String>,
+}
+
+/// The desired host.
+pub struct Addition<'a> {
+    pub name: &'a str,
+    pub source: Source,
+    pub settings: Settings,
+}
+
+impl Addition<'_> {
+    /// Installs the role, writes the platform's objects and waits for the results of the checks.
+    pub fn run<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<HostSummary, Failure>> {
+        Box::pin(async move {
+            let api = Api::<HostConfig>::all(scope.platform.client.clone());
+            let existing = api.get_opt(self.name).await.map_err(|error| failed(self.name, &error))?;
+            let host = self.apply(scope, &api, existing.as_ref()).await?;
+            if existing.is_some() {
+                self.wait_for_recheck(scope, &api, &host).await;
+            }
+            let summary = self.wait_for_checks(scope, api).await?;
+            if summary.failure().is_none() {
+                wait_for_profile(scope, &summary).await?;
+            }
+            Ok(summary)
+        })
+    }
+
+    async fn apply(
+        &self,
+        scope: &Scope,
+        api: &Api<HostConfig>,
+        existing: Option<&HostConfig>,
+    ) -> anyhow::Result<HostConfig> {
+        let planes = scope.with_namespace(PLANES_NAMESPACE);
+        let desired = self.write(scope, api, existing, true).await?;
+        let provider = &desired.spec.provider_ref;
+        let providers = Api::<ClusterProvider>::all(scope.platform.client.clone());
+        let provider_error = |error| anyhow!("ClusterProvider {provider}: {}", errors::explain(&error));
+        let package = providers.get_opt(provider).await.map_err(provider_error)?.map(|found| found.spec.package);
+        if let Some(other) = package.as_ref().filter(|package| existing.is_none() && *package != PACKAGE) {
+            bail!("ClusterProvider {provider} has the package {other} instead of {PACKAGE}; give it another name");
+        }
+        match &self.source {
+            Source::Kubeconfig(target) => {
+                let client = target.client()?;
+                let uid = target.identify(&client).await?;
+                if let Some(existing) = existing
+                    && stored_uid(&planes, existing).await?.as_ref() != Some(&uid)
+                {
+                    ensure_unused(scope, existing, &target.server).await?;
+                }
+                self.store(&planes, &target.install(&client).await?, &uid).await?;
+            }
+            Source::Cluster(reference) => {
+                let home = scope.with_namespace(reference.namespace.as_deref().unwrap_or(&scope.namespace));
+                let source = describe_source(&desired.spec.host);
+                ensure!(
+                    home.get::<Cluster>(&reference.name).await?.is_some(),
+                    "{source} does not exist; `allot get clusters -A -o wide` shows the Cluster of each request"
+                );
+                if let Some(existing) = existing.filter(|existing| existing.spec.host != desired.spec.host) {
+                    ensure_unused(scope, existing, &source).await?;
+                }
+            }
+        }
+        if package.is_none() {
+            create_provider(&scope.platform.client, provider).await.map_err(provider_error)?;
+        }
+        let host = self.write(scope, api, existing, false).await?;
+        if host.spec.host.kubeconfig_ref.is_none()
+            && let Some(unused) = planes.get::<Secret>(&secret_name(self.name)).await?
+        {
+            planes.delete(&unused).await?;
+        }
+        Ok(host)
+    }
+
+    /// Creates the HostConfig, or patches only the given fields, so that edits with kubectl remain.
+    async fn write(
+        &self,
+        scope: &Scope,
+        api: &Api<HostConfig>,
+        existing: Option<&HostConfig>,
+        dry_run: bool,
+    ) -> anyhow::Result<HostConfig> {
+        let patch = json!({"spec": self.spec_patch(&scope.namespace)});
+        let written = if existing.is_some() {
+            let params = PatchParams { dry_run, field_manager: post_params().field_manager, ..PatchParams::default() };
+            api.patch(self.name, &params, &Patch::Merge(patch)).await
+        } else {
+            let base = json!({"apiVersion": format!("{GROUP}/v1alpha1"), "kind": "ProviderConfig",
+                "metadata": {"name": self.name}, "spec": {"providerRef": PROVIDER}});
+            let parse = |value: Value| allotment_machinery::json::parse(value.to_string().as_bytes());
+            let object = serde_json::from_slice(&merge::apply(parse(base)?, parse(patch)?).to_vec())?;
+            api.create(&PostParams { dry_run, ..post_params() }, &object).await
+        };
+        written.map_err(|error| failed(self.name, &error))
+    }
+
+    fn spec_patch(&self, default_namespace: &str) -> Value {
+        let mut spec = json!({"host": {"kubeconfigRef": null, "clusterRef": null, "inCluster": null}});
+        match &self.source {
+            Source::Kubeconfig(_) => {
+                spec["host"]["kubeconfigRef"] = json!({"name": secret_name(self.name), "key": null})
+            }
+            Source::Cluster(ObjectRef { name, namespace }) => {
+                let namespace = namespace.as_deref().unwrap_or(default_namespace);
+                spec["host"]["clusterRef"] = json!({"name": name, "namespace": namespace});
+            }
+        }
+        let Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes } = &self.settings;
+        let texts = [("platformAddress", platform_address), ("dnsImage", dns_image), ("busyboxImage", busybox_image)];
+        for (field, text) in texts.into_iter().filter(|(_, text)| text.is_some()) {
+            spec[field] = json!(text.as_ref().filter(|text| !text.is_empty()));
+        }
+        if let Some(is_allowed) = allow_unisolated {
+            spec["allowUnisolated"] = json!(is_allowed.then_some(true));
+        }
+        if !storage_classes.is_empty() {
+            spec["storageClasses"] = json!(storage_classes);
+        }
+        spec
+    }
+
+    async fn store(&self, planes: &Scope, kubeconfig: &str, uid: &str) -> anyhow::Result<()> {
+        let (name, params) = (secret_name(self.name), PatchParams::apply("allot").force());
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {KUBECONFIG_KEY: STANDARD.encode(kubeconfig)},
+            "metadata": {"name": name, "annotations": {CLUSTER_UID: uid}}});
+        let applied = planes.api::<Secret>().patch(&name, &params, &Patch::Apply(secret)).await;
+        applied.map(drop).map_err(|error| planes.error::<Secret>(&name, &error))
+    }
+
+    /// Waits for an earlier failure to change. If it stays the same, the repair has not helped.
+    async fn wait_for_recheck(&self, scope: &Scope, api: &Api<HostConfig>, host: &HostConfig) {
+        let Some(earlier) = HostSummary::new(host).failure().cloned() else { return };
+        let check = |host: &HostConfig| match HostSummary::new(host).failure() == Some(&earlier) {
+            true => WaitStatus::Pending(format!("waiting for the check {} to run again", earlier.name)),
+            false => WaitStatus::Done,
+        };
+        // The next step reports the result, and any error that lasts.
+        let _ = until(api.clone(), self.name, RECHECK_TIMEOUT.min(scope.remaining() / 2), check).await;
+    }
+
+    async fn wait_for_checks(&self, scope: &Scope, api: Api<HostConfig>) -> anyhow::Result<HostSummary> {
+        let check = |host: &HostConfig| {
+            let summary = HostSummary::new(host);
+            let pending = summary.checks.iter().chain([&summary.ready]).find(|check| check.passed.is_none());
+            let pending = pending.filter(|_| !summary.is_checked());
+            pending.map_or(WaitStatus::Done, |check| WaitStatus::Pending(check.describe()))
+        };
+        let host = until(api, self.name, scope.remaining(), check).await.map_err(|failure| {
+            anyhow!(
+                "host {}: {:#}\nhint: the checks continue; follow them with `allot host list`",
+                self.name,
+                failure.error
+            )
+        })?;
+        Ok(HostSummary::new(&host))
+    }
+}
+
+/// Creates a ClusterProvider for hosts, unless one with the name exists.
+pub(super) async fn create_provider(client: &Client, name: &str) -> kube::Result<()> {
+    let spec = ClusterProviderSpec { package: PACKAGE.to_owned(), ..ClusterProviderSpec::default() };
+    match Api::all(client.clone()).create(&post_params(), &ClusterProvider::new(name, spec)).await {
+        Err(error) if !is_conflict(&error) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Waits until the scheduler can see the result of the checks, so that the next command can rely on it.
+async fn wait_for_profile(scope: &Scope, host: &HostSummary) -> Result<(), Failure> {
+    let check = |provider: &ClusterProvider| {
+        let status = provider.status.clone().unwrap_or_default();
+        let profile = status.profiles.iter().find(|profile| status.ready && profile.name == host.name);
+        match profile.is_some_and(|profile| has_trait(profile, ADMINISTRATORS_ONLY) == host.restriction().is_some()) {
+            true => WaitStatus::Done,
+            false => WaitStatus::Pending(format!("waiting for ClusterProvider {} to publish the host", host.provider)),
+        }
+    };
+    until(Api::all(scope.platform.client.clone()), &host.provider, scope.remaining(), check).await.map(drop)
+}
+
+/// Returns the UID of the cluster that a host's Secret leads to, if that is known.
+async fn stored_uid(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<String>> {
+    let Some(reference) = &host.spec.host.kubeconfig_ref else { return Ok(None) };
+    let Some(secret) = planes.get::<Secret>(&reference.name).await? else { return Ok(None) };
+    if let Some(uid) = secret.annotations().get(CLUSTER_UID) {
+        return Ok(Some(uid.clone()));
+    }
+    let text = access::text(&secret, reference.key.as_deref().unwrap_or(KUBECONFIG_KEY));
+    let Some(client) = text.ok().and_then(|text| untrusted_client(&text).ok()) else { return Ok(None) };
+    Ok(cluster_uid(&client).await.ok())
+}
+
+/// Fails if the host has Clusters, whose Pods and volumes would stay behind on the previous cluster.
+async fn ensure_unused(scope: &Scope, host: &HostConfig, new: &str) -> anyhow::Result<()> {
+    let Some(clusters) = describe_clusters(&scope.platform, host).await? else { return Ok(()) };
+    bail!(
+        "host {} uses {}, and {new} is not known to be the same cluster. Add it under another name, because the host \
+         has {clusters}",
+        host.name_any(),
+        describe_source(&host.spec.host)
+    )
+}
