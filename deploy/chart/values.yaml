@@ -61,8 +61,11 @@ features:
   controlPlanes: true
   # The `gardener` provider.
   gardener: true
-  # The `virtual` provider.
+  # The `virtual` provider, whose clusters run Pods. It does nothing until you add a host.
   virtualClusters: true
+
+# Makes this cluster the host `in-cluster`, so that `allot create cluster --pods` works. Users' Pods then share its nodes.
+inClusterHost: false
 
 # On a new platform, /metrics needs the token of a user who may get that path.
 metrics:

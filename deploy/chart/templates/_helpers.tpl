@@ -26,6 +26,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- if ne .Release.Namespace "allot-system" }}
 {{- fail "the controllers use the namespace allot-system; pass --namespace allot-system" }}
 {{- end }}
+{{- if and .Values.inClusterHost (not .Values.features.virtualClusters) }}
+{{- fail "inClusterHost needs features.virtualClusters" }}
+{{- end }}
 {{- if eq .Values.storage.type "volume" }}
 {{- if gt (int .Values.replicas) 1 }}
 {{- fail "replicas: only one replica can use a volume; set storage.type=etcd to run more" }}

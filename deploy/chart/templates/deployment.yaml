@@ -74,6 +74,9 @@ spec:
         {{- if not .Values.features.catalog }}
         - --without-catalog
         {{- end }}
+        {{- if .Values.inClusterHost }}
+        - --in-cluster-host
+        {{- end }}
         {{- range .Values.extraArgs }}
         - {{ quote . }}
         {{- end }}

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
+use allotment_client::hosts::MANIFESTS;
 use allotment_machinery::rbac::PolicyRule;
 use allotment_machinery::{json, yaml};
 use serde_json::Value;
@@ -18,7 +19,7 @@ const ON_ETCD: &str = "replicas=3,storage.type=etcd,storage.etcd.servers={https:
 #[ignore = "needs Helm"]
 fn chart_passes_lint_and_names_this_version() {
     embedded_only!("it needs no API server");
-    for values in ["", ON_ETCD] {
+    for values in ["", ON_ETCD, "inClusterHost=true"] {
         for result in helm(&["lint", "--strict"], values) {
             result.expect(values);
         }
@@ -55,6 +56,36 @@ fn rules_equal_those_that_the_controllers_require() {
     for resource in ["configmaps", "deployments", "leases", "pods", "serviceaccounts", "statefulsets"] {
         assert!(!cluster_wide.contains(resource), "{resource} in {cluster_wide}");
     }
+}
+
+#[test]
+fn host_role_is_current() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/chart/files/host-role.yaml");
+    let header =
+        "Generated from crates/syncer/src/role.yaml by `cargo xtask fix`. templates/host.yaml reads its ClusterRoles.";
+    let expected = format!("# {header}\n{MANIFESTS}");
+    if std::env::var_os("ALLOTMENT_UPDATE_GENERATED").is_some_and(|value| value == "1") {
+        std::fs::write(path, &expected).expect(path);
+    }
+    assert!(std::fs::read_to_string(path).expect(path) == expected, "{path} is out of date; run `cargo xtask fix`");
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn in_cluster_host_gets_the_rules_of_a_host() {
+    embedded_only!("it needs no API server");
+    let (default, objects, host) = (render(""), render("inClusterHost=true"), parse(MANIFESTS));
+    let rules = |objects: &[Value], name: &str| {
+        let role = objects.iter().find(|it| it["kind"] == "ClusterRole" && it["metadata"]["name"] == name);
+        role.expect(name)["rules"].clone()
+    };
+    assert_eq!(rules(&objects, "allot-controllers-host"), rules(&host, "allot-syncer"));
+    assert_eq!(rules(&objects, "allot-syncer-namespace"), rules(&host, "allot-syncer-namespace"));
+    let binding = objects.iter().find(|it| it["roleRef"]["name"] == "allot-controllers-host").expect("a binding");
+    assert_eq!(binding["subjects"][0]["name"], "allot-controllers");
+    assert_eq!(objects.len(), default.len() + 3);
+    let has_flag = |objects: &[Value]| find(objects, "Deployment").to_string().contains("--in-cluster-host");
+    assert!(has_flag(&objects) && !has_flag(&default));
 }
 
 #[test]
@@ -121,6 +152,7 @@ fn invalid_values_are_rejected() {
         ("replica=2", "replica"),
         ("leaseSeconds=1", "leaseSeconds"),
         ("clusters.url=http://plain", "url"),
+        ("inClusterHost=true,features.virtualClusters=false", "needs features.virtualClusters"),
         ("replicas=2", "only one replica can use a volume"),
         ("storage.type=etcd", "needs at least one client URL"),
         ("storage.etcd.servers={https://a}", "has no effect on a volume"),
