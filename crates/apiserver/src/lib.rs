@@ -34,6 +34,8 @@ pub mod tls;
 mod webhook;
 
 pub use body::ResponseBody;
+#[doc(hidden)]
+pub use builtin::pod_security::pod_security_violations;
 pub use controllers::is_simulated_resource;
 pub use health::ReadinessCheck;
 pub use webhook::{AddressRange, AddressRangeError};

@@ -290,6 +290,7 @@ async fn serve_tenant(
     {
         response = status_response(&error, errors_accept(parts));
     }
+    audit.admitted(&cx);
     add_warnings(response.headers_mut(), cx.take_warnings());
     let is_compressed = should_compress(parts, response.body());
     cx.share.respond(response.body_mut(), is_compressed);

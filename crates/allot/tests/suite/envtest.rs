@@ -71,7 +71,7 @@ async fn rejects_flags_that_it_cannot_honor() {
     install(&env);
     for (flag, code, message) in [
         ("--audit-webhook-mode=batch", 64, "supports only some flags of kube-apiserver"),
-        ("--enable-admission-plugins=PodSecurity", 64, "PodSecurity is not implemented"),
+        ("--enable-admission-plugins=AlwaysPullImages", 64, "AlwaysPullImages is not implemented"),
         ("--disable-admission-plugins=CertificateApproval", 64, "CertificateApproval cannot be disabled"),
         ("--disable-admission-plugins=ServiceAccount,Odd", 64, "Odd is not an admission plugin"),
         ("--service-cluster-ip-range=10.0.0.0/24,fd00::/108", 64, "IPv6 is not supported"),

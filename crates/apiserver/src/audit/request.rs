@@ -17,7 +17,7 @@ use crate::body::ResponseBody;
 use crate::endpoints::Call;
 use crate::protobuf;
 use crate::request::RequestInfo;
-use crate::server::ApiServer;
+use crate::server::{ApiServer, Context};
 use crate::service::text;
 
 /// The header that connects a response to its audit events.
@@ -114,6 +114,12 @@ impl Audit {
         };
         record.annotate("authorization.k8s.io/decision", verdict);
         record.annotate("authorization.k8s.io/reason", reason);
+    }
+
+    /// Records the annotations of admission plugins.
+    pub(crate) fn admitted(&mut self, cx: &Context) {
+        let Some(record) = &mut self.0 else { return };
+        cx.take_audit_annotations().iter().for_each(|(key, value)| record.annotate(key, value));
     }
 
     /// Records the request's object, or only its name if the level is `Metadata`.

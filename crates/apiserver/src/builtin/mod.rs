@@ -13,6 +13,7 @@ pub(crate) mod devices;
 mod flowcontrol;
 pub(crate) mod limits;
 mod networking;
+pub(crate) mod pod_security;
 mod policy;
 mod print;
 mod rbac;

@@ -12,8 +12,8 @@ use super::metadata::{check_name, dedup_owner_references, drop_self_link, format
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, certificates, conversion, crds, decode, devices, dynamic_admission, limit_ranger, managed_fields,
-    pods, services,
+    Call, Output, certificates, conversion, crds, decode, devices, dynamic_admission, host_admission, limit_ranger,
+    managed_fields, pod_security, pods, services,
 };
 use crate::auth::{self, Attributes, Decision, check_escalation};
 use crate::registry::{Operation, RegisteredResource};
@@ -130,8 +130,9 @@ async fn begin_admission<'a>(
 }
 
 /// Runs the mutating policies and webhooks. If they change the object, repeats the steps that preceded them.
-async fn mutate_new(admission: &Admission<'_>, object: Map) -> Result<Map, ApiError> {
+async fn mutate_new(admission: &Admission<'_>, mut object: Map) -> Result<Map, ApiError> {
     let Admission { cx, resource, namespace, .. } = *admission;
+    host_admission::before_create(cx, resource, &mut object).await?;
     let (mut object, changed) = dynamic_admission::mutate(admission, object, None).await?;
     if changed {
         check_path_namespace(resource, &mut object, namespace)?;
@@ -142,6 +143,7 @@ async fn mutate_new(admission: &Admission<'_>, object: Map) -> Result<Map, ApiEr
             dedup_owner_references(cx, metadata);
         }
         pods::before_create(cx, resource, &mut object).await?;
+        host_admission::before_create(cx, resource, &mut object).await?;
     }
     Ok(object)
 }
@@ -237,6 +239,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     }
     resource.kind.strategy.canonicalise(&mut object);
     limit_ranger::validate(cx, resource, &object, None).await?;
+    pod_security::validate(cx, resource, &object, None).await?;
     pods::check_overhead(cx, resource, &object).await?;
     let mut object = admission.validate(object, None).await?;
     let _naming_guard = crds::before_write(cx, resource, &mut object).await?;

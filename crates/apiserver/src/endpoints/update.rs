@@ -15,8 +15,8 @@ use super::crds::NamingGuard;
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, certificates, conversion, crds, create, decode, devices, dynamic_admission, limit_ranger,
-    managed_fields, metadata, pods, services,
+    Call, Output, certificates, conversion, crds, create, decode, devices, dynamic_admission, host_admission,
+    limit_ranger, managed_fields, metadata, pod_security, pods, services,
 };
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
@@ -316,6 +316,8 @@ async fn prepare_update(
     managed_fields::ignore_timestamp_changes(old, &mut object);
     limit_ranger::validate(cx, resource, &object, Some(old)).await?;
     pods::check_ephemeral_containers(cx, &object).await?;
+    pod_security::validate(cx, resource, &object, Some(old)).await?;
+    host_admission::validate_update(cx, resource, &object, old).await?;
     let mut object = admission.validate(object, Some(before)).await?;
     let naming_guard = crds::before_write(cx, resource, &mut object).await?;
     Ok((object, reservation, (locks, naming_guard)))

@@ -1,5 +1,6 @@
 //! The per-request context that handlers receive.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use allotment_machinery::sync::IgnorePoison;
@@ -15,6 +16,9 @@ use crate::webhook::RequestSlot;
 /// The user that admission sees for the built-in controllers' deletions.
 const CONTROLLER_USER: &str = "system:kube-controller-manager";
 
+/// Maximum size of an audit annotation, which can list every container of a large Pod.
+const MAX_ANNOTATION_BYTES: usize = 16 * 1024;
+
 /// The context of one request.
 #[derive(Debug)]
 pub struct Context {
@@ -29,6 +33,7 @@ pub struct Context {
     /// The field manager. May be empty.
     pub manager: String,
     warnings: Mutex<Warnings>,
+    audit_annotations: Mutex<BTreeMap<&'static str, String>>,
     pub(crate) slot: RequestSlot,
     pub(crate) share: RequestShare,
     pub(crate) conversions: Conversions,
@@ -38,8 +43,8 @@ pub struct Context {
 impl Context {
     /// Creates the context for a request by `user`.
     pub fn new(server: ApiServer, tenant: Arc<TenantState>, user: Arc<UserInfo>, info: RequestInfo) -> Self {
-        let (manager, warnings, slot, share, conversions, meter) = Default::default();
-        Context { server, tenant, user, info, manager, warnings, slot, share, conversions, meter }
+        let (manager, warnings, audit_annotations, slot, share, conversions, meter) = Default::default();
+        Context { server, tenant, user, info, manager, warnings, audit_annotations, slot, share, conversions, meter }
     }
 
     /// Creates the context of a background task. See [`Meter::background`].
@@ -61,6 +66,17 @@ impl Context {
     /// Adds a warning to the response, unless the warning limit is reached.
     pub fn warn(&self, text: impl Into<String>) {
         self.warnings.lock().ignore_poison().push(text.into());
+    }
+
+    /// Adds an annotation to the request's audit event.
+    pub(crate) fn annotate_audit(&self, key: &'static str, mut value: String) {
+        value.truncate(value.floor_char_boundary(MAX_ANNOTATION_BYTES));
+        self.audit_annotations.lock().ignore_poison().insert(key, value);
+    }
+
+    /// Removes and returns the collected audit annotations.
+    pub(crate) fn take_audit_annotations(&self) -> BTreeMap<&'static str, String> {
+        std::mem::take(&mut *self.audit_annotations.lock().ignore_poison())
     }
 
     /// Removes and returns the collected warnings.

@@ -53,6 +53,8 @@ pub enum Component {
     ControllerManager,
     /// The controller that computes the status of ResourceQuotas.
     ResourceQuotaController,
+    /// The admission plugin that applies a namespace's Pod Security labels.
+    PodSecurity,
 }
 
 impl ServerOptions {

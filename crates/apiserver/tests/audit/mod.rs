@@ -225,3 +225,22 @@ async fn never_logs_secrets_or_tokens() {
         assert!(!event.contains("aHVudGVy") && !event.contains(&token), "{event}");
     }
 }
+
+#[tokio::test]
+async fn event_has_the_pod_security_violations() {
+    let fixture = Fixture::new().await;
+    let labels = json!({"metadata": {"labels": {"pod-security.kubernetes.io/audit": "baseline"}}});
+    fixture.patch("/api/v1/namespaces/default", &labels).await;
+    let audited = Audited::new(fixture, AuditPolicy::default());
+    let mut request = audited.request("root", GROUP_MASTERS, "POST /api/v1/namespaces/default/pods");
+    let pod =
+        json!({"metadata": {"name": "p"}, "spec": {"hostIPC": true, "containers": [{"name": "c", "image": "i"}]}});
+    *request.body_mut() = Full::new(Bytes::from(pod.to_vec()));
+    let event = audited.event_of(request).await;
+    let annotation = |name: &str| text(&event, &["annotations", &format!("pod-security.kubernetes.io/{name}")]);
+    assert_eq!(annotation("enforce-policy"), "privileged:latest");
+    assert_eq!(
+        annotation("audit-violations"),
+        "would violate PodSecurity \"baseline:latest\": host namespaces (hostIPC=true)"
+    );
+}

@@ -2,6 +2,8 @@
 
 mod api_service;
 mod deletion;
+mod host_admission;
+mod security;
 
 use std::sync::{Arc, Mutex};
 
@@ -41,4 +43,13 @@ async fn hosted() -> Fixture {
 /// Builds a Pod that is bound to `node`, unless that is empty.
 fn pod(metadata: Value, node: &str) -> Value {
     json!({"metadata": metadata, "spec": {"nodeName": node, "containers": [{"name": "c", "image": "i"}]}})
+}
+
+/// Sends a request that must succeed, and returns its warnings.
+async fn warnings(fixture: &Fixture, method: &str, path: &str, body: &Value) -> Vec<String> {
+    let response = fixture.raw(fixture.request(method, path, body)).await;
+    assert!(response.status().is_success(), "{method} {path}: {}", response.status());
+    let texts =
+        response.headers().get_all("warning").iter().filter_map(|header| header.as_bytes().strip_prefix(b"299 - "));
+    texts.filter_map(|quoted| json::parse(quoted).ok()?.as_str().map(str::to_owned)).collect()
 }

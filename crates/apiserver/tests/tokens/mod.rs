@@ -89,3 +89,34 @@ async fn pod_bound_token_includes_the_node() {
     assert_eq!((extra(&user, "node-name"), extra(&user, "node-uid")), ("n".to_owned(), uid));
     assert_eq!(extra(&user, "pod-name"), "p");
 }
+
+#[tokio::test]
+async fn pod_bound_token_has_any_audience_and_lifetime_and_ends_with_its_pod() {
+    let fixture = fixture().await;
+    let pods = format!("{ROOT}/api/v1/namespaces/default/pods");
+    let pod = json!({"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
+    let uid = fixture.create(&pods, pod.clone()).await.text(&["metadata", "uid"]);
+    let reference = json!({"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": (uid.as_str())});
+    let mut reviews = Vec::new();
+    for seconds in [1_i64, 365 * 24 * 3600] {
+        let spec = json!({"audiences": ["vault"], "expirationSeconds": seconds, "boundObjectRef": (reference.clone())});
+        let path = format!("{ROOT}/api/v1/namespaces/default/serviceaccounts/default/token");
+        let issued = fixture.create(&path, json!({"spec": spec})).await;
+        assert_eq!(issued.body.at(&["spec", "expirationSeconds"]), Some(&Value::from(seconds)));
+        let token = issued.text(&["status", "token"]);
+        assert_eq!(who_am_i(&fixture, &token).await, Err(401), "the API is not the token's audience");
+        reviews.push(json!({"spec": {"token": token, "audiences": ["vault"]}}));
+    }
+    let path = format!("{ROOT}/apis/authentication.k8s.io/v1/tokenreviews");
+    let pod_uid = async |review: &Value| {
+        let reviewed = fixture.create(&path, review.clone()).await.body;
+        reviewed.at(&["status", "user"]).map(|user| extra(user, "pod-uid")).unwrap_or_default()
+    };
+    for review in &reviews {
+        assert_eq!(pod_uid(review).await, uid);
+    }
+    fixture.delete(&format!("{pods}/p")).await;
+    assert_eq!(pod_uid(&reviews[1]).await, "");
+    fixture.create(&pods, pod).await;
+    assert_eq!(pod_uid(&reviews[1]).await, "", "a recreated Pod has a new UID");
+}

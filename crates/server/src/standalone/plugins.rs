@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use allotment_apiserver::server::Component;
 
-const OPTIONAL: [(&str, Component); 6] = [
+const OPTIONAL: [(&str, Component); 7] = [
     ("LimitRanger", Component::LimitRanger),
     ("NamespaceLifecycle", Component::NamespaceLifecycle),
+    ("PodSecurity", Component::PodSecurity),
     ("Priority", Component::Priority),
     ("ResourceQuota", Component::ResourceQuota),
     ("RuntimeClass", Component::RuntimeClass),
@@ -50,7 +51,6 @@ const MISSING: &[&str] = &[
     "PodGroupWorkloadExists",
     "PodNodeSelector",
     "PodResizeValidator",
-    "PodSecurity",
     "PodTolerationRestriction",
     "PodTopologyLabels",
     "StorageObjectInUseProtection",

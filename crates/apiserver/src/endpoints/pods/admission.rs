@@ -11,7 +11,7 @@ use allotment_store::{ListQuery, Resource, Scope};
 use jiff::Timestamp;
 
 use super::super::{limit_ranger, store};
-use super::{builtin_resource, key, pod_subject};
+use super::{builtin_resource, is_pod, key, pod_subject};
 use crate::builtin::{self, MIRROR_POD_ANNOTATION};
 use crate::registry::RegisteredResource;
 use crate::server::{Component, Context};
@@ -37,7 +37,7 @@ pub(in crate::endpoints) async fn before_create(
     resource: &RegisteredResource,
     pod: &mut Map,
 ) -> Result<(), ApiError> {
-    if !resource.kind.group.is_empty() || resource.kind.plural != "pods" {
+    if !is_pod(resource) {
         return Ok(());
     }
     let text = |name: &str| metadata_str(pod, name).filter(|text| !text.is_empty()).map(str::to_owned);
@@ -69,9 +69,8 @@ pub(in crate::endpoints) async fn check_overhead(
     resource: &RegisteredResource,
     pod: &Map,
 ) -> Result<(), ApiError> {
-    let is_pod = resource.kind.group.is_empty() && resource.kind.plural == "pods";
     let given = || pod.get("spec").and_then(|spec| spec.get("overhead")).is_some_and(|overhead| !overhead.is_null());
-    if !is_pod || !given() || !cx.server.options().is_enabled(Component::RuntimeClass) {
+    if !is_pod(resource) || !given() || !cx.server.options().is_enabled(Component::RuntimeClass) {
         return Ok(());
     }
     let class = runtime_class(cx, &spec_text(pod, "runtimeClassName")).await?;
