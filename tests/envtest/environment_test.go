@@ -29,6 +29,17 @@ func TestEnvironment(t *testing.T) {
 		must(t, equal("the number of volumes", len(pod.Spec.Volumes), 0))
 	})
 
+	t.Run("bound Pods stay terminating", func(t *testing.T) {
+		spec := corev1.PodSpec{NodeName: "node", Containers: []corev1.Container{{Name: "c", Image: "i"}}}
+		pod := &corev1.Pod{ObjectMeta: named("bound"), Spec: spec}
+		must(t, c.Create(ctx, pod))
+		must(t, c.Delete(ctx, pod))
+		must(t, c.Get(ctx, client.ObjectKeyFromObject(pod), pod))
+		must(t, equal("the grace period", *pod.DeletionGracePeriodSeconds, 30))
+		must(t, c.Delete(ctx, pod, client.GracePeriodSeconds(0)))
+		rejected(t, c.Get(ctx, client.ObjectKeyFromObject(pod), pod), apierrors.IsNotFound)
+	})
+
 	t.Run("Services get addresses from the range", func(t *testing.T) {
 		service := &corev1.Service{ObjectMeta: named("web"), Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}}}
 		must(t, c.Create(ctx, service))
