@@ -52,7 +52,7 @@ pub(super) fn terminate_pod(pod: &mut Map, now: Timestamp, requested: Option<i64
     };
     let running = grace_period(pod);
     let Some(seconds) = requested.filter(|seconds| *seconds < running) else { return running == 0 };
-    // The shorter period counts from the first deletion. If it has already passed, only an explicit 0 skips the kubelet.
+    // The shorter period counts from the first deletion. If it has passed, only an explicit 0 skips the kubelet.
     let deadline = deadline.as_second().saturating_sub(running - seconds);
     let seconds = if deadline < now.as_second() { seconds.min(1) } else { seconds };
     if let Some(metadata) = metadata_mut(pod) {

@@ -1,12 +1,10 @@
 //! The `default/kubernetes` Service of a tenant that runs Pods.
 
-use std::sync::Arc;
-
 use allotment_apiserver::server::ApiServiceAddresses;
 use allotment_machinery::json;
 use allotment_store::Tenant;
 
-use super::{Host, start};
+use super::{host, start};
 
 const SERVICE: &str = "/api/v1/namespaces/default/services/kubernetes";
 const ENDPOINTS: &str = "/api/v1/namespaces/default/endpoints/kubernetes";
@@ -14,10 +12,10 @@ const SLICE: &str = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices
 
 #[tokio::test]
 async fn service_follows_the_host_and_reverts_edits() {
-    let host = Arc::new(Host::default());
+    let host = host();
     let fixture = start(|options| options.pod_host = Some(host.clone())).await;
     let report = |addresses| {
-        *host.0.lock().expect("not poisoned") = addresses;
+        *host.api_service.lock().expect("not poisoned") = addresses;
         fixture.server.api_service_changed(&Tenant::platform());
     };
     fixture.wait_for(SERVICE, |service| service.text(&["spec", "clusterIP"]) == "None").await;

@@ -5,29 +5,20 @@ mod deletion;
 mod host_admission;
 mod security;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use allotment_apiserver::server::{ApiServiceAddresses, PodHost, ServerOptions};
+use allotment_apiserver::server::ServerOptions;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_store::{HistoryLimits, Memory, Tenant};
+use allotment_store::{HistoryLimits, Memory};
 
-use crate::fixture::{FixedClock, Fixture};
+use crate::fixture::{FixedClock, Fixture, TestHost};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 
-/// A host for the platform tenant's Pods.
-#[derive(Debug, Default)]
-struct Host(Mutex<Option<ApiServiceAddresses>>);
-
-impl PodHost for Host {
-    fn runs_pods(&self, tenant: &Tenant) -> bool {
-        *tenant == Tenant::platform()
-    }
-
-    fn api_service(&self, _tenant: &Tenant) -> Option<ApiServiceAddresses> {
-        *self.0.lock().expect("not poisoned")
-    }
+/// Returns a host for the platform tenant's Pods.
+fn host() -> Arc<TestHost> {
+    Arc::new(TestHost { includes_platform: true, ..TestHost::default() })
 }
 
 async fn start(configure: impl FnOnce(&mut ServerOptions)) -> Fixture {
@@ -37,7 +28,7 @@ async fn start(configure: impl FnOnce(&mut ServerOptions)) -> Fixture {
 }
 
 async fn hosted() -> Fixture {
-    start(|options| options.pod_host = Some(Arc::new(Host::default()))).await
+    start(|options| options.pod_host = Some(host())).await
 }
 
 /// Builds a Pod that is bound to `node`, unless that is empty.

@@ -4,7 +4,7 @@ use allotment_apiserver::server::Component;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use super::{PODS, start, warnings};
+use super::{PODS, hosted, start, warnings};
 use crate::fixture::Fixture;
 
 const NAMESPACE: &str = "/api/v1/namespaces/default";
@@ -77,6 +77,17 @@ async fn warns_about_pods_and_templates() {
         let path = format!("/{group}/v1/namespaces/default/{plural}");
         assert_eq!(warnings(&fixture, "POST", &path, &object).await, expected, "{plural}");
     }
+}
+
+#[tokio::test]
+async fn applies_to_the_pods_of_workload_controllers() {
+    let fixture = hosted().await;
+    fixture.patch(NAMESPACE, &labeled(&[("enforce", "baseline")])).await;
+    let sets = "/apis/apps/v1/namespaces/default/replicasets";
+    let spec = json!({"selector": {"matchLabels": {"a": "b"}}, "template": (host_pod("t"))});
+    fixture.create(sets, json!({"metadata": {"name": "r"}, "spec": spec})).await;
+    fixture.wait_for(&format!("{sets}/r"), |set| set.body.to_string().contains(HOST_PID)).await;
+    assert!(crate::names(&fixture.get(PODS).await.body).is_empty());
 }
 
 #[tokio::test]
