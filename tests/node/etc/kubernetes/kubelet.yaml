@@ -5,6 +5,7 @@ authentication:
 authorization: {mode: AlwaysAllow}
 clusterDomain: cluster.local
 clusterDNS: [10.244.0.1]
+resolvConf: /etc/kubernetes/resolv.conf
 # Accept the machine as it is.
 failSwapOn: false
 makeIPTablesUtilChains: false
