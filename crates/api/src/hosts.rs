@@ -166,6 +166,9 @@ pub struct HostStatus {
     /// `IP:PORT` at which the host's Pods reach the platform.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform_address: Option<String>,
+    /// The DNS servers of the host's nodes, which Pods can reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nameservers: Vec<String>,
     /// The host's Kubernetes version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,

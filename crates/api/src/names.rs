@@ -85,6 +85,8 @@ pub const RELEASE: &str = "cluster.openmcp.cloud/release";
 pub const AWAITS_RELEASE: &str = "cluster.openmcp.cloud/awaits-release";
 /// Annotation that an operator sets to `true` to exclude a Cluster from rollouts.
 pub const SKIP_ROLLOUT: &str = "release.allotment.dev/skip";
+/// Annotation on a virtual Cluster: the JSON status of its ResourceQuota on the host, with `hard` and `used`.
+pub const HOST_USAGE: &str = "cluster.openmcp.cloud/host-usage";
 /// Label on an object in a logical cluster whose status is simulated.
 pub const SIMULATED: &str = "allotment.dev/simulated";
 

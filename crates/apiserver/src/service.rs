@@ -5,6 +5,7 @@
 //! - Dropping the future of a write does not cancel it: it finishes in the background. Reads are cancelled.
 //! - A panic fails its request with 500 and does not stop the server.
 
+mod pods;
 mod replicas;
 mod request_body;
 
@@ -45,6 +46,7 @@ use crate::server::{ApiServer, Context, Seat, TenantState};
 use crate::shares::RequestShare;
 use crate::status::ApiError;
 
+pub use pods::PodService;
 pub(crate) use request_body::MAX_BODY_BYTES;
 use request_body::read_body;
 

@@ -65,6 +65,11 @@ impl ClusterIndex {
         self.read().by_id.get(id).cloned()
     }
 
+    /// Returns the ID whose Cluster has this key and UID.
+    pub(crate) fn id(&self, cluster: &ObjectKey, uid: &str) -> Option<String> {
+        self.ids(cluster, |owner| owner == uid).pop()
+    }
+
     pub(crate) fn nested(&self, id: &str) -> Option<NestedOwner> {
         self.read().nested.get(id).cloned()
     }
@@ -82,10 +87,15 @@ impl ClusterIndex {
 
     /// Returns the IDs whose Cluster has this key and a UID other than `uid`.
     pub(crate) fn orphans(&self, cluster: &ObjectKey, uid: Option<&str>) -> Vec<String> {
+        self.ids(cluster, |owner| Some(owner) != uid)
+    }
+
+    /// Returns the IDs whose Cluster has this key and a UID that `matches`.
+    fn ids(&self, cluster: &ObjectKey, matches: impl Fn(&str) -> bool) -> Vec<String> {
         let maps = self.read();
         let pairs = maps.by_key.range((cluster.clone(), String::new())..).take_while(|(key, _)| key == cluster);
-        let is_orphan = |id: &&String| maps.by_id.get(*id).map(|(_, owner)| owner.as_str()) != uid;
-        pairs.map(|(_, id)| id).filter(is_orphan).cloned().collect()
+        let is_match = |id: &&String| maps.by_id.get(*id).is_some_and(|(_, owner)| matches(owner));
+        pairs.map(|(_, id)| id).filter(is_match).cloned().collect()
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Maps> {

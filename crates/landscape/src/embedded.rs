@@ -158,6 +158,13 @@ impl Landscape {
         self
     }
 
+    /// Enables the provider `virtual`.
+    #[must_use]
+    pub fn with_virtual_clusters(mut self) -> Self {
+        self.optional.hosts = true;
+        self
+    }
+
     /// Installs any missing namespaces, CRDs, roles and default objects.
     ///
     /// # Errors

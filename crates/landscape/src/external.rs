@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::gardener::GardenerConfig;
+use allotment_api::hosts::HostConfig;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
@@ -199,6 +200,21 @@ impl ExternalLandscape {
         }
         self.optional.gardener = true;
         Ok(self.with_area(areas::gardener::AREA))
+    }
+
+    /// Enables the provider `virtual`.
+    ///
+    /// If permissions are missing or an external provider defines its kind, it logs a warning and leaves it disabled.
+    ///
+    /// # Errors
+    /// Fails if the API server is unavailable.
+    pub async fn with_virtual_clusters(mut self) -> Result<Self, LandscapeError> {
+        if let Some(obstacle) = self.obstacle::<HostConfig>(areas::hosts::AREA).await? {
+            warn!("virtual clusters are disabled: {obstacle}, then restart");
+            return Ok(self);
+        }
+        self.optional.hosts = true;
+        Ok(self.with_area(areas::hosts::AREA))
     }
 
     fn with_area(mut self, area: Area) -> Self {

@@ -12,6 +12,7 @@ mod client;
 mod cluster_index;
 mod controllers;
 mod deprecated;
+mod directory;
 mod embedded;
 mod error;
 mod external;

@@ -10,7 +10,7 @@ use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, ServerOptions, bootstrap_template};
-use allotment_apiserver::tls::ServingCertificates;
+use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::controlplanes::{ControlPlaneOptions, Runtime};
 use allotment_controllers::framework::{Env, Tasks, Term};
 use allotment_controllers::providers::ProviderRegistry;
@@ -24,9 +24,11 @@ use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
+use allotment_syncer::{ProviderOptions, VirtualClusters, VirtualProvider};
 use kube::Client;
 
 use crate::cluster_index::ClusterIndex;
+use crate::directory::ClusterDirectory;
 use crate::metrics::ControllerMetrics;
 use crate::owners::Owners;
 use crate::prefixes::PrefixPolicy;
@@ -67,6 +69,8 @@ pub struct LogicalClusters {
     prefixes: Arc<PrefixPolicy>,
     quotas: Arc<Quotas>,
     workloads: Arc<Workloads>,
+    directory: Arc<ClusterDirectory>,
+    virtual_clusters: Arc<VirtualClusters>,
     pub(crate) metrics: Arc<ControllerMetrics>,
     fleets: OnceLock<FleetOptions>,
     tenants: Arc<LogicalTenants>,
@@ -79,6 +83,7 @@ pub struct LogicalClusters {
 #[derive(Default)]
 pub(crate) struct OptionalAreas {
     pub(crate) gardener: bool,
+    pub(crate) hosts: bool,
     pub(crate) control_planes: Option<ControlPlaneOptions>,
     pub(crate) tenancy: bool,
     pub(crate) scheduling_strategy: Strategy,
@@ -117,7 +122,11 @@ impl LogicalClusters {
         chain.push(prefixes.clone());
         let workloads = Arc::new(Workloads::new(index.clone()));
         chain.push(workloads.clone());
+        let directory = Arc::new(ClusterDirectory::new(index.clone()));
+        let virtual_clusters = Arc::new(VirtualClusters::new(&root_ca_pem, store.clone(), directory.clone()));
+        chain.push(virtual_clusters.clone());
         let mut options = ServerOptions::default();
+        options.pod_host = Some(virtual_clusters.clone());
         let is_shared = store.is_shared();
         options.leader_elected = is_shared;
         let config = ServerConfig {
@@ -129,6 +138,7 @@ impl LogicalClusters {
             readiness,
         };
         let server = ApiServer::start_with(config, options);
+        virtual_clusters.set_server(&server);
         server.set_managed_accounts(ACCESS_NAMESPACE, OBJECT_PREFIX);
         let template = Arc::new(bootstrap_template(created));
         let quotas = Arc::new(Quotas::new(index.clone(), &template));
@@ -160,6 +170,8 @@ impl LogicalClusters {
             prefixes,
             quotas,
             workloads,
+            directory,
+            virtual_clusters,
             metrics,
             fleets: OnceLock::new(),
             tenants,
@@ -204,9 +216,10 @@ impl LogicalClusters {
         }
     }
 
-    /// Sets the client with which the name prefix policy confirms its cache on a shared store.
+    /// Sets the client with which admission in logical clusters reads the platform API.
     pub(crate) fn set_platform_client(&self, client: &Client) {
         self.prefixes.platform.get_or_init(|| client.clone());
+        self.directory.platform.get_or_init(|| client.clone());
     }
 
     /// Returns the runtime that hosts NestedControlPlanes in this server.
@@ -254,6 +267,10 @@ impl LogicalClusters {
         if optional.gardener {
             providers = providers.with_gardener();
         }
+        let hosts = optional.hosts.then(|| Arc::new(self.virtual_provider(tasks, client)));
+        if let Some(provider) = &hosts {
+            providers = providers.with_provider(provider.clone());
+        }
         let mut builder = ControllersBuilder::new(tasks, client, env).requests(settings, providers);
         if !settings.without_catalog {
             builder = builder.catalog();
@@ -268,6 +285,7 @@ impl LogicalClusters {
             }
         }
         let controllers = Arc::new(builder.start());
+        hosts.inspect(|provider| provider.start(&controllers));
         match &self.shared {
             Some(shared) => {
                 tasks.spawn(self.server.clone().run_controllers());
@@ -279,10 +297,23 @@ impl LogicalClusters {
         controllers
     }
 
+    fn virtual_provider(&self, tasks: &Tasks, platform: &Client) -> VirtualProvider {
+        let options = ProviderOptions {
+            tasks: tasks.clone(),
+            platform: platform.clone(),
+            tenants: self.backend(),
+            keys: self.keys.clone(),
+            env: self.env.clone(),
+            tls: self.tenants.certificates.get().and_then(|certificates| server_config(certificates.clone()).ok()),
+        };
+        VirtualProvider::new(self.virtual_clusters.clone(), options)
+    }
+
     /// Sets the controllers whose cache the name prefix policy and the quotas use.
     pub fn set_controllers(&self, controllers: &Arc<Controllers>) {
         self.prefixes.set_controllers(controllers.clone());
         self.workloads.controllers.set(controllers.clone());
+        self.directory.controllers.set(controllers.clone());
         self.quotas.set_controllers(controllers.clone());
     }
 

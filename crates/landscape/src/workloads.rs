@@ -11,6 +11,8 @@ use allotment_apiserver::status::ApiError;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::metadata_mut;
 use allotment_macros::async_impl;
+use allotment_store::Tenant;
+use allotment_syncer::is_virtual;
 
 use crate::cluster_index::ClusterIndex;
 use crate::controllers::CurrentControllers;
@@ -51,7 +53,7 @@ impl InProcessAdmission for Workloads {
         };
         if has_rollout
             && request.subresource.is_empty()
-            && !request.tenant.is_platform()
+            && lacks_pods(request.tenant)
             && self.simulates(request.tenant.as_str())
             && let Some(metadata) = request.object.as_object_mut().and_then(metadata_mut)
             && let Some(labels) = metadata.object_mut("labels")
@@ -64,13 +66,17 @@ impl InProcessAdmission for Workloads {
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let creates = request.operation == AdmissionOperation::Create && request.subresource.is_empty();
-        if !creates || request.tenant.is_platform() || !needs_pods(request.group, request.resource) {
+        if !creates || !lacks_pods(request.tenant) || !needs_pods(request.group, request.resource) {
             return Ok(Vec::new());
         }
         let is_simulated =
             request.object.at(&["metadata", "labels", SIMULATED]).and_then(Value::as_str) == Some("true");
         Ok(vec![if is_simulated { SIMULATION_WARNING } else { WARNING }.to_owned()])
     }
+}
+
+fn lacks_pods(tenant: &Tenant) -> bool {
+    !tenant.is_platform() && !is_virtual(tenant)
 }
 
 fn needs_pods(group: &str, resource: &str) -> bool {

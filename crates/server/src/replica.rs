@@ -202,6 +202,7 @@ impl Replica {
             }
             external.check_kinds().await.map_err(anyhow::Error::from)?;
             let external = external.with_gardener().await.map_err(anyhow::Error::from)?;
+            let external = external.with_virtual_clusters().await.map_err(anyhow::Error::from)?;
             let external = external.with_scheduling_strategy(options.control_planes.scheduling_strategy);
             let external = external.with_tenancy().await.map_err(anyhow::Error::from)?;
             let external = Arc::new(external.with_control_planes(control_planes).await.map_err(anyhow::Error::from)?);

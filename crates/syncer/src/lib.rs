@@ -1,11 +1,25 @@
 //! Internal to Allotment: runs the Pods of virtual clusters on a host cluster.
 //!
+//! Every replica has one [`VirtualClusters`], which admits objects and relays streams. The leader also has a
+//! [`VirtualProvider`], which checks the hosts and runs one syncer for each. `policy` and `translate` are pure.
 //! The compatibility promise does not cover this crate.
 
-#![expect(dead_code, reason = "the syncer uses the settings")]
-
+mod admission;
+mod api;
+mod cache;
+mod connections;
+mod host;
+mod host_namespace;
+mod names;
+mod policy;
+mod provider;
 mod relay;
+mod replica;
 pub mod role;
 mod settings;
+mod sync;
+mod translate;
 
+pub use provider::{ProviderOptions, VirtualProvider};
+pub use replica::{Directory, VirtualClusters, is_virtual};
 pub use settings::validate_config;

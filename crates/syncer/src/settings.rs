@@ -128,6 +128,12 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
             check(path, &amount, unless(is_valid, "must be a quantity that is not negative, such as 2 or 4Gi"));
         }
     }
+    for resource in ["services.loadbalancers", "services.nodeports"] {
+        if let Some(amount) = spec.quota.get(resource).map(ToString::to_string) {
+            let fault = "virtual clusters cannot have Services of this type; remove the entry";
+            check(root.child("quota").key(resource), &amount, unless(amount == "0", fault));
+        }
+    }
     let settings = Settings::new(spec);
     for (resource, request) in settings.default_requests.iter() {
         let nanos = |amount: &Value| Some(quantity(amount.as_str()?)?.nanos());

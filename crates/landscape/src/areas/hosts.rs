@@ -9,7 +9,7 @@ use crate::error::LandscapeError;
 
 pub(crate) const AREA: Area = Area {
     name: "hosts",
-    // `ExternalLandscape::with_hosts` adds the area if the API server allows it.
+    // `ExternalLandscape::with_virtual_clusters` adds the area if the API server allows it.
     is_enabled: |_| false,
     crds: || super::parse_crds(include_str!("../../embedded/crds/hosts.jsonl")),
     ownership: Ownership::Resources,

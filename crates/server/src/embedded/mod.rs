@@ -218,6 +218,7 @@ impl PlatformServer {
             .with_runner(Arc::new(children))
             .with_control_planes(control_planes)
             .with_gardener()
+            .with_virtual_clusters()
             .with_scheduling_strategy(options.control_planes.scheduling_strategy)
             .with_tenancy();
         let certificates = Arc::new(ServingCertificates::new(&serving)?);

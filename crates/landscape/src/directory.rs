@@ -1,0 +1,40 @@
+//! Tells the syncer which Cluster a virtual cluster belongs to.
+
+use std::sync::{Arc, OnceLock};
+
+use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::providers::ClusterContext;
+use allotment_store::Tenant;
+use allotment_syncer::Directory;
+use kube::Client;
+
+use crate::cluster_index::ClusterIndex;
+use crate::controllers::CurrentControllers;
+
+pub(crate) struct ClusterDirectory {
+    index: Arc<ClusterIndex>,
+    pub(crate) controllers: CurrentControllers,
+    pub(crate) platform: OnceLock<Client>,
+}
+
+impl ClusterDirectory {
+    pub(crate) fn new(index: Arc<ClusterIndex>) -> Self {
+        ClusterDirectory { index, controllers: CurrentControllers::default(), platform: OnceLock::new() }
+    }
+}
+
+impl Directory for ClusterDirectory {
+    fn platform(&self) -> Option<Client> {
+        self.platform.get().cloned()
+    }
+
+    fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext> {
+        let (key, uid) = self.index.get(tenant.as_str())?;
+        let cluster = self.controllers.get()?.cluster(&key)?;
+        Some(ClusterContext::of(&cluster, None)).filter(|context| context.uid == uid)
+    }
+
+    fn tenant(&self, cluster: &ObjectKey, uid: &str) -> Option<Tenant> {
+        self.index.id(cluster, uid).map(|id| Tenant::logical(&id))
+    }
+}

@@ -1,0 +1,191 @@
+//! Admission in virtual clusters: applies the policy, protects the copies of host objects, and gets a Service's address
+//! from the host.
+
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
+use allotment_store::StoreError;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use crate::api::{code, rejection};
+use crate::connections::{Connection, within_timeout};
+use crate::host_namespace::HostNamespace;
+use crate::names::{SOURCE_UID, Source, VirtualCluster};
+use crate::policy::{Findings, Policy};
+use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
+use crate::translate::dns;
+use crate::translate::namespace::API_SERVICE;
+use crate::translate::objects::{self, HEADLESS};
+
+/// The kinds of which a tenant sees copies.
+const MIRRORED: [Kind; 4] = [Kind::Node, Kind::PersistentVolume, Kind::StorageClass, Kind::IngressClass];
+
+#[async_impl]
+impl InProcessAdmission for VirtualClusters {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        matches!(group, "" | "apps" | "batch" | "networking.k8s.io" | "storage.k8s.io")
+            && Kind::of(group, resource).is_some_and(|kind| Policy::covers(kind) || MIRRORED.contains(&kind))
+    }
+
+    /// Rejects a chosen cluster IP, before the API server reports that it is outside of its own range.
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let chosen = request.object.list("spec.clusterIPs").first().unwrap_or(request.object.field("spec.clusterIP"));
+        if needs_address(request) && !matches!(chosen.text(""), "" | HEADLESS) {
+            let detail = "the host allocates cluster IPs; remove the field, or set None";
+            return Err(invalid(request, &[FieldError::forbidden(&Path::new("spec").child("clusterIP"), detail)]));
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let Some(kind) = Kind::of(request.group, request.resource).filter(|_| is_virtual(request.tenant)) else {
+            return Ok(Vec::new());
+        };
+        let is_platform = request.user.is_in_process();
+        if MIRRORED.contains(&kind) {
+            let detail = "a virtual cluster has read-only copies of the host's objects of this kind";
+            return if is_platform { Ok(Vec::new()) } else { Err(ApiError::forbidden(subject(request), detail)) };
+        }
+        if request.operation == AdmissionOperation::Delete {
+            let is_dns = (kind, request.namespace, request.name) == (Kind::Service, dns::NAMESPACE, dns::SERVICE);
+            let detail = "the Pods of this cluster use its address for DNS";
+            return if is_dns { Err(ApiError::forbidden(subject(request), detail)) } else { Ok(Vec::new()) };
+        }
+        // The rules must not block a deletion, or the writes of the syncer itself.
+        let is_unchanged = |path: &&str| request.object.field(path) == request.old.field(path);
+        let checked: &[&str] = if kind == Kind::Ingress { &["spec", "metadata.annotations"] } else { &["spec"] };
+        if !matches!(request.subresource, "" | "ephemeralcontainers" | "resize")
+            || checked.iter().all(is_unchanged)
+            || (kind == Kind::PersistentVolumeClaim && is_platform && !request.old.is_null())
+            || (kind == Kind::Service && is_api_service(request))
+        {
+            return Ok(Vec::new());
+        }
+        let findings = self.check(kind, request).await?;
+        if findings.errors.is_empty() { Ok(findings.warnings) } else { Err(invalid(request, &findings.errors)) }
+    }
+
+    /// Replaces the cluster IP that the API server has allocated with one from the host.
+    async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+        if !needs_address(request) || request.dry_run || request.object.text("spec.clusterIP") == HEADLESS {
+            return Ok(());
+        }
+        let service = Object::new(request.object.clone());
+        let source = Source::of(Kind::Service, &service);
+        if request.old.is_null() && self.sources.get(request.tenant, &source).await.map_err(store_error)?.is_some() {
+            return Err(ApiError::already_exists(ErrorSubject { name: service.name(), ..subject(request) }));
+        }
+        let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        let address = within_timeout(allocate(&cluster, &connection, &service)).await.map_err(|error| {
+            rejection(&error).map_or_else(host_unavailable, |message| {
+                let message = cluster.restore_names(message, request.namespace, std::slice::from_ref(&source));
+                ApiError::forbidden(subject(request), &format!("the host rejected the Service: {message}"))
+            })
+        })?;
+        let address = address.ok_or_else(host_unavailable)?;
+        request.object.set("spec.clusterIPs", vec![Value::from(address.as_str())]);
+        request.object.set("spec.clusterIP", address);
+        Ok(())
+    }
+}
+
+impl VirtualClusters {
+    /// Returns the findings that the write introduces.
+    async fn check(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<Findings, ApiError> {
+        let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        let mut classes = connection.settings.storage_classes.clone();
+        if classes.is_empty() {
+            let copies = self.sources.keys(request.tenant, Kind::StorageClass).await.map_err(store_error)?;
+            classes.extend(copies.into_iter().map(|class| class.name));
+        }
+        // A new cluster may not have the copy of the host's default class yet. The syncer then checks the claim.
+        let storage_classes = Some(classes.as_slice()).filter(|classes| !classes.is_empty());
+        let policy = Policy { cluster: &cluster, settings: &connection.settings, storage_classes };
+        let mut findings = policy.check(kind, request.object);
+        if !request.old.is_null() {
+            let before = policy.check(kind, request.old);
+            findings.errors.retain(|error| !before.errors.contains(error));
+            findings.warnings.retain(|warning| !before.warnings.contains(warning));
+        }
+        if kind == Kind::Ingress {
+            let (_, used) = objects::ingress(&cluster, &Object::new(request.object.clone()), "");
+            for source in used.iter().filter(|source| source.kind == Kind::Service) {
+                let service = self.sources.get(request.tenant, source).await.map_err(store_error)?;
+                if service.is_some_and(|service| service.text("spec.type") == "ExternalName") {
+                    let detail =
+                        format!("Service {} has the type ExternalName; an Ingress reaches only Pods", source.name);
+                    findings.errors.push(FieldError::forbidden(&Path::new("spec").child("rules"), detail));
+                }
+            }
+        }
+        if !connection.is_ready() {
+            findings.warnings.push(HOST_UNAVAILABLE.to_owned());
+        }
+        Ok(findings)
+    }
+}
+
+/// Creates the host Service and returns its address. The copy has no source UID until the syncer has seen the source,
+/// so the syncer deletes it if the write fails. Returns `None` if the leader has not prepared the host.
+async fn allocate(cluster: &VirtualCluster, connection: &Connection, service: &Object) -> kube::Result<Option<String>> {
+    let host = HostNamespace { api: &connection.api, cache: None, cluster };
+    let Some((mut desired, wiring)) = objects::service(cluster, service).zip(connection.wiring()) else {
+        return Ok(None);
+    };
+    desired.take("spec.clusterIP");
+    desired.field_mut("metadata.annotations").as_object_mut().and_then(|annotations| annotations.remove(SOURCE_UID));
+    let created = match host.create(Kind::Service, desired.clone()).await {
+        Err(error) if code(&error) == Some(409) => {
+            match host.fetch(Kind::Service, desired.text("metadata.name")).await? {
+                // The copy of a deleted Service with this name keeps its address.
+                Some(existing) if existing.text("spec.clusterIP") != HEADLESS => existing,
+                Some(headless) => {
+                    host.delete(Kind::Service, &headless).await?;
+                    host.create(Kind::Service, desired).await?
+                }
+                None => host.create(Kind::Service, desired).await?,
+            }
+        }
+        Err(error)
+            if matches!(code(&error), Some(403 | 404))
+                && !matches!(host.fetch(Kind::Service, API_SERVICE).await, Ok(Some(_))) =>
+        {
+            host.ensure_all(&connection.settings, &wiring).await?;
+            host.create(Kind::Service, desired).await?
+        }
+        result => result?,
+    };
+    Ok(Some(created.text("spec.clusterIP").to_owned()))
+}
+
+/// Returns whether the write gives a Service in a virtual cluster its first cluster IP, or makes it headless.
+fn needs_address(request: &AdmissionRequest<'_>) -> bool {
+    (request.group, request.resource, request.subresource) == ("", "services", "")
+        && is_virtual(request.tenant)
+        && !is_api_service(request)
+        && request.object.text("spec.type") == "ClusterIP"
+        && request.old.text("spec.clusterIP").is_empty()
+}
+
+/// Returns whether the Service is `default/kubernetes`, which the API server maintains.
+fn is_api_service(request: &AdmissionRequest<'_>) -> bool {
+    (request.namespace, request.name) == ("default", API_SERVICE)
+}
+
+fn subject<'a>(request: &AdmissionRequest<'a>) -> ErrorSubject<'a> {
+    ErrorSubject { group: request.group, resource: request.resource, name: request.name }
+}
+
+fn invalid(request: &AdmissionRequest<'_>, errors: &[FieldError]) -> ApiError {
+    ApiError::invalid(request.group, request.kind, request.object.text("metadata.name"), errors)
+}
+
+fn host_unavailable() -> ApiError {
+    ApiError::unavailable(HOST_UNAVAILABLE)
+}
+
+fn store_error(error: StoreError) -> ApiError {
+    ApiError::unavailable(error.to_string())
+}

@@ -1,0 +1,89 @@
+//! A client for JSON objects of the built-in kinds, on a host or in a virtual cluster.
+
+use allotment_controllers::framework::is_not_found;
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+use http::header::CONTENT_TYPE;
+use http::{Method, Request};
+use kube::{Client, Error, Result};
+
+const FIELD_MANAGER: &str = "allot-syncer";
+
+#[derive(Clone)]
+pub(crate) struct Api(pub(crate) Client);
+
+impl Api {
+    pub(crate) async fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Object>> {
+        optional(self.send(Method::GET, &kind.path(namespace, name), None).await)
+    }
+
+    /// Returns the objects that match a query, such as `labelSelector=a`.
+    pub(crate) async fn list(&self, kind: Kind, namespace: &str, query: &str) -> Result<Vec<Object>> {
+        let list = self.send(Method::GET, &format!("{}?{query}", kind.path(namespace, "")), None).await?;
+        Ok(list.list("items").iter().cloned().map(Object::new).collect())
+    }
+
+    pub(crate) async fn create(&self, kind: Kind, object: Value) -> Result<Object> {
+        let path = kind.path(object.text("metadata.namespace"), "");
+        self.write(Method::POST, &path, kind, object).await
+    }
+
+    /// Replaces an object, or one of its subresources, unless it has changed since its `resourceVersion`.
+    pub(crate) async fn update(&self, kind: Kind, subresource: &str, object: Value) -> Result<Object> {
+        let path = kind.path(object.text("metadata.namespace"), object.text("metadata.name"));
+        self.write(Method::PUT, format!("{path}/{subresource}").trim_end_matches('/'), kind, object).await
+    }
+
+    /// Writes an object's status if it differs, and returns the object.
+    pub(crate) async fn set_status(&self, kind: Kind, object: &Object, status: Value) -> Result<Object> {
+        if *object.field("status") == status {
+            return Ok(object.clone());
+        }
+        let mut updated = object.to_value();
+        updated.set("status", status);
+        self.update(kind, "status", updated).await
+    }
+
+    /// Deletes the object with this UID, if it exists.
+    pub(crate) async fn delete(&self, kind: Kind, object: &Object, grace_seconds: Option<i64>) -> Result<()> {
+        let mut options = json!({"preconditions": {"uid": (object.uid())}});
+        options.set("gracePeriodSeconds", grace_seconds.map_or(Value::Null, Value::from));
+        optional(self.send(Method::DELETE, &kind.path(object.namespace(), object.name()), Some(options)).await)
+            .map(drop)
+    }
+
+    async fn write(&self, method: Method, path: &str, kind: Kind, mut object: Value) -> Result<Object> {
+        object.set("apiVersion", kind.api_version());
+        object.set("kind", kind.name());
+        self.send(method, &format!("{path}?fieldManager={FIELD_MANAGER}"), Some(object)).await
+    }
+
+    pub(crate) async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Object> {
+        let media = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        let request = Request::builder().method(method).uri(path).header(CONTENT_TYPE, media);
+        let request = request.body(body.map(|body| body.to_vec()).unwrap_or_default()).map_err(Error::HttpError)?;
+        let response = self.0.request_text(request).await?;
+        json::parse(response.as_bytes()).map(Object::new).map_err(|error| Error::Service(Box::new(error)))
+    }
+}
+
+fn optional(result: Result<Object>) -> Result<Option<Object>> {
+    match result {
+        Err(error) if is_not_found(&error) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Returns the HTTP status of an error that a server sent.
+pub(crate) fn code(error: &Error) -> Option<u16> {
+    if let Error::Api(status) = error { Some(status.code) } else { None }
+}
+
+/// Returns the message of an error that a retry of the same request would get too.
+pub(crate) fn rejection(error: &Error) -> Option<&str> {
+    match error {
+        Error::Api(status) if matches!(status.code, 400 | 403 | 413 | 422) => Some(&status.message),
+        _ => None,
+    }
+}

@@ -1,0 +1,198 @@
+//! The clients and settings of the hosts. Every replica has them, for admission and for streams.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use allotment_api::hosts::HostConfig;
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::reasons::{HostCondition, HostReason};
+use allotment_controllers::client::ClientConfig;
+use allotment_controllers::framework::error_chain;
+use allotment_controllers::providers::untrusted_client;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_machinery::{json, yaml};
+use allotment_workloads::{Fields as _, Kind};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::Method;
+use kube::{Client, ResourceExt as _};
+use tokio::time::Instant;
+use zeroize::Zeroizing;
+
+use crate::api::Api;
+use crate::names::digest;
+use crate::settings::Settings;
+use crate::translate::namespace::Wiring;
+
+/// The time after which a replica reads a ProviderConfig and its Secret again.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// The timeout for one request to a host outside the syncer, while a user or a check waits.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const KUBECONFIG_KEY: &str = "kubeconfig";
+
+/// A host, as its ProviderConfig described it at one time.
+pub(crate) struct Connection {
+    pub(crate) api: Api,
+    pub(crate) settings: Settings,
+    /// The platform's user name on the host.
+    pub(crate) user: String,
+    /// A digest of the credentials.
+    pub(crate) credentials: String,
+    pub(crate) config: HostConfig,
+    read_at: Instant,
+}
+
+/// The reason why a host cannot be used, with its fix.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Problem {
+    pub(crate) reason: HostReason,
+    pub(crate) message: String,
+}
+
+#[derive(Default)]
+pub(crate) struct Connections(Mutex<BTreeMap<String, Arc<Connection>>>);
+
+impl Problem {
+    pub(crate) fn new(reason: HostReason, message: impl Into<String>) -> Self {
+        Problem { reason, message: message.into() }
+    }
+
+    /// Describes a failed request to the host.
+    pub(crate) fn of_request(error: &kube::Error) -> Self {
+        match error {
+            kube::Error::Api(status) if status.code == 401 => Problem::new(
+                HostReason::HostUnavailable,
+                "the host rejects the credentials; run `allot host add` again",
+            ),
+            kube::Error::Api(status) if status.code == 403 => {
+                Problem::new(HostReason::MissingPermissions, format!("{}; run `allot host add` again", status.message))
+            }
+            error => {
+                let message =
+                    format!("{}; check that the host runs and that the platform reaches it", error_chain(error));
+                Problem::new(HostReason::HostUnavailable, message)
+            }
+        }
+    }
+}
+
+impl Connection {
+    pub(crate) fn is_ready(&self) -> bool {
+        has_passed(&self.config, HostCondition::Ready)
+    }
+
+    /// Returns the facts that the leader has published, once it listens for the host's Pods.
+    pub(crate) fn wiring(&self) -> Option<Wiring> {
+        let status = self.config.status.as_ref()?;
+        Some(self.wiring_with(status.platform_address.as_ref()?.parse().ok()?, &status.nameservers))
+    }
+
+    pub(crate) fn wiring_with(&self, platform: SocketAddr, nameservers: &[String]) -> Wiring {
+        Wiring {
+            user: self.user.clone(),
+            platform,
+            platform_namespace: self.config.spec.host.in_cluster.then(|| self.api.0.default_namespace().to_owned()),
+            nameservers: nameservers.iter().filter_map(|address| address.parse().ok()).collect(),
+        }
+    }
+}
+
+pub(crate) fn has_passed(config: &HostConfig, check: HostCondition) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == check.as_str() && condition.status == "True")
+}
+
+/// Runs requests to a host with a timeout.
+pub(crate) async fn within_timeout<T>(requests: impl Future<Output = kube::Result<T>>) -> kube::Result<T> {
+    tokio::time::timeout(REQUEST_TIMEOUT, requests).await.map_err(|elapsed| kube::Error::Service(Box::new(elapsed)))?
+}
+
+/// Returns the name and the key of the Secret with a host's kubeconfig. The leader writes that of a `clusterRef`.
+pub(crate) fn secret_of(config: &HostConfig) -> Option<(String, &str)> {
+    let host = &config.spec.host;
+    let given = host.kubeconfig_ref.as_ref().map(|it| (it.name.clone(), it.key.as_deref().unwrap_or(KUBECONFIG_KEY)));
+    given.or_else(|| {
+        let cluster = host.cluster_ref.as_ref()?;
+        let cluster = format!("{}/{}", cluster.namespace.as_deref().unwrap_or_default(), cluster.name);
+        Some((format!("host-{}-{}", config.name_any(), digest(cluster.as_bytes())), KUBECONFIG_KEY))
+    })
+}
+
+impl Connections {
+    /// Returns a host, or `None` if its ProviderConfig does not exist. While the platform's API server is unavailable,
+    /// the result can be older than [`REFRESH_INTERVAL`].
+    pub(crate) async fn get(&self, platform: &Client, name: &str) -> Result<Option<Arc<Connection>>, Problem> {
+        let cached = self.0.lock().ignore_poison().get(name).cloned();
+        if cached.as_ref().is_some_and(|it| it.is_ready() && it.read_at.elapsed() < REFRESH_INTERVAL) {
+            return Ok(cached);
+        }
+        match within_timeout(kube::Api::<HostConfig>::all(platform.clone()).get_opt(name)).await {
+            Ok(Some(config)) => self.refresh(platform, config).await.map(Some),
+            Ok(None) => {
+                self.0.lock().ignore_poison().remove(name);
+                Ok(None)
+            }
+            Err(_) if cached.is_some() => Ok(cached),
+            Err(error) => Err(unreadable("its ProviderConfig", &error)),
+        }
+    }
+
+    /// Reads the credentials of `config`. The client is reused unless they have changed.
+    pub(crate) async fn refresh(&self, platform: &Client, config: HostConfig) -> Result<Arc<Connection>, Problem> {
+        let name = config.name_any();
+        if let Some(error) = crate::settings::validate_config(&name, &config.spec).first() {
+            return Err(invalid(error.to_string()));
+        }
+        let kubeconfig = match secret_of(&config) {
+            Some((secret, key)) => Some(read_kubeconfig(platform, &secret, key).await?),
+            None => None,
+        };
+        let credentials = kubeconfig.as_ref().map(|text| digest(text.as_bytes())).unwrap_or_default();
+        let cached = self.0.lock().ignore_poison().get(&name).filter(|it| it.credentials == credentials).cloned();
+        let (api, user) = match cached {
+            Some(cached) => (cached.api.clone(), cached.user.clone()),
+            None => connect(kubeconfig.as_ref().map(|text| text.as_str())).await?,
+        };
+        let settings = Settings::new(&config.spec);
+        let connection = Arc::new(Connection { api, settings, user, credentials, config, read_at: Instant::now() });
+        self.0.lock().ignore_poison().insert(name, connection.clone());
+        Ok(connection)
+    }
+}
+
+async fn read_kubeconfig(platform: &Client, name: &str, key: &str) -> Result<Zeroizing<String>, Problem> {
+    let secret = within_timeout(Api(platform.clone()).get(Kind::Secret, PLANES_NAMESPACE, name)).await;
+    let secret = secret.map_err(|error| unreadable("its Secret", &error))?;
+    let bytes = secret.and_then(|secret| STANDARD.decode(secret.entry("data", key)?).ok()).map(Zeroizing::new);
+    let text = bytes.and_then(|bytes| Some(Zeroizing::new(yaml::decode(&bytes).ok()?.into_owned())));
+    text.ok_or_else(|| {
+        invalid(format!("Secret {PLANES_NAMESPACE}/{name} has no kubeconfig in the key {key:?}; run `allot host add`"))
+    })
+}
+
+/// Returns a client and its user name. Without a kubeconfig, it uses the ServiceAccount of the platform's Pod.
+async fn connect(kubeconfig: Option<&str>) -> Result<(Api, String), Problem> {
+    let client = match kubeconfig {
+        Some(text) => untrusted_client(text).map_err(|fault| format!("the kubeconfig cannot be used: {fault}")),
+        None => match ClientConfig::in_cluster().transpose() {
+            Some(config) => config.and_then(|config| config.client()).map_err(|error| error.to_string()),
+            None => Err("spec.host.inCluster: the platform does not run in a Pod; use `allot host add`".to_owned()),
+        },
+    };
+    let api = Api(client.map_err(invalid)?);
+    let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
+    let review = api.send(Method::POST, "/apis/authentication.k8s.io/v1/selfsubjectreviews", Some(review));
+    let review = within_timeout(review).await.map_err(|error| Problem::of_request(&error))?;
+    Ok((api, review.text("status.userInfo.username").to_owned()))
+}
+
+fn invalid(message: String) -> Problem {
+    Problem::new(HostReason::InvalidConfig, message)
+}
+
+fn unreadable(what: &str, error: &kube::Error) -> Problem {
+    Problem::new(HostReason::HostUnavailable, format!("the platform cannot read {what}: {}", error_chain(error)))
+}

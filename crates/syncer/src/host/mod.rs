@@ -1,0 +1,259 @@
+//! Reconciles the ProviderConfigs of hosts on the leader. Each host gets a listener, a probe and a syncer.
+
+mod checks;
+mod credentials;
+mod listener;
+mod probe;
+mod status;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use allotment_api::hosts::{HostConfig, HostConfigSpec, HostStatus};
+use allotment_controllers::framework::{
+    Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, Tasks, run_controller, run_watch,
+};
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
+use kube::ResourceExt as _;
+use kube::api::PostParams;
+use kube::runtime::watcher::Event;
+use tokio::time::Instant;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::connections::{Connection, Problem};
+use crate::names::VirtualCluster;
+use crate::sync::{Leader, Syncer};
+use crate::translate::namespace::Wiring;
+use listener::Listener;
+use probe::Findings;
+
+/// The interval between checks of a host's API server and nodes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// The delay before a probe that failed runs again.
+const PROBE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
+const MAX_CONCURRENCY: usize = 16;
+
+/// The hosts and virtual clusters of one leader term.
+pub(crate) struct Hosts {
+    pub(crate) leader: Arc<Leader>,
+    tasks: Tasks,
+    /// Unset if the server has no TLS listener.
+    tls: Option<Arc<rustls::ServerConfig>>,
+    queue: Arc<Queue<ObjectKey>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// `None` until the ProviderConfigs are listed.
+    configs: Option<BTreeMap<String, HostConfig>>,
+    hosts: BTreeMap<String, Host>,
+    /// The clusters that are served, by the key of their Cluster.
+    clusters: BTreeMap<ObjectKey, VirtualCluster>,
+}
+
+/// The running parts of one host. Dropping a part stops it.
+#[derive(Default)]
+struct Host {
+    /// The credentials whose permissions were checked.
+    authorized: Option<String>,
+    listener: Option<Listener>,
+    probe: Option<Probe>,
+    syncer: Option<(Inputs, Arc<Syncer>, DropGuard)>,
+}
+
+struct Probe {
+    inputs: Inputs,
+    /// A change of the ProviderConfig's annotations repeats the probe.
+    annotations: BTreeMap<String, String>,
+    findings: Arc<Mutex<Option<(Findings, Instant)>>>,
+    _stop: DropGuard,
+}
+
+/// Everything that a probe or a syncer was started with.
+#[derive(Clone, PartialEq)]
+struct Inputs {
+    spec: HostConfigSpec,
+    credentials: String,
+    wiring: Wiring,
+}
+
+impl Hosts {
+    pub(crate) fn new(leader: Arc<Leader>, tasks: Tasks, tls: Option<Arc<rustls::ServerConfig>>) -> Self {
+        Hosts { leader, tasks, tls, queue: Arc::default(), state: Mutex::default() }
+    }
+
+    pub(crate) fn start(self: &Arc<Self>) {
+        self.tasks.spawn(run_controller(self.clone(), self.queue.clone(), MAX_CONCURRENCY));
+        let (hosts, mut listed) = (self.clone(), BTreeMap::new());
+        let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
+        self.tasks.spawn(run_watch(api, "", Synced::default(), move |event| match event {
+            Event::Init => listed.clear(),
+            Event::InitApply(config) => drop(listed.insert(config.name_any(), config)),
+            Event::InitDone => hosts.update_configs(|configs| *configs = std::mem::take(&mut listed)),
+            Event::Apply(config) => hosts.update_configs(|configs| drop(configs.insert(config.name_any(), config))),
+            Event::Delete(config) => hosts.update_configs(|configs| drop(configs.remove(&config.name_any()))),
+        }));
+    }
+
+    fn update_configs(&self, update: impl FnOnce(&mut BTreeMap<String, HostConfig>)) {
+        let mut state = self.state.lock().ignore_poison();
+        let configs = state.configs.get_or_insert_default();
+        let before = configs.clone();
+        update(configs);
+        let after = configs.clone();
+        drop(state);
+        for (name, config) in before.iter().chain(&after).filter(|(name, _)| before.get(*name) != after.get(*name)) {
+            self.queue.add(ObjectKey::cluster_wide(name));
+            self.leader.controllers().inspect(|it| it.profile_changed(&config.spec.provider_ref, name));
+        }
+    }
+
+    /// Returns the ProviderConfigs of a ClusterProvider, once they are listed.
+    pub(crate) fn configs(&self, provider: &str) -> Option<Vec<HostConfig>> {
+        let state = self.state.lock().ignore_poison();
+        let is_active = |it: &&HostConfig| it.spec.provider_ref == provider && it.metadata.deletion_timestamp.is_none();
+        Some(state.configs.as_ref()?.values().filter(is_active).cloned().collect())
+    }
+
+    /// Starts syncing a cluster that is served.
+    pub(crate) fn add_cluster(&self, cluster: VirtualCluster) {
+        let mut state = self.state.lock().ignore_poison();
+        if let Some((_, syncer, _)) = state.hosts.get(&cluster.host).and_then(|host| host.syncer.as_ref()) {
+            syncer.add(&cluster);
+        }
+        state.clusters.insert(cluster.key.clone(), cluster);
+    }
+
+    /// Stops syncing the cluster with this key, if it matches.
+    pub(crate) fn remove_cluster(&self, key: &ObjectKey, matches: impl FnOnce(&VirtualCluster) -> bool) {
+        let mut state = self.state.lock().ignore_poison();
+        let Some(cluster) = state.clusters.get(key).filter(|cluster| matches(cluster)).cloned() else { return };
+        state.clusters.remove(key);
+        self.leader.replica.set_api_service(&cluster.tenant, None);
+        if let Some((_, syncer, _)) = state.hosts.get(&cluster.host).and_then(|host| host.syncer.as_ref()) {
+            syncer.remove(&cluster);
+        }
+    }
+
+    fn with_host<T>(&self, name: &str, edit: impl FnOnce(&mut Host) -> T) -> T {
+        edit(self.state.lock().ignore_poison().hosts.entry(name.to_owned()).or_default())
+    }
+
+    /// Runs `task` until `stop` is cancelled or the term ends.
+    fn spawn(&self, stop: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) {
+        let task = stop.clone().run_until_cancelled_owned(task);
+        self.tasks.spawn(async move { task.await.unwrap_or_default() });
+    }
+
+    /// Checks the host and listens for its Pods. Returns the connection, the host's version and the listener's address.
+    async fn connect(&self, config: &HostConfig) -> Result<(Arc<Connection>, String, SocketAddr), Problem> {
+        let (name, leader) = (config.name_any(), &self.leader);
+        let connection = leader.replica.connections.refresh(&leader.platform, config.clone()).await?;
+        let version = checks::version(&connection).await?;
+        if self.with_host(&name, |host| host.authorized.as_ref() != Some(&connection.credentials)) {
+            checks::permissions(&connection).await?;
+            self.with_host(&name, |host| host.authorized = Some(connection.credentials.clone()));
+        }
+        let node = checks::node_address(&connection).await?;
+        let address = self.with_host(&name, |host| self.listen(&mut host.listener, &connection, node))?;
+        Ok((connection, version, address))
+    }
+
+    /// Starts a probe unless one has the same inputs. Returns its findings once it has finished.
+    fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, mut inputs: Inputs) -> Option<Findings> {
+        let name = config.name_any();
+        inputs.wiring.nameservers.clear();
+        self.with_host(&name, |host| {
+            let current =
+                host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == *config.annotations());
+            match current.map(|probe| probe.findings.lock().ignore_poison().clone()) {
+                Some(None) => return None,
+                Some(Some((findings, at))) if findings.reachable.is_ok() || at.elapsed() < PROBE_RETRY_INTERVAL => {
+                    return Some(findings);
+                }
+                _ => {}
+            }
+            let (stop, findings) = (CancellationToken::new(), Arc::<Mutex<_>>::default());
+            let run = probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone());
+            let (result, queue, key) = (findings.clone(), self.queue.clone(), ObjectKey::cluster_wide(&name));
+            self.spawn(&stop, async move {
+                let findings = run.await;
+                *result.lock().ignore_poison() = Some((findings, Instant::now()));
+                queue.add(key);
+            });
+            host.probe =
+                Some(Probe { inputs, annotations: config.annotations().clone(), findings, _stop: stop.drop_guard() });
+            None
+        })
+    }
+
+    /// Starts the syncer, or replaces it if its inputs have changed. A new syncer repairs whatever the old one left.
+    fn ensure_syncer(&self, name: &str, connection: Arc<Connection>, inputs: Inputs) {
+        let mut state = self.state.lock().ignore_poison();
+        let State { hosts, clusters, .. } = &mut *state;
+        let running = &mut hosts.entry(name.to_owned()).or_default().syncer;
+        if running.as_ref().is_none_or(|(started_with, ..)| *started_with != inputs) {
+            let syncer = Arc::new(Syncer::new(self.leader.clone(), name, connection, inputs.wiring.clone()));
+            clusters.values().filter(|cluster| cluster.host == name).for_each(|cluster| syncer.add(cluster));
+            let stop = CancellationToken::new();
+            *running = Some((inputs, syncer.clone(), stop.clone().drop_guard()));
+            syncer.tasks().into_iter().for_each(|task| self.spawn(&stop, task));
+        }
+    }
+
+    async fn write_status(&self, config: &HostConfig, status: HostStatus) -> Result<(), ReconcileError> {
+        if config.status.as_ref() != Some(&status) {
+            let mut updated = config.clone();
+            updated.status = Some(status);
+            let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
+            api.replace_status(&config.name_any(), &PostParams::default(), &updated).await?;
+        }
+        Ok(())
+    }
+}
+
+#[async_impl]
+impl Reconcile for Hosts {
+    fn name(&self) -> &'static str {
+        "hosts"
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let config = self.state.lock().ignore_poison().configs.as_ref().and_then(|it| it.get(&key.name).cloned());
+        let Some(config) = config else {
+            self.state.lock().ignore_poison().hosts.remove(&key.name);
+            return Ok(Next::Change);
+        };
+        let mut connected = self.connect(&config).await;
+        if connected.as_ref().is_err_and(credentials::may_help) && config.spec.host.cluster_ref.is_some() {
+            connected = match credentials::provision(&self.leader, &config).await {
+                Ok(()) => self.connect(&config).await,
+                Err(problem) => Err(problem),
+            };
+        }
+        let mut status = status::Builder::new(&config, self.leader.env.now());
+        let is_connected = connected.is_ok();
+        match connected {
+            Ok((connection, version, platform)) => {
+                let inputs = |status: &status::Builder| Inputs {
+                    spec: config.spec.clone(),
+                    credentials: connection.credentials.clone(),
+                    wiring: connection.wiring_with(platform, status.nameservers()),
+                };
+                status.connected(version, platform);
+                if let Some(findings) = self.probe(&config, &connection, inputs(&status)) {
+                    status.probed(findings);
+                }
+                self.ensure_syncer(&key.name, connection.clone(), inputs(&status));
+            }
+            Err(problem) => status.disconnected(problem),
+        }
+        self.write_status(&config, status.finish()).await?;
+        Ok(Next::After(if is_connected { CHECK_INTERVAL } else { RETRY_INTERVAL }))
+    }
+}

@@ -1,0 +1,240 @@
+//! Checks with two short-lived Pods whether a host's Pods reach the platform, and whether it enforces NetworkPolicies.
+//!
+//! The target listens on three ports. The policies admit the first, deny the second at the target and deny the third at
+//! the client. The first proves that a failed connection is due to a policy.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_api::reasons::HostReason;
+use allotment_controllers::framework::{ObjectKey, error_chain};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_store::Tenant;
+use allotment_workloads::{Fields as _, Kind, Object};
+use kube::ResourceExt as _;
+use tracing::warn;
+
+use crate::connections::{Connection, Problem};
+use crate::host_namespace::HostNamespace;
+use crate::names::{NAMESPACE_PREFIX, PLATFORM, VirtualCluster, digest};
+use crate::sync::Leader;
+use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring, platform_rule, port};
+use crate::translate::pod::unprivileged;
+use crate::translate::scheduling::place;
+use crate::translate::status::is_finished;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The time for each Pod, which may have to wait for a new node or for its image.
+const POD_TIMEOUT: Duration = Duration::from_secs(180);
+const OPEN: u16 = 8080;
+const DENIED_INGRESS: u16 = 8081;
+const DENIED_EGRESS: u16 = 8082;
+
+const TARGET_SCRIPT: &str = "busybox httpd -p 8081; busybox httpd -p 8082; exec busybox httpd -f -p 8080";
+/// Writes one line for each finding. A network plugin can take a moment to apply a policy to a new Pod.
+const CLIENT_SCRIPT: &str = r#"
+connects() { busybox nc -w 1 "$1" "$2" < /dev/null > /dev/null 2>&1; }
+is_denied() { ! connects "$1" "$2"; }
+soon() { for _ in 1 2 3 4 5; do "$@" && return; busybox sleep 0.3 || busybox sleep 1; done; false; }
+{
+  soon connects "$PLATFORM_IP" "$PLATFORM_PORT" && echo platform &
+  soon connects "$TARGET" 8080 && echo open
+  soon is_denied "$TARGET" 8081 && echo ingress &
+  soon is_denied "$TARGET" 8082 && echo egress &
+  busybox grep '^nameserver' /etc/resolv.conf
+  wait
+} >> /dev/termination-log
+"#;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Findings {
+    pub(super) reachable: Result<(), Problem>,
+    pub(super) isolated: Result<(), Problem>,
+    /// The DNS servers of the node, if the probe ran.
+    pub(super) nameservers: Option<Vec<IpAddr>>,
+}
+
+pub(super) async fn run(leader: Arc<Leader>, connection: Arc<Connection>, wiring: Wiring) -> Findings {
+    // The syncer does not see namespaces with this mark.
+    let mark =
+        format!("probe-{}", digest(format!("{}/{}", leader.replica.platform, connection.config.name_any()).as_bytes()));
+    let uid = leader.env.entropy.uid();
+    let cluster = VirtualCluster {
+        tenant: Tenant::logical("probe"),
+        key: ObjectKey::cluster_wide("probe"),
+        namespace: format!("{NAMESPACE_PREFIX}probe-{}", digest(uid.as_bytes())),
+        uid,
+        platform: mark,
+        host: connection.config.name_any(),
+    };
+    let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
+    let report = run_pods(host, &connection, &wiring).await;
+    if let Err(error) = delete_namespaces(host).await {
+        warn!(host = cluster.host, error = error_chain(&error), "failed to delete the namespace of a probe");
+    }
+    match report {
+        Ok(report) => interpret(&report, &wiring),
+        Err(problem) => Findings { reachable: Err(problem.clone()), isolated: Err(problem), nameservers: None },
+    }
+}
+
+/// Deletes the namespaces of this probe and of earlier ones that were interrupted.
+async fn delete_namespaces(host: HostNamespace<'_>) -> kube::Result<()> {
+    let selector = format!("labelSelector={PLATFORM}%3D{}", host.cluster.platform);
+    for namespace in host.api.list(Kind::Namespace, "", &selector).await? {
+        host.delete(Kind::Namespace, &namespace).await?;
+    }
+    Ok(())
+}
+
+/// Returns the client's report.
+async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wiring) -> Result<String, Problem> {
+    let rejected = |error| match Problem::of_request(&error) {
+        Problem { reason: HostReason::MissingPermissions, message } => {
+            failed(format!("the host rejected the probe: {message}"))
+        }
+        problem => problem,
+    };
+    host.ensure_access(&connection.settings, &wiring.user).await.map_err(rejected)?;
+    let ports = |numbers: [u16; 2]| numbers.map(|number| port(number, "TCP")).to_vec();
+    let to_target = json!({"to": [{"podSelector": {}}], "ports": (ports([OPEN, DENIED_INGRESS]))});
+    let policies = [
+        ("target", json!({"policyTypes": ["Ingress"], "ingress": [{"ports": (ports([OPEN, DENIED_EGRESS]))}]})),
+        ("client", json!({"policyTypes": ["Egress"], "egress": [to_target, (platform_rule(wiring))]})),
+    ];
+    for (name, mut spec) in policies {
+        spec.set("podSelector.matchLabels.probe", name);
+        let mut policy = host.cluster.object(name);
+        policy.set("spec", spec);
+        host.create(Kind::NetworkPolicy, policy).await.map_err(rejected)?;
+    }
+    host.create(Kind::Pod, pod(host.cluster, connection, "target", TARGET_SCRIPT, &[])).await.map_err(rejected)?;
+    let target = wait(host, "target", |pod| pod.has("status.podIP")).await?;
+    let variables = [
+        ("TARGET", target.text("status.podIP").to_owned()),
+        ("PLATFORM_IP", wiring.platform.ip().to_string()),
+        ("PLATFORM_PORT", wiring.platform.port().to_string()),
+    ];
+    host.create(Kind::Pod, pod(host.cluster, connection, "client", CLIENT_SCRIPT, &variables))
+        .await
+        .map_err(rejected)?;
+    let client = wait(host, "client", is_finished).await?;
+    let end = client.list("status.containerStatuses").first().map_or(&Value::Null, |it| it.field("state.terminated"));
+    match end.int("exitCode") {
+        Some(0) => Ok(end.text("message").to_owned()),
+        _ => {
+            Err(failed(format!("the probe Pod failed: {}; check that spec.busyboxImage names BusyBox", state(&client))))
+        }
+    }
+}
+
+fn pod(cluster: &VirtualCluster, host: &Connection, name: &str, script: &str, variables: &[(&str, String)]) -> Value {
+    let env: Vec<Value> =
+        variables.iter().map(|(name, value)| json!({"name": (*name), "value": (value.as_str())})).collect();
+    let mut pod = cluster.object(name);
+    pod.set_entry("metadata.labels", "probe", name);
+    let mut spec = json!({
+        "serviceAccountName": SERVICE_ACCOUNT,
+        "automountServiceAccountToken": false,
+        "dnsPolicy": "Default",
+        "restartPolicy": "Never",
+        "activeDeadlineSeconds": 600_i64,
+        "terminationGracePeriodSeconds": 1_i64,
+        "tolerations": (host.settings.tolerations.clone()),
+        "containers": [{
+            "name": "probe",
+            "image": (host.settings.busybox_image.as_str()),
+            "command": ["busybox", "sh", "-c", script],
+            "env": env,
+            "resources": {"requests": {"cpu": "10m", "memory": "8Mi"}, "limits": {"memory": "32Mi"}},
+            "securityContext": (unprivileged()),
+        }],
+    });
+    place(&mut spec, &host.settings);
+    pod.set("spec", spec);
+    pod
+}
+
+async fn wait(host: HostNamespace<'_>, name: &str, is_done: fn(&Object) -> bool) -> Result<Object, Problem> {
+    let deadline = tokio::time::Instant::now() + POD_TIMEOUT;
+    loop {
+        let pod = host.fetch(Kind::Pod, name).await.map_err(|error| Problem::of_request(&error))?;
+        let pod =
+            pod.ok_or_else(|| failed("the probe Pod was deleted; the probe runs again in a minute".to_owned()))?;
+        let state = state(&pod);
+        if ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"].iter().any(|reason| state.starts_with(reason))
+        {
+            return Err(failed(format!("the host cannot pull the probe's image: {state}; set spec.busyboxImage")));
+        }
+        if is_done(&pod) || is_finished(&pod) {
+            return Ok(pod);
+        }
+        if tokio::time::Instant::now() > deadline {
+            return Err(failed(format!("the probe Pod did not run: {state}; check the host's nodes")));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the reason and the message that explain a Pod's state best.
+fn state(pod: &Object) -> String {
+    let containers = pod.list("status.containerStatuses").iter();
+    let states = containers.flat_map(|it| [it.field("state.waiting"), it.field("state.terminated")]);
+    let explained = states.chain(pod.condition("PodScheduled")).find(|state| state.has("reason"));
+    explained.map_or_else(
+        || pod.text("status.phase").to_owned(),
+        |it| format!("{} {}", it.text("reason"), it.text("message")),
+    )
+}
+
+fn interpret(report: &str, wiring: &Wiring) -> Findings {
+    let has = |finding: &str| report.lines().any(|line| line == finding);
+    let unreachable = || {
+        let message = format!(
+            "a Pod on the host cannot connect to {}; open that port in this machine's firewall, or forward a port to it \
+             and set spec.platformAddress",
+            wiring.platform
+        );
+        Problem::new(HostReason::PlatformUnreachable, message)
+    };
+    let not_enforced = || {
+        let message = "the host does not enforce NetworkPolicies, so a cluster's Pods can reach all others; install a \
+                       network plugin that does and annotate this ProviderConfig to check again, or set \
+                       spec.allowUnisolated to serve all users anyway";
+        Problem::new(HostReason::NotEnforced, message)
+    };
+    let no_network = failed("one probe Pod cannot connect to another; check the host's network plugin".to_owned());
+    let pods_connect = if has("open") { Ok(()) } else { Err(no_network) };
+    let nameservers = report.lines().filter_map(|line| line.strip_prefix("nameserver")?.trim().parse().ok());
+    Findings {
+        reachable: pods_connect.clone().and_then(|()| has("platform").then_some(()).ok_or_else(unreachable)),
+        isolated: pods_connect.and_then(|()| (has("ingress") && has("egress")).then_some(()).ok_or_else(not_enforced)),
+        nameservers: Some(nameservers.collect()),
+    }
+}
+
+fn failed(message: String) -> Problem {
+    Problem::new(HostReason::ProbeFailed, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_a_denied_connection_only_if_the_open_port_works() {
+        let wiring = crate::translate::tests::wiring();
+        let check = |report: &str| {
+            let Findings { reachable, isolated, .. } = interpret(report, &wiring);
+            [reachable, isolated].map(|result| result.err().map_or(HostReason::Passed, |problem| problem.reason))
+        };
+        assert_eq!(check("open\nplatform\negress\ningress\n"), [HostReason::Passed; 2]);
+        assert_eq!(check("open\nplatform\ningress\n"), [HostReason::Passed, HostReason::NotEnforced]);
+        assert_eq!(check("open\negress\ningress\n"), [HostReason::PlatformUnreachable, HostReason::Passed]);
+        assert_eq!(check("platform\negress\ningress\n"), [HostReason::ProbeFailed; 2]);
+        let nameservers = interpret("nameserver 192.0.2.53\nnameserver fe80::1%eth0\n", &wiring).nameservers;
+        assert_eq!(nameservers, Some(vec![IpAddr::from([192, 0, 2, 53])]));
+    }
+}

@@ -1,0 +1,122 @@
+//! Decides which objects a tenant can ask the host for. These functions perform no I/O.
+//!
+//! Admission applies the rules, and the syncer applies them again, because the host's settings can change.
+
+mod objects;
+mod pod;
+#[cfg(test)]
+mod tests;
+
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind};
+
+use crate::names::VirtualCluster;
+use crate::settings::Settings;
+use crate::translate::entries;
+pub(crate) use pod::MAX_GRACE_SECONDS;
+
+/// The reasons to reject an object, and the settings in it that have no effect.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) errors: Vec<FieldError>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The rules of one cluster.
+pub(crate) struct Policy<'a> {
+    pub(crate) cluster: &'a VirtualCluster,
+    pub(crate) settings: &'a Settings,
+    /// The permitted StorageClasses, if they are known.
+    pub(crate) storage_classes: Option<&'a [String]>,
+}
+
+impl Policy<'_> {
+    /// Returns whether [`Policy::check`] has rules for a kind.
+    pub(crate) fn covers(kind: Kind) -> bool {
+        template_path(kind).is_some()
+            || matches!(kind, Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress | Kind::NetworkPolicy)
+    }
+
+    pub(crate) fn check(&self, kind: Kind, object: &Value) -> Findings {
+        let (mut findings, spec) = (Findings::default(), Path::new("spec"));
+        if let Some(path) = template_path(kind) {
+            let root = path.split_terminator('.').fold(Path::root(), |root, name| root.child(name));
+            self.check_pod(object.text("metadata.namespace"), object.field(path), &root, &mut findings);
+        }
+        match kind {
+            Kind::Service => objects::check_service(object.field("spec"), &spec, &mut findings),
+            Kind::PersistentVolumeClaim => self.check_claim(object.field("spec"), &spec, &mut findings),
+            Kind::Ingress => self.check_ingress(object, &mut findings),
+            Kind::StatefulSet => {
+                for (index, claim) in object.list("spec.volumeClaimTemplates").iter().enumerate() {
+                    let path = spec.child("volumeClaimTemplates").index(index).child("spec");
+                    self.check_claim(claim.field("spec"), &path, &mut findings);
+                }
+            }
+            Kind::NetworkPolicy => findings.warnings.push(
+                "a virtual cluster does not enforce its own NetworkPolicies: all of its Pods can reach each other"
+                    .into(),
+            ),
+            _ => {}
+        }
+        findings
+    }
+}
+
+/// Returns the path of the Pod or the Pod template in an object.
+fn template_path(kind: Kind) -> Option<&'static str> {
+    match kind {
+        Kind::Pod => Some(""),
+        Kind::CronJob => Some("spec.jobTemplate.spec.template"),
+        Kind::DaemonSet
+        | Kind::Deployment
+        | Kind::Job
+        | Kind::ReplicaSet
+        | Kind::ReplicationController
+        | Kind::StatefulSet => Some("spec.template"),
+        _ => None,
+    }
+}
+
+impl Findings {
+    /// Returns the errors as one sentence, if there are any.
+    pub(crate) fn message(&self) -> Option<String> {
+        let errors: Vec<String> = self.errors.iter().map(ToString::to_string).collect();
+        (!errors.is_empty()).then(|| errors.join("; "))
+    }
+
+    fn forbid(&mut self, path: &Path, detail: impl Into<String>) {
+        self.errors.push(FieldError::forbidden(path, detail));
+    }
+
+    fn warn(&mut self, path: &Path, detail: &str) {
+        self.warnings.push(format!("{path}: {detail}"));
+    }
+
+    /// Rejects the fields of `object` that are set and are in none of the lists. `reason` explains a rejected field.
+    fn allow_only(&mut self, object: &Value, path: &Path, lists: &[&[&str]], reason: fn(&str) -> &'static str) {
+        for (field, _) in entries(object, "").filter(|(_, value)| !is_unset(value)) {
+            if !lists.iter().any(|list| list.contains(&field)) {
+                self.forbid(&path.child(field), reason(field));
+            }
+        }
+    }
+}
+
+const UNSUPPORTED: &str = "a virtual cluster does not support this field; remove it";
+
+fn is_unset(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Bool(false) => true,
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        _ => false,
+    }
+}
+
+/// Returns the items of a list field with their paths.
+fn items<'a>(object: &'a Value, path: &Path, field: &str) -> Vec<(Path, &'a Value)> {
+    let path = field.split('.').fold(path.clone(), |path, name| path.child(name));
+    object.list(field).iter().enumerate().map(|(index, item)| (path.index(index), item)).collect()
+}

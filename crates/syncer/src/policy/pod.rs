@@ -1,0 +1,151 @@
+//! The rules for Pods and Pod templates.
+
+use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_apiserver::pod_security_violations;
+use allotment_machinery::field::Path;
+use allotment_machinery::json::Value;
+use allotment_workloads::Fields as _;
+
+use super::{Findings, Policy, UNSUPPORTED, items};
+use crate::translate::entries;
+use crate::translate::environment::HOSTS_NAME;
+use crate::translate::pod::{CONTAINER_FIELDS, CONTAINER_LISTS, COPIED_FIELDS};
+use crate::translate::scheduling::is_copied_toleration;
+use crate::translate::volumes::{PROJECTION_FIELDS, VOLUME_FIELDS};
+
+/// A longer grace period would block the draining of a host's node.
+pub(crate) const MAX_GRACE_SECONDS: i64 = 3600;
+
+/// The fields of a Pod's spec that the syncer translates, or that take effect in the virtual cluster.
+const TRANSLATED_FIELDS: &[&str] = &[
+    "affinity",
+    "automountServiceAccountToken",
+    "dnsConfig",
+    "dnsPolicy",
+    "enableServiceLinks",
+    "hostAliases",
+    "hostname",
+    "imagePullSecrets",
+    "nodeName",
+    "nodeSelector",
+    "preemptionPolicy",
+    "priority",
+    "priorityClassName",
+    "schedulerName",
+    "schedulingGates",
+    "serviceAccount",
+    "serviceAccountName",
+    "subdomain",
+    "tolerations",
+    "topologySpreadConstraints",
+    "volumes",
+];
+/// The resources that the default quota limits.
+const BASIC_RESOURCES: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
+
+impl Policy<'_> {
+    /// Checks a Pod or a template, which is located at `root`.
+    pub(super) fn check_pod(&self, namespace: &str, pod: &Value, root: &Path, findings: &mut Findings) {
+        let (spec, path) = (pod.field("spec"), root.child("spec"));
+        if namespace == ACCESS_NAMESPACE {
+            let detail = format!("no Pod can run in {namespace}, which holds the platform's identities; use another");
+            findings.forbid(&Path::new("metadata").child("namespace"), detail);
+        }
+        let level = self.settings.pod_security;
+        if let Some(violations) = pod_security_violations(level, pod) {
+            findings.forbid(&path, format!("the host enforces the Pod Security level {level}: {violations}"));
+        }
+        findings.allow_only(spec, &path, &[COPIED_FIELDS, TRANSLATED_FIELDS, &CONTAINER_LISTS], |field| match field {
+            "hostIPC" | "hostNetwork" | "hostPID" => "other tenants share the node; remove the field",
+            "overhead" | "runtimeClassName" => "the host's operator chooses the RuntimeClass; remove the field",
+            "resourceClaims" => "a virtual cluster cannot allocate the host's devices; remove the field",
+            _ => UNSUPPORTED,
+        });
+        if spec.int("terminationGracePeriodSeconds") > Some(MAX_GRACE_SECONDS) {
+            let detail = format!("a Pod must not delay the maintenance of a node; set at most {MAX_GRACE_SECONDS}");
+            findings.forbid(&path.child("terminationGracePeriodSeconds"), detail);
+        }
+        check_security_context(spec, &path, findings);
+        check_scheduling(spec, &path, findings);
+        for (path, container) in CONTAINER_LISTS.iter().flat_map(|list| items(spec, &path, list)) {
+            self.check_container(container, &path, findings);
+        }
+        for (path, volume) in items(spec, &path, "volumes") {
+            self.check_volume(volume, &path, findings);
+        }
+    }
+
+    fn check_container(&self, container: &Value, path: &Path, findings: &mut Findings) {
+        findings.allow_only(container, path, &[CONTAINER_FIELDS], |_| UNSUPPORTED);
+        check_name(container, path, findings);
+        check_security_context(container, path, findings);
+        let (resources, path) = (container.field("resources"), path.child("resources"));
+        findings.allow_only(resources, &path, &[&["limits", "requests"]], |_| UNSUPPORTED);
+        for list in ["limits", "requests"] {
+            for (name, _) in entries(resources, list).filter(|(name, _)| !BASIC_RESOURCES.contains(name)) {
+                let entry = format!("requests.{name}");
+                if !self.settings.quota.contains_key(&entry) {
+                    let detail = format!("the cluster has no quota for this resource; ask an operator to add {entry}");
+                    findings.forbid(&path.child(list).key(name), detail);
+                }
+            }
+        }
+    }
+
+    fn check_volume(&self, volume: &Value, path: &Path, findings: &mut Findings) {
+        findings.allow_only(
+            volume,
+            path,
+            &[VOLUME_FIELDS],
+            |_| "this volume type would reach the host's storage or network directly; use a persistentVolumeClaim",
+        );
+        check_name(volume, path, findings);
+        for (path, source) in items(volume, path, "projected.sources") {
+            findings.allow_only(source, &path, &[PROJECTION_FIELDS], |_| UNSUPPORTED);
+        }
+        if volume.has("ephemeral") {
+            let path = path.child("ephemeral").child("volumeClaimTemplate").child("spec");
+            self.check_claim(volume.field("ephemeral.volumeClaimTemplate.spec"), &path, findings);
+        }
+    }
+}
+
+fn check_name(object: &Value, path: &Path, findings: &mut Findings) {
+    if object.text("name") == HOSTS_NAME {
+        findings.forbid(&path.child("name"), format!("the platform uses the name {HOSTS_NAME}; choose another"));
+    }
+}
+
+fn check_security_context(holder: &Value, path: &Path, findings: &mut Findings) {
+    if holder.map("securityContext.windowsOptions").is_some_and(|options| !options.is_empty()) {
+        findings.forbid(&path.child("securityContext").child("windowsOptions"), UNSUPPORTED);
+    }
+}
+
+fn check_scheduling(spec: &Value, path: &Path, findings: &mut Findings) {
+    if !matches!(spec.text("schedulerName"), "" | "default-scheduler") {
+        findings.forbid(&path.child("schedulerName"), "the host's default scheduler places all Pods; remove the field");
+    }
+    if !spec.text("priorityClassName").is_empty() {
+        findings.warn(
+            &path.child("priorityClassName"),
+            "has no effect, because all Pods have the same priority on the host",
+        );
+    }
+    for (path, _) in items(spec, path, "tolerations").iter().filter(|(_, it)| !is_copied_toleration(it)) {
+        findings.warn(path, "has no effect, because the host's operator decides which nodes run the Pods");
+    }
+    for kind in ["podAffinity", "podAntiAffinity"] {
+        let required = items(spec, path, &format!("affinity.{kind}.requiredDuringSchedulingIgnoredDuringExecution"));
+        let preferred = items(spec, path, &format!("affinity.{kind}.preferredDuringSchedulingIgnoredDuringExecution"));
+        let preferred =
+            preferred.into_iter().map(|(path, it)| (path.child("podAffinityTerm"), it.field("podAffinityTerm")));
+        for (path, term) in required.into_iter().chain(preferred) {
+            let selector = term.field("namespaceSelector");
+            if entries(selector, "matchLabels").next().is_some() || !selector.list("matchExpressions").is_empty() {
+                let detail = "the host does not know the labels of this cluster's namespaces; list them in namespaces";
+                findings.forbid(&path.child("namespaceSelector"), detail);
+            }
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! The provider `virtual`: each Cluster is a logical cluster whose Pods run on a host.
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use allotment_api::hosts::{HostConfig, PACKAGE};
+use allotment_api::reasons::{ClusterConditionReason, HostCondition};
+use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
+use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
+use allotment_controllers::Controllers;
+use allotment_controllers::framework::{Env, ObjectKey, Tasks};
+use allotment_controllers::providers::local::Local;
+use allotment_controllers::providers::{
+    AdminAccess, ClusterContext, Config, ConfigSettings, Health, Offers, Provider, ProviderError, Readiness, Removal,
+};
+use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
+use allotment_macros::async_impl;
+use allotment_pki::KeySource;
+use allotment_store::Tenant;
+use allotment_workloads::Kind;
+use kube::{Client, ResourceExt as _};
+
+use crate::connections::{Problem, has_passed, within_timeout};
+use crate::host::Hosts;
+use crate::host_namespace::HostNamespace;
+use crate::names::{ID_PREFIX, VirtualCluster};
+use crate::replica::VirtualClusters;
+use crate::sync::Leader;
+
+/// The delay before a ClusterProvider is reconciled again if the ProviderConfigs are not listed yet.
+const LIST_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// What the provider needs for one leader term.
+pub struct ProviderOptions {
+    pub tasks: Tasks,
+    /// A client for the platform API that rejects writes after the term.
+    pub platform: Client,
+    pub tenants: Arc<dyn Tenants>,
+    pub keys: Arc<dyn KeySource>,
+    pub env: Env,
+    /// The configuration of the listeners for Pods.
+    pub tls: Option<Arc<rustls::ServerConfig>>,
+}
+
+/// The provider `builtin:virtual`.
+pub struct VirtualProvider {
+    /// Manages the control planes.
+    logical: Local,
+    hosts: Arc<Hosts>,
+}
+
+impl fmt::Debug for VirtualProvider {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("VirtualProvider").finish_non_exhaustive()
+    }
+}
+
+impl VirtualProvider {
+    pub fn new(replica: Arc<VirtualClusters>, options: ProviderOptions) -> Self {
+        let ProviderOptions { tasks, platform, tenants, keys, env, tls } = options;
+        let runtime =
+            LogicalRuntime::new(platform.clone(), tenants.clone(), keys, env.clone()).with_id_prefix(ID_PREFIX);
+        let leader = Arc::new(Leader { replica, platform, tenants, env, controllers: OnceLock::new() });
+        VirtualProvider { logical: Local::new(Arc::new(runtime)), hosts: Arc::new(Hosts::new(leader, tasks, tls)) }
+    }
+
+    /// Starts reconciling the hosts. `controllers` are those that use this provider.
+    pub fn start(&self, controllers: &Arc<Controllers>) {
+        self.hosts.leader.controllers.get_or_init(|| Arc::downgrade(controllers));
+        self.hosts.start();
+    }
+
+    fn profile(&self, config: &HostConfig) -> Profile {
+        let name = config.name_any();
+        let logical = Config { name: name.clone(), provider: String::new(), settings: ConfigSettings::Local };
+        let versions = self.logical.offers(&[logical]).profiles.into_iter().flat_map(|profile| profile.versions);
+        let is_open = config.spec.allow_unisolated || has_passed(config, HostCondition::NetworkIsolated);
+        let traits = [COMPUTE, VIRTUAL].into_iter().chain((!is_open).then_some(ADMINISTRATORS_ONLY));
+        let traits = traits.chain(config.spec.traits.iter().map(String::as_str));
+        Profile {
+            provider_config_ref: Some(NameRef { name: name.clone() }),
+            name,
+            supported_versions: versions
+                .map(|it| SupportedVersion { version: it.version, deprecated: it.deprecated })
+                .collect(),
+            supported_traits: traits.map(|name| SupportedTrait { trait_: Some(name.to_owned()), name: None }).collect(),
+            max_clusters: config.spec.max_clusters,
+            ..Profile::default()
+        }
+    }
+
+    /// Starts the deletion of a cluster's namespace. The host finishes it.
+    async fn delete_namespace(&self, context: &ClusterContext) -> Result<(), Problem> {
+        let Leader { replica, platform, .. } = &*self.hosts.leader;
+        // Without a ProviderConfig, the namespace stays until the host is added again.
+        let Some(connection) = replica.connections.get(platform, &context.profile).await? else { return Ok(()) };
+        let cluster = VirtualCluster::new(&replica.platform, Tenant::logical(ID_PREFIX), context);
+        let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
+        let delete = async {
+            match connection.api.get(Kind::Namespace, "", &cluster.namespace).await? {
+                Some(namespace) if cluster.owns(&namespace) => host.delete(Kind::Namespace, &namespace).await,
+                _ => Ok(()),
+            }
+        };
+        within_timeout(delete).await.map_err(|error| Problem::of_request(&error))
+    }
+}
+
+#[async_impl]
+impl Provider for VirtualProvider {
+    fn package(&self) -> &'static str {
+        PACKAGE
+    }
+
+    fn finalizer(&self) -> &'static str {
+        "virtual.cluster.openmcp.cloud/plane"
+    }
+
+    async fn readiness(&self) -> (Readiness, Option<Duration>) {
+        (Readiness::Ready, self.hosts.configs("").is_none().then_some(LIST_POLL_INTERVAL))
+    }
+
+    fn offers(&self, _configs: &[Config]) -> Offers {
+        Offers::default()
+    }
+
+    fn own_profiles(&self, provider: &str) -> Vec<Profile> {
+        let configs = self.hosts.configs(provider).unwrap_or_default();
+        configs.iter().filter(|config| has_passed(config, HostCondition::Ready)).map(|it| self.profile(it)).collect()
+    }
+
+    fn own_problems(&self, provider: &str) -> Option<Vec<String>> {
+        // Users can read this message, so it leaves out the cause, which can describe the host.
+        let problem = |config: &HostConfig| format!("host {} is not ready; see `allot host list`", config.name_any());
+        Some(
+            self.hosts
+                .configs(provider)?
+                .iter()
+                .filter(|it| !has_passed(it, HostCondition::Ready))
+                .map(problem)
+                .collect(),
+        )
+    }
+
+    async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let health = self.logical.ensure(context).await?;
+        let replica = &self.hosts.leader.replica;
+        if let Health::Healthy { .. } = health
+            && let Some(tenant) =
+                replica.directory.tenant(&ObjectKey::new(&context.namespace, &context.name), &context.uid)
+        {
+            self.hosts.add_cluster(VirtualCluster::new(&replica.platform, tenant, context));
+        }
+        Ok(health)
+    }
+
+    async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        self.logical.observe(context).await
+    }
+
+    /// Removes the control plane first, so that the syncer cannot create the namespace again.
+    async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
+        self.hosts.remove_cluster(&ObjectKey::new(&context.namespace, &context.name), |it| it.uid == context.uid);
+        let removal = self.logical.remove(context).await?;
+        // The syncer sweeps the namespace of a forced deletion when the host is back.
+        if context.forced || self.delete_namespace(context).await.is_ok() {
+            return Ok(removal);
+        }
+        let message = format!(
+            "host {} is unavailable, so the cluster's Pods and volumes cannot be deleted yet; an operator can check \
+             `allot host list`, or force the deletion to leave them until the host is back",
+            context.profile
+        );
+        Ok(Removal::Waiting { reason: ClusterConditionReason::Unreachable, message })
+    }
+
+    async fn stop_orphans(&self, cluster: &ObjectKey, uid: Option<&str>) {
+        let is_served = |it: &VirtualCluster| self.hosts.leader.tenants.is_served(it.tenant.as_str());
+        self.hosts.remove_cluster(cluster, |it| uid.is_none() || !is_served(it));
+    }
+
+    fn keeps_prefixes(&self) -> bool {
+        true
+    }
+
+    async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
+        self.logical.admin_access(context).await
+    }
+}

@@ -1,0 +1,184 @@
+//! The state that every replica has for virtual clusters, and its implementation of [`PodHost`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use allotment_apiserver::server::{
+    ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest, WeakApiServer,
+};
+use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::providers::ClusterContext;
+use allotment_machinery::json;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
+use allotment_store::{Entry, Key, ListQuery, Resource, Scope, Store, StoreError, Tenant};
+use allotment_workloads::{Kind, Object};
+use http::Response;
+use kube::Client;
+use tracing::debug;
+
+use crate::connections::{Connection, Connections, within_timeout};
+use crate::host_namespace::HostNamespace;
+use crate::names::{ID_PREFIX, SOURCE_UID, Source, VirtualCluster, digest};
+use crate::relay::HostPod;
+
+/// What a tenant is told about any failure of its host. The ProviderConfig's conditions have the cause.
+pub(crate) const HOST_UNAVAILABLE: &str =
+    "the cluster's host is unavailable; retry later, or ask an operator to check `allot host list`";
+
+/// The platform's knowledge of its logical clusters.
+pub trait Directory: Send + Sync + 'static {
+    /// Returns a client for the platform API, once there is one.
+    fn platform(&self) -> Option<Client>;
+
+    /// Returns the Cluster of a logical cluster that is served.
+    fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext>;
+
+    /// Returns the logical cluster of the Cluster with this key and UID.
+    fn tenant(&self, cluster: &ObjectKey, uid: &str) -> Option<Tenant>;
+}
+
+/// The virtual clusters of one replica.
+pub struct VirtualClusters {
+    /// The platform's mark on host objects.
+    pub(crate) platform: String,
+    pub(crate) directory: Arc<dyn Directory>,
+    pub(crate) connections: Connections,
+    pub(crate) sources: Sources,
+    server: OnceLock<WeakApiServer>,
+    /// The addresses that this replica's syncers have seen.
+    api_services: Mutex<BTreeMap<Tenant, ApiServiceAddresses>>,
+}
+
+impl fmt::Debug for VirtualClusters {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("VirtualClusters").field("platform", &self.platform).finish_non_exhaustive()
+    }
+}
+
+/// Returns whether a storage tenant is a virtual cluster.
+pub fn is_virtual(tenant: &Tenant) -> bool {
+    tenant.as_str().starts_with(ID_PREFIX)
+}
+
+impl VirtualClusters {
+    /// Creates the state. The platform's CA identifies it on hosts, because backups and moves preserve it.
+    pub fn new(root_ca_pem: &str, store: Arc<dyn Store>, directory: Arc<dyn Directory>) -> Self {
+        VirtualClusters {
+            platform: digest(root_ca_pem.as_bytes()),
+            directory,
+            connections: Connections::default(),
+            sources: Sources(store),
+            server: OnceLock::new(),
+            api_services: Mutex::default(),
+        }
+    }
+
+    /// Sets the API server whose `pod_host` this is.
+    pub fn set_server(&self, server: &ApiServer) {
+        self.server.get_or_init(|| server.downgrade());
+    }
+
+    pub(crate) fn server(&self) -> Option<ApiServer> {
+        self.server.get()?.upgrade()
+    }
+
+    pub(crate) fn set_api_service(&self, tenant: &Tenant, addresses: Option<ApiServiceAddresses>) {
+        let mut known = self.api_services.lock().ignore_poison();
+        let Some(addresses) = addresses else {
+            known.remove(tenant);
+            return;
+        };
+        if known.insert(tenant.clone(), addresses) != Some(addresses) {
+            drop(known);
+            self.server().inspect(|server| server.api_service_changed(tenant));
+        }
+    }
+
+    /// Returns a tenant's identity and host, unless the host is unknown or its credentials are unusable.
+    pub(crate) async fn locate(&self, tenant: &Tenant) -> Option<(VirtualCluster, Arc<Connection>)> {
+        let cluster = VirtualCluster::new(&self.platform, tenant.clone(), &self.directory.cluster(tenant)?);
+        let connection = self.connections.get(&self.directory.platform()?, &cluster.host).await;
+        let connection = connection.inspect_err(|error| debug!(host = cluster.host, %error, "cannot use the host"));
+        Some((cluster, connection.ok()??))
+    }
+
+    async fn host_pod(&self, pod: PodId<'_>) -> Result<HostPod, PodError> {
+        let unavailable = || PodError::Unavailable(HOST_UNAVAILABLE.to_owned());
+        let (cluster, connection) = self.locate(pod.tenant).await.ok_or_else(unavailable)?;
+        let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
+        let name = Source::new(Kind::Pod, pod.namespace, pod.name).host_name();
+        let copy = within_timeout(host.fetch(Kind::Pod, &name)).await.map_err(|_| unavailable())?;
+        copy.filter(|copy| copy.annotation(SOURCE_UID) == Some(pod.uid)).ok_or(PodError::NotRunning)?;
+        Ok(HostPod { client: connection.api.0.clone(), namespace: cluster.namespace, name })
+    }
+}
+
+#[async_impl]
+impl PodHost for VirtualClusters {
+    fn runs_pods(&self, tenant: &Tenant) -> bool {
+        is_virtual(tenant)
+    }
+
+    fn api_service(&self, tenant: &Tenant) -> Option<ApiServiceAddresses> {
+        self.api_services.lock().ignore_poison().get(tenant).copied()
+    }
+
+    async fn relay(&self, pod: PodId<'_>, request: RelayRequest) -> Result<Response<RelayBody>, PodError> {
+        self.host_pod(pod).await?.relay(request).await
+    }
+
+    async fn connect(&self, pod: PodId<'_>, port: u16) -> Result<PodStream, PodError> {
+        self.host_pod(pod).await?.connect(port).await
+    }
+}
+
+/// Reads the objects of virtual clusters from the store. A read reflects every earlier write, and needs no cache.
+pub(crate) struct Sources(pub(crate) Arc<dyn Store>);
+
+impl Sources {
+    pub(crate) async fn get(&self, tenant: &Tenant, source: &Source) -> Result<Option<Object>, StoreError> {
+        let (namespace, name) = (source.namespace.as_str().into(), source.name.as_str().into());
+        let key = Key { tenant: tenant.clone(), resource: resource(source.kind), namespace, name };
+        Ok(self.0.get(&key).await?.and_then(|entry| parse(&entry)))
+    }
+
+    /// Returns the objects in one namespace, or in all.
+    pub(crate) async fn list(
+        &self,
+        tenant: &Tenant,
+        kind: Kind,
+        namespace: Option<&str>,
+    ) -> Result<Vec<Object>, StoreError> {
+        Ok(self.entries(tenant, kind, namespace).await?.iter().filter_map(|entry| parse(entry)).collect())
+    }
+
+    /// Returns the keys of all objects of a kind.
+    pub(crate) async fn keys(&self, tenant: &Tenant, kind: Kind) -> Result<Vec<Source>, StoreError> {
+        Ok(self
+            .entries(tenant, kind, None)
+            .await?
+            .iter()
+            .map(|it| Source::new(kind, &it.namespace, &it.name))
+            .collect())
+    }
+
+    async fn entries(
+        &self,
+        tenant: &Tenant,
+        kind: Kind,
+        namespace: Option<&str>,
+    ) -> Result<Vec<Arc<Entry>>, StoreError> {
+        let scope = Scope { tenant: tenant.clone(), resource: resource(kind), namespace: namespace.map(Arc::from) };
+        Ok(self.0.list(ListQuery { scope, at: None, after: None, limit: 0 }).await?.entries)
+    }
+}
+
+fn resource(kind: Kind) -> Resource {
+    Resource::new(kind.plural(), kind.group())
+}
+
+fn parse(entry: &Entry) -> Option<Object> {
+    json::parse(&entry.body()).ok().map(Object::new)
+}

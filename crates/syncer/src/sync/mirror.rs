@@ -1,0 +1,141 @@
+//! Shows a tenant the host's Nodes, classes and Events.
+
+use std::collections::BTreeSet;
+
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::{Result, Scope, Work};
+use crate::api::rejection;
+use crate::names::{SOURCE_UID, Source};
+use crate::translate::environment::HOSTS_NAME;
+use crate::translate::mirror::{self, DEFAULT_STORAGE_CLASS};
+use crate::translate::pod::References;
+use crate::translate::update::contains;
+
+/// The number of Nodes that a cluster sees in addition to those that run its Pods.
+const MAX_SPARE_NODES: usize = 10;
+
+impl Scope<'_> {
+    pub(super) async fn sync_nodes(&self) -> Result<()> {
+        let cache = &self.syncer.cache;
+        let mut nodes = cache.list(Kind::Node, "", MAX_SPARE_NODES);
+        let pods = self.host.all(Kind::Pod);
+        let mut used: BTreeSet<&str> = pods.iter().map(|pod| pod.text("spec.nodeName")).collect();
+        used.retain(|name| nodes.iter().all(|node| node.name() != *name));
+        nodes.extend(used.into_iter().filter_map(|name| cache.get(Kind::Node, "", name)));
+        self.mirror_all(Kind::Node, nodes.iter().map(Object::to_value).collect()).await
+    }
+
+    /// Schedules the removal of Nodes that no longer run a Pod. On a small host, a cluster always sees all of them.
+    pub(super) fn enqueue_nodes_if_needed(&self) {
+        if self.syncer.cache.list(Kind::Node, "", MAX_SPARE_NODES + 1).len() > MAX_SPARE_NODES {
+            self.enqueue(&Work::Nodes);
+        }
+    }
+
+    /// Returns the permitted StorageClasses. The first is the default.
+    pub(super) fn storage_classes(&self) -> Vec<String> {
+        if !self.settings.storage_classes.is_empty() {
+            return self.settings.storage_classes.clone();
+        }
+        let classes = self.syncer.cache.list(Kind::StorageClass, "", usize::MAX);
+        let defaults = classes.iter().filter(|class| class.annotation(DEFAULT_STORAGE_CLASS) == Some("true"));
+        let newest = defaults.max_by_key(|class| class.text("metadata.creationTimestamp"));
+        newest.map(|class| class.name().to_owned()).into_iter().collect()
+    }
+
+    pub(super) async fn sync_classes(&self) -> Result<()> {
+        let ingress_classes = self.settings.ingress.as_ref().map(|it| it.classes.clone()).unwrap_or_default();
+        for (kind, names) in [(Kind::StorageClass, self.storage_classes()), (Kind::IngressClass, ingress_classes)] {
+            let copy = |(index, name): (usize, &String)| {
+                Some(mirror::class(kind, &self.syncer.cache.get(kind, "", name)?, index == 0))
+            };
+            self.mirror_all(kind, names.iter().enumerate().filter_map(copy).collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes `desired` the only objects of a cluster-scoped kind.
+    async fn mirror_all(&self, kind: Kind, desired: Vec<Value>) -> Result<()> {
+        for object in self.list(kind, None).await? {
+            if desired.iter().all(|wanted| wanted.text("metadata.name") != object.name()) {
+                self.tenant.delete(kind, &object, None).await?;
+            }
+        }
+        for object in desired {
+            self.mirror(kind, object).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates or updates a cluster-scoped copy and its status.
+    pub(super) async fn mirror(&self, kind: Kind, mut desired: Value) -> Result<()> {
+        let is_current = |current: &Object, desired: &Value| {
+            // These fields can also be removed.
+            let exact = ["metadata.labels", "metadata.annotations", "spec.taints", "spec.unschedulable"];
+            let is_empty = |object: &Value, path: &str| object.map(path).is_some_and(|map| map.is_empty());
+            contains(current, desired)
+                && exact.iter().all(|it| current.field(it) == desired.field(it) || is_empty(desired, it))
+        };
+        let (created, status) = (desired.clone(), desired.take("status"));
+        let object = match self.read(&Source::new(kind, "", desired.text("metadata.name"))).await? {
+            None => self.tenant.create(kind, created).await?,
+            Some(current) if is_current(&current, &desired) => current,
+            Some(current) => {
+                desired.set("metadata.resourceVersion", current.text("metadata.resourceVersion"));
+                match self.tenant.update(kind, "", desired).await {
+                    // The host has replaced the object, and an immutable field differs.
+                    Err(error) if rejection(&error).is_some() => {
+                        self.tenant.delete(kind, &current, None).await?;
+                        self.tenant.create(kind, created).await?
+                    }
+                    result => result?,
+                }
+            }
+        };
+        if !status.is_null() && !contains(object.field("status"), &status) {
+            self.tenant.set_status(kind, &object, status).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies the host Event `name` if it is about a copy. The cache then drops it.
+    pub(super) async fn sync_event(&self, name: &str) -> Result<()> {
+        let Some(event) = self.syncer.cache.get(Kind::Event, &self.cluster.namespace, name) else { return Ok(()) };
+        let about = event.field("involvedObject");
+        let copy = Kind::ALL.iter().find(|kind| kind.name() == about.text("kind"));
+        let copy = copy
+            .and_then(|kind| self.host.cached(*kind, about.text("name")))
+            .filter(|it| it.uid() == about.text("uid"));
+        // The tenant does not see the init container that writes /etc/hosts, unless it fails.
+        let is_hidden =
+            event.text("type") == "Normal" && about.text("fieldPath").ends_with(&format!("{{{HOSTS_NAME}}}"));
+        let copy = copy.filter(|_| !is_hidden);
+        if let Some((copy, source)) = copy.and_then(|copy| Source::of_copy(&copy).map(|source| (copy, source)))
+            && let Some(subject) = self.read(&source).await?.filter(|it| copy.annotation(SOURCE_UID) == Some(it.uid()))
+        {
+            let mut names = if source.kind == Kind::Pod { References::of(&subject).sources } else { Vec::new() };
+            names.push(source.clone());
+            let message = self.cluster.restore_names(event.text("message"), &source.namespace, &names);
+            let mut desired = mirror::event(&event, source.kind, &subject, &message);
+            let written =
+                match self.read(&Source::new(Kind::Event, &source.namespace, desired.text("metadata.name"))).await? {
+                    Some(current) if current.int("count") == desired.int("count") => Ok(current),
+                    Some(current) => {
+                        desired.set("metadata.resourceVersion", current.text("metadata.resourceVersion"));
+                        self.tenant.update(Kind::Event, "", desired).await
+                    }
+                    None => self.tenant.create(Kind::Event, desired).await,
+                };
+            // A terminating namespace and a full quota reject Events.
+            if let Err(error) = written
+                && rejection(&error).is_none()
+            {
+                return Err(error.into());
+            }
+        }
+        self.syncer.cache.forget(Kind::Event, &event);
+        Ok(())
+    }
+}

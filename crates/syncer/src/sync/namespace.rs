@@ -1,0 +1,170 @@
+//! Reconciles a cluster as a whole: its host namespace, its DNS server and its usage.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use allotment_api::names::HOST_USAGE;
+use allotment_api::requests::Cluster;
+use allotment_apiserver::server::ApiServiceAddresses;
+use allotment_controllers::framework::{Next, ObjectKey, ReconcileError, is_conflict};
+use allotment_controllers::providers::ClusterContext;
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+use http::Method;
+use kube::{Resource as _, ResourceExt as _};
+use tracing::info;
+
+use super::{Result, Scope, Syncer, Work};
+use crate::api::Api;
+use crate::names::{CLUSTER, CLUSTER_ID, CLUSTER_UID, PLATFORM, Source};
+use crate::translate::dns;
+use crate::translate::namespace::GUARD;
+
+/// The interval at which the copies that no watch covers are compared with their sources.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
+const SYNCED_KINDS: [Kind; 4] = [Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::Ingress];
+
+impl Scope<'_> {
+    pub(super) async fn resync(&self) -> Result<Next> {
+        [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Usage]
+            .iter()
+            .for_each(|work| self.enqueue(work));
+        let has_namespace = self.namespace().is_some();
+        let (mut sources, mut unwatched) = (Vec::new(), Vec::new());
+        for kind in SYNCED_KINDS {
+            sources.extend(self.keys(kind).await?);
+            sources.extend(self.host.all(kind).iter().filter_map(Source::of_copy));
+        }
+        sources.iter().for_each(|source| self.enqueue(&Work::Object(source.clone())));
+        for kind in [Kind::ConfigMap, Kind::Secret].into_iter().filter(|_| has_namespace) {
+            let copies =
+                self.host.api.list(kind, &self.cluster.namespace, &format!("labelSelector={PLATFORM}")).await?;
+            unwatched.extend(copies.iter().filter(|copy| self.cluster.owns(copy)).filter_map(Source::of_copy));
+        }
+        self.check_again(unwatched);
+        Ok(if has_namespace { Next::After(RESYNC_INTERVAL) } else { Next::Change })
+    }
+
+    /// Makes the syncer read its ConfigMaps and Secrets from the host again. `found` are the sources of some.
+    fn check_again(&self, mut found: Vec<Source>) {
+        let mut memory = self.state.memory();
+        found.extend(memory.copies.keys().chain(memory.tokens.keys()).cloned());
+        for source in &found {
+            match source.kind {
+                Kind::Pod => drop(memory.tokens.insert(source.clone(), None)),
+                _ => drop(memory.copies.insert(source.clone(), None)),
+            }
+        }
+        drop(memory);
+        found.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
+    }
+
+    fn namespace(&self) -> Option<Object> {
+        self.host.cached(Kind::Namespace, &self.cluster.namespace).filter(|namespace| !namespace.is_terminating())
+    }
+
+    /// Repairs the namespace if the cluster has one.
+    pub(super) async fn sync_namespace(&self) -> Result<()> {
+        let was_complete = self.state.api_address.lock().await.take().is_some();
+        if self.namespace().is_some() {
+            self.syncer.queue.add_after(Work::Resync.key(&self.cluster.namespace), RESYNC_INTERVAL);
+            self.prepare().await?;
+        } else if was_complete {
+            self.check_again(Vec::new());
+        }
+        Ok(())
+    }
+
+    /// Creates the namespace unless it is known to be complete. Returns the address of the API server's Service.
+    pub(super) async fn prepare(&self) -> Result<IpAddr> {
+        let mut known = self.state.api_address.lock().await;
+        if let Some(address) = *known {
+            return Ok(address);
+        }
+        let wiring = &self.syncer.wiring;
+        let cluster_ip = cluster_ip(&self.host.ensure_all(self.settings, wiring).await?)?;
+        let addresses = ApiServiceAddresses { cluster_ip, endpoint: wiring.platform };
+        self.syncer.leader.replica.set_api_service(&self.cluster.tenant, Some(addresses));
+        Ok(*known.insert(cluster_ip))
+    }
+
+    /// Repairs CoreDNS if the cluster has Pods.
+    pub(super) async fn sync_dns(&self) -> Result<()> {
+        self.state.dns_address.lock().await.take();
+        if !self.keys(Kind::Pod).await?.is_empty() {
+            self.prepare_dns().await?;
+        }
+        Ok(())
+    }
+
+    /// Creates the missing objects of CoreDNS, and returns its address. The tenant can edit them, except for the image.
+    pub(super) async fn prepare_dns(&self) -> Result<IpAddr> {
+        let mut known = self.state.dns_address.lock().await;
+        if let Some(address) = *known {
+            return Ok(address);
+        }
+        let (image, mut address) = (&self.settings.dns_image, None);
+        for (kind, desired) in dns::objects(image) {
+            let source = Source::new(kind, desired.text("metadata.namespace"), desired.text("metadata.name"));
+            let object = match self.read(&source).await? {
+                Some(object) => object,
+                None => self.tenant.create(kind, desired).await?,
+            };
+            let mut updated = object.to_value();
+            dns::set_image(&mut updated, image);
+            if updated != *object {
+                self.tenant.update(kind, "", updated).await?;
+            }
+            if kind == Kind::Service {
+                address = Some(cluster_ip(&object)?);
+            }
+        }
+        Ok(*known.insert(address.ok_or_else(|| ReconcileError::other("CoreDNS has no Service"))?))
+    }
+
+    /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.
+    pub(super) async fn report_usage(&self) -> Result<()> {
+        let leader = &self.syncer.leader;
+        let Some(cluster) = leader.controllers().and_then(|it| it.cluster(&self.cluster.key)) else { return Ok(()) };
+        let quota = self.host.cached(Kind::ResourceQuota, GUARD).filter(|quota| quota.has("status.used"));
+        let usage = quota.map(|quota| quota.field("status").to_string());
+        if cluster.annotations().get(HOST_USAGE) == usage.as_ref() {
+            return Ok(());
+        }
+        let (uid, usage) = (cluster.uid().unwrap_or_default(), usage.map_or(Value::Null, Value::from));
+        let patch = json!({"metadata": {"uid": uid, "annotations": {HOST_USAGE: usage}}});
+        let path = format!("{}/{}", Cluster::url_path(&(), Some(&self.cluster.key.namespace)), self.cluster.key.name);
+        Ok(Api(leader.platform.clone()).send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
+    }
+}
+
+impl Syncer {
+    /// Deletes the namespace of a cluster that is not served, if both its Cluster and its data are gone. Either alone can
+    /// be missing after a partial restore, and the namespace holds the volumes.
+    pub(super) async fn sweep(&self, name: &str) -> Result<Next> {
+        let namespace = self.cache.get(Kind::Namespace, "", name).filter(|namespace| !namespace.is_terminating());
+        let Some(namespace) = namespace else { return Ok(Next::Change) };
+        let key = namespace.annotation(CLUSTER).and_then(ObjectKey::parse);
+        let Some((key, id)) = key.zip(namespace.annotation(CLUSTER_ID)) else { return Ok(Next::Change) };
+        let cluster =
+            kube::Api::<Cluster>::namespaced(self.leader.platform.clone(), &key.namespace).get_opt(&key.name).await?;
+        let uid = cluster.map(|cluster| ClusterContext::of(&cluster, None).uid);
+        if uid.as_deref() == namespace.annotation(CLUSTER_UID)
+            || !self.leader.tenants.is_absent(id).await.map_err(ReconcileError::other)?
+        {
+            return Ok(Next::After(RESYNC_INTERVAL / 10));
+        }
+        match self.connection.api.delete(Kind::Namespace, &namespace, None).await {
+            Err(error) if is_conflict(&error) => {}
+            result => result?,
+        }
+        info!(host = self.name, namespace = name, cluster = %key, "deleted the namespace of a deleted Cluster");
+        Ok(Next::Change)
+    }
+}
+
+fn cluster_ip(service: &Object) -> Result<IpAddr> {
+    let missing = |_| ReconcileError::other(format!("Service {} has no cluster IP", service.name()));
+    service.text("spec.clusterIP").parse().map_err(missing)
+}

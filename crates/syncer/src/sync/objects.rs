@@ -1,0 +1,86 @@
+//! Copies Services and Ingresses to the host.
+
+use std::time::Duration;
+
+use allotment_controllers::framework::Next;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::{Result, Scope};
+use crate::names::{SOURCE_UID, Source};
+use crate::translate::namespace::API_SERVICE;
+use crate::translate::objects;
+
+/// The time in which the source of a host Service that admission has created must be stored.
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Scope<'_> {
+    pub(super) async fn sync_service(&self, source: &Source) -> Result<Next> {
+        if (source.namespace.as_str(), source.name.as_str()) == ("default", API_SERVICE) {
+            return Ok(Next::Change);
+        }
+        let service = self.read(source).await?;
+        if let Some(service) = &service
+            && let Some(desired) = objects::service(self.cluster, service)
+        {
+            return Ok(self.copy(source, service, desired, &[]).await?.err().unwrap_or(Next::Change));
+        }
+        let Some(copy) = self.host.cached(Kind::Service, &source.host_name()) else { return Ok(Next::Change) };
+        let created = copy.time("metadata.creationTimestamp").filter(|_| copy.annotation(SOURCE_UID).is_none());
+        match created.map(|created| self.syncer.leader.env.until(created + ALLOCATION_TIMEOUT)) {
+            Some(remaining) if !remaining.is_zero() => Ok(Next::After(remaining)),
+            _ => Ok(self.host.delete(Kind::Service, &copy).await.map(|()| Next::Change)?),
+        }
+    }
+
+    pub(super) async fn sync_ingress(&self, source: &Source) -> Result<Next> {
+        let ingress = self.read(source).await?;
+        let violations = ingress.as_ref().and_then(|ingress| self.violations(Kind::Ingress, ingress));
+        let class = self.settings.ingress.as_ref().and_then(|settings| settings.classes.first());
+        if let (Some(ingress), Some(class), None) = (&ingress, class, &violations) {
+            let (desired, used) = objects::ingress(self.cluster, ingress, class);
+            self.set_uses(source, &used);
+            return match self.copy(source, ingress, desired, &used).await? {
+                Ok(copy) => {
+                    self.tenant.set_status(Kind::Ingress, ingress, copy.field("status").clone()).await?;
+                    Ok(Next::Change)
+                }
+                Err(retry) => Ok(retry),
+            };
+        }
+        // An Ingress that the host no longer permits stops serving.
+        self.set_uses(source, &[]);
+        if let Some(copy) = self.host.cached(Kind::Ingress, &source.host_name()) {
+            self.host.delete(Kind::Ingress, &copy).await?;
+        }
+        if let Some((ingress, violations)) = ingress.zip(violations) {
+            self.tenant.set_status(Kind::Ingress, &ingress, allotment_machinery::json!({"loadBalancer": {}})).await?;
+            self.report_rejection(source, &ingress, &violations).await;
+        }
+        Ok(Next::Change)
+    }
+
+    /// Returns the copy. If the host rejects it, tells the tenant and returns the time of the next attempt.
+    async fn copy(
+        &self,
+        source: &Source,
+        object: &Object,
+        desired: Value,
+        used: &[Source],
+    ) -> Result<std::result::Result<Object, Next>> {
+        let attempt = async {
+            self.prepare().await?;
+            self.ensure_data(used).await?;
+            Ok(self.host.ensure(source.kind, desired).await?)
+        };
+        match attempt.await {
+            Ok(copy) => Ok(Ok(copy)),
+            Err(error) => {
+                let message =
+                    self.rejection(error, &source.namespace, &[std::slice::from_ref(source), used].concat())?;
+                self.state.memory().waiting.insert(source.clone());
+                Ok(Err(self.report_rejection(source, object, &message).await))
+            }
+        }
+    }
+}

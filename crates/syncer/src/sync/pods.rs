@@ -1,0 +1,225 @@
+//! Runs a tenant's Pod on the host. Towards the tenant, the syncer acts as the Pod's scheduler and kubelet.
+
+use allotment_controllers::framework::{Next, ReconcileError};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+use http::Method;
+
+use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
+use crate::api::code;
+use crate::names::{SOURCE_UID, Source};
+use crate::policy::MAX_GRACE_SECONDS;
+use crate::settings::quantity;
+use crate::translate::environment::Network;
+use crate::translate::namespace::GUARD;
+use crate::translate::pod::{Inputs, References, host_pod};
+use crate::translate::volumes::ephemeral_claim;
+use crate::translate::{status, update};
+
+const GRACE: &str = "metadata.deletionGracePeriodSeconds";
+
+impl Scope<'_> {
+    pub(super) async fn sync_pod(&self, source: &Source) -> Result<Next> {
+        let (pod, name) = (self.read(source).await?, source.host_name());
+        let references = pod.as_ref().map(References::of);
+        self.set_uses(source, references.as_ref().map_or(&[], |references| &references.sources));
+        self.state.memory().waiting.remove(source);
+        let mut copy = self.host.cached(Kind::Pod, &name);
+        if copy.is_none() && pod.as_ref().is_some_and(|pod| has_started(pod) || pod.is_terminating()) {
+            copy = self.host.fetch(Kind::Pod, &name).await?;
+        }
+        // The copy of an earlier Pod with this name must end first. Its deletion causes the next reconcile.
+        let stale = copy.take_if(|copy| copy.annotation(SOURCE_UID) != pod.as_ref().map(Object::uid));
+        if let Some(stale) = &stale {
+            self.host.delete(Kind::Pod, stale).await?;
+        }
+        match (pod.as_ref().zip(references), copy) {
+            (None, _) if stale.is_none() => {
+                self.delete_tokens(source).await?;
+                self.enqueue_nodes_if_needed();
+            }
+            (None, _) => {}
+            (Some((pod, references)), Some(copy)) => return self.follow(source, pod.clone(), &references, copy).await,
+            (Some((pod, _)), None) if has_started(pod) || pod.is_terminating() => self.finish(pod).await?,
+            (Some((pod, _)), None)
+                if stale.is_some() || pod.has("spec.schedulingGates") || status::is_finished(pod) => {}
+            (Some((pod, references)), None) => return self.start(source, pod, &references).await,
+        }
+        Ok(Next::Change)
+    }
+
+    /// Creates the host Pod, or tells the tenant why it cannot.
+    async fn start(&self, source: &Source, pod: &Object, references: &References<'_>) -> Result<Next> {
+        // Register first, so that a change during this attempt causes another.
+        self.state.memory().waiting.insert(source.clone());
+        let message = match self.try_start(pod, references).await {
+            Ok(None) => return Ok(Next::After(REJECTION_RETRY_INTERVAL)),
+            Ok(Some(obstacle)) => obstacle,
+            Err(error) => {
+                let names = [std::slice::from_ref(source), &references.sources].concat();
+                let message = self.rejection(error, pod.namespace(), &names)?;
+                self.delete_tokens(source).await?;
+                message
+            }
+        };
+        self.tenant.set_status(Kind::Pod, pod, status::of_waiting(pod, &message, self.now())).await?;
+        Ok(self.report_rejection(source, pod, &message).await)
+    }
+
+    /// Returns what the Pod waits for, unless it was created or will be in a moment.
+    async fn try_start(&self, pod: &Object, references: &References<'_>) -> Result<Option<String>> {
+        if let Some(violations) = self.violations(Kind::Pod, pod) {
+            return Ok(Some(violations));
+        }
+        if self
+            .read(&Source::new(Kind::ServiceAccount, pod.namespace(), pod.text("spec.serviceAccountName")))
+            .await?
+            .is_none()
+        {
+            return Ok(Some(format!("serviceaccount {:?} not found", pod.text("spec.serviceAccountName"))));
+        }
+        let mut desired = self.render(pod, true).await?;
+        desired.take("spec.ephemeralContainers");
+        // The host enforces a quota only once it has a status.
+        let Some(quota) = self.host.cached(Kind::ResourceQuota, GUARD).filter(|it| it.has("status.used")) else {
+            return Ok(None);
+        };
+        if let Some(obstacle) = exhausted(&quota).or(self.missing_claim(pod, references).await?) {
+            return Ok(Some(obstacle));
+        }
+        self.ensure_data(&references.sources).await?;
+        self.ensure_tokens(pod, &references.tokens).await?;
+        let name = desired.text("metadata.name").to_owned();
+        match self.host.create(Kind::Pod, desired).await {
+            // The response to an earlier request was lost, or the Pod is not ours.
+            Err(error) if code(&error) == Some(409) => drop(self.host.fetch(Kind::Pod, &name).await?),
+            result => drop(result?),
+        }
+        self.state.memory().waiting.remove(&Source::of(Kind::Pod, pod));
+        Ok(None)
+    }
+
+    /// Returns why one of the Pod's claims is not on the host. The Pod must not get the volume of an earlier claim.
+    async fn missing_claim(&self, pod: &Object, references: &References<'_>) -> Result<Option<String>> {
+        for source in references.sources.iter().filter(|source| source.kind == Kind::PersistentVolumeClaim) {
+            let is_ephemeral = |volume: &Value| volume.has("ephemeral") && ephemeral_claim(pod, volume) == source.name;
+            let copy = self.host.cached(source.kind, &source.host_name()).filter(|copy| !copy.is_terminating());
+            let problem = match self.read(source).await? {
+                None => "not found",
+                Some(claim) if claim.is_terminating() => "is being deleted",
+                Some(claim)
+                    if pod.list("spec.volumes").iter().any(is_ephemeral)
+                        && claim.controller().is_none_or(|owner| owner.uid != pod.uid()) =>
+                {
+                    "was not created for this Pod"
+                }
+                Some(claim) if copy.is_none_or(|copy| copy.annotation(SOURCE_UID) != Some(claim.uid())) => {
+                    "is not on the host yet; see its Events"
+                }
+                Some(_) => continue,
+            };
+            return Ok(Some(format!("persistentvolumeclaim {:?} {problem}", source.name)));
+        }
+        Ok(None)
+    }
+
+    /// Renders the host Pod. Only new containers need the namespace's Services.
+    async fn render(&self, pod: &Object, has_new_containers: bool) -> Result<Value> {
+        let (api_server, dns) = (self.prepare().await?, self.prepare_dns().await?);
+        let services =
+            if has_new_containers { self.list(Kind::Service, Some(pod.namespace())).await? } else { Vec::new() };
+        let network = Network { api_server, dns, services: &services };
+        Ok(host_pod(pod, &Inputs { cluster: self.cluster, settings: self.settings, network }))
+    }
+
+    /// Reports the host Pod's state to the tenant, and applies the tenant's changes to it.
+    async fn follow(
+        &self,
+        source: &Source,
+        mut pod: Object,
+        references: &References<'_>,
+        copy: Object,
+    ) -> Result<Next> {
+        if !pod.has("spec.nodeName") && copy.has("spec.nodeName") && !pod.is_terminating() {
+            self.bind(&pod, copy.text("spec.nodeName")).await?;
+            let uid = pod.uid().to_owned();
+            let Some(bound) = self.read(source).await?.filter(|bound| bound.uid() == uid) else {
+                return Ok(Next::Change);
+            };
+            pod = bound;
+        }
+        let names = [std::slice::from_ref(source), &references.sources].concat();
+        let restore = |message: &str| self.cluster.restore_names(message, &source.namespace, &names);
+        pod = self.tenant.set_status(Kind::Pod, &pod, status::of_running(&pod, &copy, &restore)).await?;
+
+        let grace = pod.int(GRACE).map(|grace| grace.clamp(1, MAX_GRACE_SECONDS));
+        if grace.is_some_and(|grace| copy.int(GRACE).is_none_or(|on_host| on_host > grace)) {
+            self.host.api.delete(Kind::Pod, &copy, grace).await?;
+        } else if copy.is_terminating() && !pod.is_terminating() {
+            self.tenant.delete(Kind::Pod, &pod, copy.int(GRACE).map(|grace| grace.max(1))).await?;
+        }
+        if status::is_finished(&copy) {
+            // Nothing reads the tokens any more, and they would expire.
+            return self.delete_tokens(source).await.map(|()| Next::Change);
+        }
+        let renew_at = self.ensure_tokens(&pod, &references.tokens).await?;
+        self.ensure_data(&references.sources).await?;
+        if !pod.is_terminating()
+            && let Err(error) = self.update_copy(&pod, &copy).await
+        {
+            let message = self.rejection(error, pod.namespace(), &names)?;
+            return Ok(self.report_rejection(source, &pod, &message).await);
+        }
+        Ok(renew_at.map_or(Next::Change, |time| Next::After(self.syncer.leader.env.until(time))))
+    }
+
+    /// Makes at most one update. Its event causes the next reconcile.
+    async fn update_copy(&self, pod: &Object, copy: &Object) -> Result<()> {
+        let count = |of: &Object| of.list("spec.ephemeralContainers").len();
+        let desired = self.render(pod, count(pod) > count(copy)).await?;
+        let gates = || status::with_gates(pod, copy).map(|updated| ("status", updated));
+        if let Some((subresource, updated)) = gates().or_else(|| update::pod(copy, &desired)) {
+            self.host.update(Kind::Pod, subresource, updated).await?;
+        }
+        Ok(())
+    }
+
+    async fn bind(&self, pod: &Object, node: &str) -> Result<()> {
+        if self.read(&Source::new(Kind::Node, "", node)).await?.is_none() {
+            self.enqueue(&Work::Nodes);
+        }
+        let binding = json!({
+            "apiVersion": "v1", "kind": "Binding",
+            "metadata": {"name": (pod.name()), "uid": (pod.uid())},
+            "target": {"kind": "Node", "name": node},
+        });
+        let path = format!("{}/binding", Kind::Pod.path(pod.namespace(), pod.name()));
+        self.tenant.send(Method::POST, &path, Some(binding)).await.map(drop).map_err(ReconcileError::from)
+    }
+
+    /// Removes a Pod that has no host Pod any more, as a kubelet does after its containers have stopped.
+    async fn finish(&self, pod: &Object) -> Result<()> {
+        let ended = self.tenant.set_status(Kind::Pod, pod, status::of_ended(pod, self.now())).await?;
+        if ended.int(GRACE) != Some(0) {
+            self.tenant.delete(Kind::Pod, &ended, Some(0)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn has_started(pod: &Object) -> bool {
+    pod.has("status.startTime")
+}
+
+/// Returns a message if the quota has no room for a Pod. This saves the host the requests of many waiting Pods.
+fn exhausted(quota: &Object) -> Option<String> {
+    ["pods", "count/pods"].into_iter().find_map(|resource| {
+        let (used, hard) = (quota.entry("status.used", resource)?, quota.entry("status.hard", resource)?);
+        (quantity(used)?.nanos() >= quantity(hard)?.nanos()).then(|| {
+            format!(
+                "the cluster has reached its quota of {resource}={hard}; delete Pods, or ask an operator to raise it"
+            )
+        })
+    })
+}

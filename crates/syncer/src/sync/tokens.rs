@@ -1,0 +1,97 @@
+//! Keeps the ServiceAccount tokens of a Pod in a Secret on the host, and renews them as a kubelet would.
+
+use allotment_controllers::framework::ReconcileError;
+use allotment_machinery::json::{Map, Value};
+use allotment_machinery::{json, time};
+use allotment_workloads::{Fields as _, Kind, Object};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::Method;
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Result, Scope};
+use crate::names::{SOURCE_UID, Source, digest};
+
+/// Annotations on the Secret: the time of the next renewal, and a digest of its data.
+const RENEW_AT: &str = "virtual.allotment.dev/renew-at";
+const DATA_DIGEST: &str = "virtual.allotment.dev/data-digest";
+/// A token is renewed after this percentage of its lifetime, and at least once a day.
+const RENEWAL_PERCENT: i64 = 80;
+const MAX_RENEWAL_SECS: i64 = 24 * 3600;
+const DEFAULT_LIFETIME_SECS: i64 = 3600;
+
+impl Scope<'_> {
+    /// Ensures that the Secret has a current token for each request. Returns the time of the next renewal.
+    pub(super) async fn ensure_tokens(&self, pod: &Object, requests: &[(String, Value)]) -> Result<Option<Timestamp>> {
+        if requests.is_empty() {
+            return Ok(None);
+        }
+        let (source, now) = (Source::of(Kind::Pod, pod), self.now());
+        let known = self.state.memory().tokens.get(&source).cloned();
+        if let Some(Some((uid, renew_at))) = &known
+            && uid == pod.uid()
+            && *renew_at > now
+        {
+            return Ok(Some(*renew_at));
+        }
+        let name = source.host_name();
+        let may_exist = known.is_some() || self.host.cached(Kind::Pod, &name).is_some();
+        let current = if may_exist { self.host.fetch(Kind::Secret, &name).await? } else { None };
+        let is_intact = |secret: &&Object| {
+            secret.annotation(SOURCE_UID) == Some(pod.uid())
+                && secret.annotation(DATA_DIGEST) == Some(&digest(&secret.field("data").to_vec()))
+        };
+        let stored =
+            current.as_ref().filter(is_intact).and_then(|secret| time::parse(secret.annotation(RENEW_AT)?).ok());
+        let renew_at = match stored.filter(|renew_at| *renew_at > now) {
+            Some(renew_at) => renew_at,
+            None => {
+                let (data, renew_at) = self.request_tokens(pod, requests).await?;
+                let mut secret = self.cluster.copy_of(Kind::Pod, pod);
+                secret.set_entry("metadata.annotations", RENEW_AT, time::format(renew_at));
+                secret.set_entry("metadata.annotations", DATA_DIGEST, digest(&data.to_vec()));
+                secret.set("data", data);
+                self.state.memory().tokens.insert(source.clone(), None);
+                self.host.apply(Kind::Secret, current, secret).await?;
+                renew_at
+            }
+        };
+        self.state.memory().tokens.insert(source, Some((pod.uid().to_owned(), renew_at)));
+        Ok(Some(renew_at))
+    }
+
+    async fn request_tokens(&self, pod: &Object, requests: &[(String, Value)]) -> Result<(Value, Timestamp)> {
+        let account = pod.text("spec.serviceAccountName");
+        let path = format!("{}/token", Kind::ServiceAccount.path(pod.namespace(), account));
+        let (mut data, now, mut renewal_secs) = (Map::new(), self.now(), MAX_RENEWAL_SECS);
+        for (key, projection) in requests {
+            let lifetime = projection.int("expirationSeconds").unwrap_or(DEFAULT_LIFETIME_SECS);
+            let bound = json!({"apiVersion": "v1", "kind": "Pod", "name": (pod.name()), "uid": (pod.uid())});
+            let mut request = json!({
+                "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest",
+                "spec": {"boundObjectRef": bound, "expirationSeconds": lifetime},
+            });
+            if !projection.text("audience").is_empty() {
+                request.set("spec.audiences", vec![projection.field("audience").clone()]);
+            }
+            let response = self.tenant.send(Method::POST, &path, Some(request)).await;
+            let failed = |error| ReconcileError::other(format!("no token for ServiceAccount {account}: {error}"));
+            let response = response.map_err(failed)?;
+            data.insert(key, STANDARD.encode(response.text("status.token")));
+            let granted =
+                response.time("status.expirationTimestamp").map_or(lifetime, |end| now.duration_until(end).as_secs());
+            renewal_secs = renewal_secs.min(granted.min(lifetime) * RENEWAL_PERCENT / 100);
+        }
+        Ok((data.into(), now + SignedDuration::from_secs(renewal_secs.max(1))))
+    }
+
+    pub(super) async fn delete_tokens(&self, pod: &Source) -> Result<()> {
+        if self.state.memory().tokens.contains_key(pod) {
+            if let Some(secret) = self.host.fetch(Kind::Secret, &pod.host_name()).await? {
+                self.host.delete(Kind::Secret, &secret).await?;
+            }
+            self.state.memory().tokens.remove(pod);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,216 @@
+//! Watches the host and the store, and maps their changes to work.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_controllers::framework::{LogThrottle, log_failure, run_controller, watch_json};
+use allotment_machinery::backoff::exponential;
+use allotment_machinery::json::Value;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_store::{StoreError, WatchScope};
+use allotment_workloads::{Fields as _, Kind, Object};
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _};
+use kube::runtime::watcher::{Config, Event};
+use tokio_util::sync::CancellationToken;
+
+use super::state::ClusterState;
+use super::{Syncer, Work};
+use crate::cache::Collection;
+use crate::names::{HOST, PLATFORM, Source};
+use crate::replica::is_virtual;
+use crate::settings::quantity;
+use crate::translate::{dns, entries, mirror};
+
+/// The kinds of which the syncer watches its own objects. It cannot watch ConfigMaps and Secrets, because RBAC would
+/// then let it read all of the host's.
+pub(crate) const OWNED_KINDS: [Kind; 10] = [
+    Kind::EndpointSlice,
+    Kind::Ingress,
+    Kind::LimitRange,
+    Kind::Namespace,
+    Kind::NetworkPolicy,
+    Kind::PersistentVolumeClaim,
+    Kind::Pod,
+    Kind::ResourceQuota,
+    Kind::RoleBinding,
+    Kind::Service,
+];
+/// The kinds of which the syncer watches all objects.
+pub(crate) const SHARED_KINDS: [Kind; 4] = [Kind::Event, Kind::IngressClass, Kind::Node, Kind::StorageClass];
+
+const MAX_CONCURRENCY: usize = 32;
+const PAGE_SIZE: u32 = 500;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// The time for which changes of a cluster's quota usage are collected before they are reported.
+const USAGE_DELAY: Duration = Duration::from_secs(2);
+
+impl Syncer {
+    /// Returns the syncer's tasks, which run until they are dropped.
+    pub(crate) fn tasks(self: &Arc<Self>) -> Vec<BoxFuture<'static, ()>> {
+        let (throttle, mut tasks, mut lists) = (LogThrottle::default(), Vec::new(), Vec::new());
+        for kind in OWNED_KINDS.into_iter().chain(SHARED_KINDS) {
+            let listed = CancellationToken::new();
+            tasks.push(self.clone().watch_host(kind, listed.clone(), throttle.clone()).boxed());
+            // Nothing depends on Events, and a host can have very many.
+            lists.extend((kind != Kind::Event).then_some(listed));
+        }
+        tasks.push(self.clone().watch_store(throttle).boxed());
+        let syncer = self.clone();
+        tasks.push(Box::pin(async move {
+            futures::future::join_all(lists.iter().map(CancellationToken::cancelled)).await;
+            run_controller(syncer.clone(), syncer.queue.clone(), MAX_CONCURRENCY).await;
+        }));
+        tasks
+    }
+
+    async fn watch_host(self: Arc<Self>, kind: Kind, listed: CancellationToken, throttle: LogThrottle) {
+        let mut config = Config::default().page_size(PAGE_SIZE);
+        if OWNED_KINDS.contains(&kind) {
+            config = config.labels(&format!("{PLATFORM}={},{HOST}={}", self.leader.replica.platform, self.name));
+        }
+        let mut events = watch_json(self.connection.api.0.clone(), &kind.path("", ""), config);
+        let (mut relisted, mut failures) = (Collection::default(), 0);
+        while let Some(event) = events.next().await {
+            match event {
+                Ok(Event::Init) => {
+                    relisted = Collection::default();
+                    continue;
+                }
+                Ok(Event::InitApply(object)) => {
+                    let (object, is_wanted) = self.project(kind, object);
+                    relisted.observe(&object, !is_wanted);
+                }
+                Ok(Event::InitDone) => {
+                    let changed = self.cache.replace(kind, std::mem::take(&mut relisted));
+                    changed.iter().for_each(|object| self.on_host_change(kind, None, object));
+                    listed.cancel();
+                }
+                Ok(Event::Apply(object)) => self.observe(kind, object, false),
+                Ok(Event::Delete(object)) => self.observe(kind, object, true),
+                Err(error) => {
+                    log_failure(&throttle, &format!("watch on host {} failed, retrying", self.name), &error);
+                    tokio::time::sleep(exponential(INITIAL_BACKOFF, MAX_BACKOFF, failures)).await;
+                    failures = failures.saturating_add(1);
+                    continue;
+                }
+            }
+            failures = 0;
+        }
+    }
+
+    /// Returns the part of a host object that the cache keeps, and whether the syncer needs the object at all.
+    fn project(&self, kind: Kind, object: Value) -> (Object, bool) {
+        let object = Object::new(object);
+        match kind {
+            // Without a resource version, a Node is the same after a heartbeat.
+            Kind::Node => {
+                (Object::new(mirror::node(&object)), mirror::is_permitted(&object, &self.connection.settings))
+            }
+            Kind::Event => {
+                let is_ours = self.state(object.namespace()).is_some();
+                (object, is_ours)
+            }
+            _ => (object, true),
+        }
+    }
+
+    fn observe(&self, kind: Kind, object: Value, is_deleted: bool) {
+        let (object, is_wanted) = self.project(kind, object);
+        let is_present = is_wanted && !is_deleted;
+        let before = self.cache.observe(kind, &object, !is_present);
+        let is_same = if is_present { before.as_ref() == Some(&object) } else { before.is_none() };
+        if !(is_same && SHARED_KINDS.contains(&kind)) {
+            self.on_host_change(kind, before.as_ref().filter(|_| is_present), &object);
+        }
+    }
+
+    /// Enqueues the work for a host object. `before` is its previous state, if it was updated.
+    fn on_host_change(&self, kind: Kind, before: Option<&Object>, object: &Object) {
+        let namespace = match kind {
+            Kind::Node => return self.enqueue_all(&Work::Nodes),
+            Kind::StorageClass | Kind::IngressClass => return self.enqueue_all(&Work::Classes),
+            Kind::Namespace => object.name(),
+            _ => object.namespace(),
+        };
+        let Some(state) = self.state(namespace) else {
+            return if kind == Kind::Namespace {
+                self.queue.add(Work::Namespace.key(namespace))
+            };
+        };
+        match (kind, Source::of_copy(object)) {
+            (Kind::Event, _) => self.enqueue(&state, &Work::Object(Source::new(kind, "", object.name()))),
+            (Kind::ResourceQuota, _) => {
+                self.queue.add_after(Work::Usage.key(namespace), USAGE_DELAY);
+                if before.is_none_or(|before| has_more_room(before, object)) {
+                    self.wake(&state);
+                }
+                if before.is_none_or(|before| before.field("spec") != object.field("spec")) {
+                    self.enqueue(&state, &Work::Namespace);
+                }
+            }
+            // The host's EndpointSlices inherit the labels of the Services.
+            (Kind::EndpointSlice, _) if object.controller().is_some() => {}
+            (_, Some(source)) => {
+                self.enqueue(&state, &Work::Object(source));
+                if kind == Kind::PersistentVolumeClaim {
+                    self.wake(&state);
+                }
+            }
+            (_, None) => self.enqueue(&state, &Work::Namespace),
+        }
+    }
+
+    fn wake(&self, state: &ClusterState) {
+        let waiting = std::mem::take(&mut state.memory().waiting);
+        waiting.into_iter().for_each(|source| self.enqueue(state, &Work::Object(source)));
+    }
+
+    async fn watch_store(self: Arc<Self>, throttle: LogThrottle) {
+        loop {
+            let Err(error) = self.follow_store().await;
+            log_failure(&throttle, "the syncer's watch on the store failed, retrying", &error);
+            tokio::time::sleep(MAX_BACKOFF / 5).await;
+        }
+    }
+
+    async fn follow_store(&self) -> Result<std::convert::Infallible, StoreError> {
+        let store = &self.leader.replica.sources.0;
+        let mut watch = store.watch(WatchScope::All, store.revision().await?).await?;
+        self.enqueue_all(&Work::Resync);
+        loop {
+            let event = watch.next().await?;
+            if !is_virtual(&event.tenant) {
+                continue;
+            }
+            let (entry, state) =
+                (&event.entry, self.clusters.lock().ignore_poison().by_tenant.get(&event.tenant).cloned());
+            let (plural, group) = entry.resource.as_str().split_once('.').unwrap_or((entry.resource.as_str(), ""));
+            let (Some(state), Some(kind)) = (state, Kind::of(group, plural)) else { continue };
+            let source = Source::new(kind, &entry.namespace, &entry.name);
+            if source.namespace == dns::NAMESPACE && source.name == dns::DEPLOYMENT {
+                self.enqueue(&state, &Work::Dns);
+            }
+            let is_synced = match kind {
+                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress => true,
+                Kind::ConfigMap | Kind::Secret => {
+                    let memory = state.memory();
+                    memory.is_used(&source) || memory.copies.contains_key(&source)
+                }
+                _ => false,
+            };
+            if is_synced {
+                self.enqueue(&state, &Work::Object(source));
+            }
+        }
+    }
+}
+
+/// Returns whether a quota may now admit an object that it rejected.
+fn has_more_room(before: &Object, after: &Object) -> bool {
+    let nanos = |amount: Option<&str>| Some(quantity(amount?)?.nanos());
+    before.field("status.hard") != after.field("status.hard")
+        || entries(before, "status.used")
+            .any(|(name, used)| nanos(after.entry("status.used", name)) < nanos(used.as_str()))
+}

@@ -1,0 +1,46 @@
+//! The units of the syncer's work.
+
+use allotment_controllers::framework::ObjectKey;
+
+use crate::names::Source;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    /// Enqueue everything that the cluster has, on either side.
+    Resync,
+    /// The host namespace and its guards.
+    Namespace,
+    Dns,
+    /// The quota usage in the Cluster's annotation.
+    Usage,
+    Nodes,
+    /// The StorageClasses and IngressClasses.
+    Classes,
+    /// One source and its copy. For an Event, the name is the host's.
+    Object(Source),
+}
+
+const NAMED: [(&str, Work); 6] = [
+    ("resync", Work::Resync),
+    ("namespace", Work::Namespace),
+    ("dns", Work::Dns),
+    ("usage", Work::Usage),
+    ("nodes", Work::Nodes),
+    ("classes", Work::Classes),
+];
+
+impl Work {
+    /// Returns the queue's key for this work in the cluster with this host namespace.
+    pub(super) fn key(&self, namespace: &str) -> ObjectKey {
+        let name = match self {
+            Work::Object(source) => source.to_string(),
+            work => NAMED.into_iter().filter(|(_, named)| named == work).map(|(name, _)| name).collect(),
+        };
+        ObjectKey::new(namespace, name)
+    }
+
+    pub(super) fn of(key: &ObjectKey) -> Option<Work> {
+        let named = NAMED.into_iter().find(|(name, _)| *name == key.name).map(|(_, work)| work);
+        named.or_else(|| Source::parse(&key.name).map(Work::Object))
+    }
+}

@@ -1,0 +1,42 @@
+//! Renders host objects from a virtual cluster's objects, and the other way around. These functions perform no I/O.
+//!
+//! Each starts from an empty object and copies only the fields that it knows. [`crate::policy`] rejects all others.
+
+pub(crate) mod dns;
+pub(crate) mod environment;
+pub(crate) mod mirror;
+pub(crate) mod namespace;
+pub(crate) mod objects;
+pub(crate) mod pod;
+pub(crate) mod scheduling;
+pub(crate) mod status;
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod update;
+pub(crate) mod volumes;
+
+use allotment_machinery::json::{Map, Value};
+use allotment_workloads::Fields as _;
+
+/// Returns the fields of `object` that are in `names`.
+fn pick(object: &Value, names: &[&str]) -> Value {
+    let fields = names.iter().filter_map(|name| Some(((*name).to_owned(), object.get(name)?.clone())));
+    fields.collect::<Map>().into()
+}
+
+/// Returns the items of the list at `path` for editing.
+fn items_mut<'a>(object: &'a mut Value, path: &str) -> &'a mut [Value] {
+    let list = path.split('.').try_fold(object, Value::get_mut).and_then(Value::as_array_mut);
+    list.map_or(&mut [], Vec::as_mut_slice)
+}
+
+/// Returns a list, or `null` if it is empty. API servers omit empty lists.
+fn list_of(items: impl IntoIterator<Item = Value>) -> Value {
+    let items: Vec<Value> = items.into_iter().collect();
+    if items.is_empty() { Value::Null } else { items.into() }
+}
+
+/// Returns the entries of the map at `path`.
+pub(crate) fn entries<'a>(object: &'a Value, path: &str) -> impl Iterator<Item = (&'a str, &'a Value)> + use<'a> {
+    object.map(path).into_iter().flat_map(Map::iter)
+}

@@ -1,0 +1,85 @@
+//! Renders the host's ConfigMaps, Secrets, Services, claims and Ingresses.
+
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::pod::host_labels;
+use super::{items_mut, pick};
+use crate::names::{Source, VirtualCluster};
+
+pub(crate) const HEADLESS: &str = "None";
+/// The Secret types that kubelets and ingress controllers need. The host would fill in a ServiceAccount token.
+const SECRET_TYPES: [&str; 3] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg", "kubernetes.io/tls"];
+
+pub(crate) const SERVICE_FIELDS: &[&str] = &[
+    "clusterIP",
+    "internalTrafficPolicy",
+    "ports",
+    "publishNotReadyAddresses",
+    "sessionAffinity",
+    "sessionAffinityConfig",
+    "trafficDistribution",
+];
+pub(crate) const CLAIM_FIELDS: &[&str] = &["accessModes", "resources", "storageClassName", "volumeMode"];
+pub(crate) const INGRESS_FIELDS: &[&str] = &["ingressClassName", "rules", "tls"];
+
+/// Returns the copy of a ConfigMap or a Secret.
+pub(crate) fn data(cluster: &VirtualCluster, kind: Kind, source: &Object) -> Value {
+    let mut copy = cluster.copy_of(kind, source);
+    for field in ["data", "binaryData"].into_iter().filter(|field| source.map(field).is_some_and(|map| !map.is_empty()))
+    {
+        copy.set(field, source.field(field).clone());
+    }
+    if kind == Kind::Secret {
+        copy.set("type", SECRET_TYPES.into_iter().find(|known| *known == source.text("type")).unwrap_or("Opaque"));
+    }
+    copy
+}
+
+/// Returns the copy of a Service, unless DNS alone implements it.
+pub(crate) fn service(cluster: &VirtualCluster, source: &Object) -> Option<Value> {
+    let selector = source.map("spec.selector").filter(|selector| !selector.is_empty());
+    if source.text("spec.type") == "ExternalName" || (selector.is_none() && source.text("spec.clusterIP") == HEADLESS) {
+        return None;
+    }
+    let mut copy = cluster.copy_of(Kind::Service, source);
+    copy.set("spec", pick(source.field("spec"), SERVICE_FIELDS));
+    // The virtual API server supports only IPv4.
+    copy.set("spec.ipFamilies", json!(["IPv4"]));
+    copy.set("spec.type", "ClusterIP");
+    if selector.is_some() {
+        copy.set("spec.selector", host_labels(source.namespace(), selector));
+    }
+    Some(copy)
+}
+
+/// Returns the copy of a claim that uses the StorageClass `class`.
+pub(crate) fn claim(cluster: &VirtualCluster, source: &Object, class: &str) -> Value {
+    let mut copy = cluster.copy_of(Kind::PersistentVolumeClaim, source);
+    copy.set("spec", pick(source.field("spec"), CLAIM_FIELDS));
+    copy.set("spec.storageClassName", class);
+    copy
+}
+
+/// Returns the copy of an Ingress, and the Services and Secrets that it uses.
+pub(crate) fn ingress(cluster: &VirtualCluster, source: &Object, default_class: &str) -> (Value, Vec<Source>) {
+    let (mut spec, mut used) = (pick(source.field("spec"), INGRESS_FIELDS), Vec::new());
+    let mut rename = |kind: Kind, holder: &mut Value, path: &str| {
+        if holder.has(path) {
+            let target = Source::new(kind, source.namespace(), holder.text(path));
+            holder.set(path, target.host_name());
+            used.push(target);
+        }
+    };
+    for rule in items_mut(&mut spec, "rules") {
+        items_mut(rule, "http.paths").iter_mut().for_each(|path| rename(Kind::Service, path, "backend.service.name"));
+    }
+    items_mut(&mut spec, "tls").iter_mut().for_each(|tls| rename(Kind::Secret, tls, "secretName"));
+    if !spec.has("ingressClassName") {
+        spec.set("ingressClassName", default_class);
+    }
+    let mut copy = cluster.copy_of(Kind::Ingress, source);
+    copy.set("spec", spec);
+    (copy, used)
+}

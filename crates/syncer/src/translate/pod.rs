@@ -1,0 +1,201 @@
+//! Renders the host Pod for a tenant's Pod.
+
+use allotment_machinery::gotext::go_quote;
+use allotment_machinery::json;
+use allotment_machinery::json::{Map, Value};
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::environment::{self, Network};
+use super::namespace::SERVICE_ACCOUNT;
+use super::{entries, items_mut, list_of, pick, scheduling, volumes};
+use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
+use crate::settings::{Settings, quantity};
+
+/// The fields of a Pod's spec that are copied as they are.
+pub(crate) const COPIED_FIELDS: &[&str] = &[
+    "activeDeadlineSeconds",
+    "hostUsers",
+    "hostnameOverride",
+    "os",
+    "readinessGates",
+    "resources",
+    "restartPolicy",
+    "securityContext",
+    "shareProcessNamespace",
+    "terminationGracePeriodSeconds",
+];
+
+pub(crate) const CONTAINER_LISTS: [&str; 3] = ["initContainers", "containers", "ephemeralContainers"];
+
+pub(crate) const CONTAINER_FIELDS: &[&str] = &[
+    "args",
+    "command",
+    "env",
+    "envFrom",
+    "image",
+    "imagePullPolicy",
+    "lifecycle",
+    "livenessProbe",
+    "name",
+    "ports",
+    "readinessProbe",
+    "resizePolicy",
+    "resources",
+    "restartPolicy",
+    "restartPolicyRules",
+    "securityContext",
+    "startupProbe",
+    "stdin",
+    "stdinOnce",
+    "targetContainerName",
+    "terminationMessagePath",
+    "terminationMessagePolicy",
+    "tty",
+    "volumeDevices",
+    "volumeMounts",
+    "workingDir",
+];
+
+/// The inputs of a host Pod, apart from its source.
+pub(crate) struct Inputs<'a> {
+    pub(crate) cluster: &'a VirtualCluster,
+    pub(crate) settings: &'a Settings,
+    pub(crate) network: Network<'a>,
+}
+
+/// Rewrites the references of one Pod, and records them.
+pub(crate) struct References<'a> {
+    pub(super) pod: &'a Object,
+    /// The ConfigMaps, Secrets and claims that the Pod uses.
+    pub(crate) sources: Vec<Source>,
+    /// The key of each token in the Pod's Secret, and the `serviceAccountToken` projection that asks for it.
+    pub(crate) tokens: Vec<(String, Value)>,
+    /// The annotations from which the downward API reads the tenant's values.
+    annotations: Map,
+}
+
+impl<'a> References<'a> {
+    fn new(pod: &'a Object) -> Self {
+        References { pod, sources: Vec::new(), tokens: Vec::new(), annotations: Map::new() }
+    }
+
+    /// Returns everything that `pod` refers to.
+    pub(crate) fn of(pod: &'a Object) -> Self {
+        let mut references = References::new(pod);
+        references.spec();
+        references.sources.sort_unstable();
+        references.sources.dedup();
+        references
+    }
+
+    /// Returns the spec's copied fields, containers and volumes.
+    fn spec(&mut self) -> Value {
+        let source = self.pod.field("spec");
+        let mut spec = pick(source, COPIED_FIELDS);
+        for list in CONTAINER_LISTS {
+            spec.set(list, list_of(source.list(list).iter().map(|container| self.container(container))));
+        }
+        spec.set("volumes", list_of(source.list("volumes").iter().map(|volume| volumes::volume(volume, self))));
+        let mut secrets = source.list("imagePullSecrets").to_vec();
+        secrets.iter_mut().for_each(|secret| self.rename(Kind::Secret, secret, "name"));
+        spec.set("imagePullSecrets", list_of(secrets));
+        spec
+    }
+
+    fn container(&mut self, source: &Value) -> Value {
+        let mut container = pick(source, CONTAINER_FIELDS);
+        for variable in items_mut(&mut container, "env") {
+            self.rename(Kind::ConfigMap, variable, "valueFrom.configMapKeyRef.name");
+            self.rename(Kind::Secret, variable, "valueFrom.secretKeyRef.name");
+            self.redirect(variable, "valueFrom.fieldRef.fieldPath");
+        }
+        for from in items_mut(&mut container, "envFrom") {
+            self.rename(Kind::ConfigMap, from, "configMapRef.name");
+            self.rename(Kind::Secret, from, "secretRef.name");
+        }
+        container
+    }
+
+    /// Replaces the name at `path`, if there is one, with that of the object's copy.
+    pub(super) fn rename(&mut self, kind: Kind, holder: &mut Value, path: &str) {
+        if holder.has(path) {
+            let source = Source::new(kind, self.pod.namespace(), holder.text(path));
+            holder.set(path, source.host_name());
+            self.sources.push(source);
+        }
+    }
+
+    /// Points the downward API field at `path` to an annotation, if its value on the host would differ.
+    pub(super) fn redirect(&mut self, holder: &mut Value, path: &str) {
+        let field = holder.text(path);
+        let value = match field.strip_suffix("']").and_then(|rest| rest.split_once("['")) {
+            Some((map, key)) => self.pod.entry(map, key).unwrap_or_default().to_owned(),
+            None if matches!(field, "metadata.labels" | "metadata.annotations") => {
+                let line = |(key, value): (&str, &Value)| format!("{key}={}", go_quote(value.text("")));
+                entries(self.pod, field).map(line).collect::<Vec<_>>().join("\n")
+            }
+            None if field.starts_with("metadata.") || field == "spec.serviceAccountName" => {
+                self.pod.text(field).to_owned()
+            }
+            None => return,
+        };
+        let key = tenant_key(field);
+        holder.set(path, format!("metadata.annotations['{key}']"));
+        self.annotations.insert(key, value);
+    }
+}
+
+/// Returns the host Pod, including the ephemeral containers, which only an update can add.
+pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Value {
+    let mut references = References::new(pod);
+    let mut spec = references.spec();
+    spec.set("serviceAccountName", SERVICE_ACCOUNT);
+    spec.set("automountServiceAccountToken", false);
+    spec.set("enableServiceLinks", false);
+    for list in ["initContainers", "containers"] {
+        items_mut(&mut spec, list).iter_mut().for_each(|container| fit_limits(container, inputs.settings));
+    }
+    environment::apply(pod, &mut spec, &inputs.network, &inputs.settings.busybox_image);
+    scheduling::apply(pod, &mut spec, inputs.settings);
+
+    let mut copy = inputs.cluster.copy_of(Kind::Pod, pod);
+    for (key, value) in host_labels(pod.namespace(), pod.labels()) {
+        copy.set_entry("metadata.labels", &key, value);
+    }
+    for (key, value) in references.annotations {
+        copy.set_entry("metadata.annotations", &key, value);
+    }
+    copy.set("spec", spec);
+    copy
+}
+
+/// Returns the host's labels for a Pod with these labels, which is also the selector for such Pods.
+pub(super) fn host_labels(namespace: &str, labels: Option<&Map>) -> Map {
+    let labels = labels.into_iter().flat_map(Map::iter).map(|(key, value)| (tenant_key(key), value.clone()));
+    labels.chain([(NAMESPACE.to_owned(), namespace.into())]).collect()
+}
+
+/// Sets a missing limit to the request if the default limit is lower. The host would reject the container otherwise.
+fn fit_limits(container: &mut Value, settings: &Settings) {
+    let nanos = |amount: &str| quantity(amount).map(|amount| amount.nanos());
+    for (resource, default) in settings.default_limits.iter() {
+        if let Some(request) = container.entry("resources.requests", resource).map(str::to_owned)
+            && container.entry("resources.limits", resource).is_none()
+            && nanos(&request) > nanos(default.text(""))
+        {
+            container.set_entry("resources.limits", resource, request);
+        }
+    }
+}
+
+/// Returns a security context that meets every Pod Security level.
+pub(crate) fn unprivileged() -> Value {
+    json!({
+        "allowPrivilegeEscalation": false,
+        "capabilities": {"drop": ["ALL"]},
+        "readOnlyRootFilesystem": true,
+        "runAsNonRoot": true,
+        "runAsUser": 65534_i64,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    })
+}

@@ -1,0 +1,119 @@
+//! Renders the status of a tenant's Pod.
+
+use allotment_machinery::json::Value;
+use allotment_machinery::{json, time};
+use allotment_workloads::{Fields as _, Object};
+use jiff::Timestamp;
+
+use super::environment::HOSTS_NAME;
+use super::{items_mut, list_of, pick};
+
+const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"];
+const COPIED_FIELDS: &[&str] =
+    &["hostIP", "hostIPs", "message", "phase", "podIP", "podIPs", "reason", "resize", "startTime"];
+
+/// Returns the status of `pod` according to its host Pod. `restore` puts the tenant's names into a message.
+pub(crate) fn of_running(pod: &Object, host: &Object, restore: &dyn Fn(&str) -> String) -> Value {
+    let mut status = pick(host.field("status"), COPIED_FIELDS);
+    // The default resources can change the class on the host, but the API server treats it as immutable.
+    status.set("qosClass", pod.field("status.qosClass").clone());
+    let generation = |observed: &Value| match observed.as_i64() {
+        Some(observed) if Some(observed) < host.int("metadata.generation") => pod.field("status.observedGeneration"),
+        _ => pod.field("metadata.generation"),
+    };
+    status.set("observedGeneration", generation(host.field("status.observedGeneration")).clone());
+    let restore_at = |holder: &mut Value, path: &str| {
+        if holder.has(path) {
+            holder.set(path, restore(holder.text(path)));
+        }
+    };
+    restore_at(&mut status, "message");
+
+    let reported = host.list("status.conditions").iter().filter(|condition| !is_gate(pod, condition));
+    let mut conditions: Vec<Value> = reported.cloned().collect();
+    for condition in &mut conditions {
+        restore_at(condition, "message");
+        if condition.has("observedGeneration") {
+            condition.set("observedGeneration", generation(condition.field("observedGeneration")).clone());
+        }
+    }
+    let is_own = |condition: &&Value| {
+        let type_ = condition.text("type");
+        is_gate(pod, condition) || (host.condition(type_).is_none() && !type_.starts_with("PodResize"))
+    };
+    conditions.extend(pod.list("status.conditions").iter().filter(is_own).filter(|it| !is_waiting(it)).cloned());
+    status.set("conditions", list_of(conditions));
+
+    let is_declared = |container: &&Value| {
+        let mut declared = super::pod::CONTAINER_LISTS.iter().flat_map(|list| pod.field("spec").list(list));
+        declared.any(|it| it.text("name") == container.text("name"))
+    };
+    for list in STATUS_LISTS {
+        status.set(list, list_of(host.field("status").list(list).iter().filter(is_declared).cloned()));
+        for container in items_mut(&mut status, list) {
+            restore_at(container, "state.waiting.message");
+            let mounts = container.list("volumeMounts").iter().filter(|mount| mount.text("name") != HOSTS_NAME);
+            container.set("volumeMounts", list_of(mounts.cloned()));
+        }
+    }
+    status
+}
+
+/// Returns the host Pod with the tenant's readiness gate conditions, if they differ.
+pub(crate) fn with_gates(pod: &Object, host: &Object) -> Option<Value> {
+    let gates = |of: &Object| -> Vec<Value> {
+        let conditions = of.list("status.conditions").iter().filter(|condition| is_gate(pod, condition));
+        conditions.map(|condition| pick(condition, &["type", "status"])).collect()
+    };
+    let (desired, current) = (gates(pod), gates(host));
+    (desired.len() != current.len() || desired.iter().any(|gate| !current.contains(gate))).then(|| {
+        let others = host.list("status.conditions").iter().filter(|condition| !is_gate(pod, condition));
+        let mut updated = host.to_value();
+        updated.set("status.conditions", others.cloned().chain(desired).collect::<Vec<_>>());
+        updated
+    })
+}
+
+fn is_gate(pod: &Object, condition: &Value) -> bool {
+    let type_ = condition.text("type");
+    // The host's controllers act on the built-in types, which have no domain.
+    type_.contains('/') && pod.list("spec.readinessGates").iter().any(|gate| gate.text("conditionType") == type_)
+}
+
+fn is_waiting(condition: &Value) -> bool {
+    condition.text("type") == "PodScheduled" && condition.text("status") == "False"
+}
+
+/// Returns the status of a Pod that has no host Pod for the reason in `message`.
+pub(crate) fn of_waiting(pod: &Object, message: &str, now: Timestamp) -> Value {
+    let since = pod.condition("PodScheduled").filter(|condition| is_waiting(condition));
+    let since =
+        since.map_or_else(|| time::format(now).into(), |condition| condition.field("lastTransitionTime").clone());
+    let waiting = json!({
+        "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message,
+        "lastProbeTime": null, "lastTransitionTime": since,
+    });
+    let others = pod.list("status.conditions").iter().filter(|condition| condition.text("type") != "PodScheduled");
+    let mut status = pod.field("status").clone();
+    status.set("conditions", others.cloned().chain([waiting]).collect::<Vec<_>>());
+    status
+}
+
+/// Returns the status of a Pod whose host Pod is gone. Jobs wait for a final phase.
+pub(crate) fn of_ended(pod: &Object, now: Timestamp) -> Value {
+    let mut status = pod.field("status").clone();
+    if !is_finished(pod) {
+        status.set("phase", "Failed");
+    }
+    for condition in items_mut(&mut status, "conditions") {
+        if matches!(condition.text("type"), "Ready" | "ContainersReady") && condition.text("status") == "True" {
+            condition.set("status", "False");
+            condition.set("lastTransitionTime", time::format(now));
+        }
+    }
+    status
+}
+
+pub(crate) fn is_finished(pod: &Object) -> bool {
+    matches!(pod.text("status.phase"), "Succeeded" | "Failed")
+}

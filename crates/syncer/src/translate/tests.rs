@@ -1,0 +1,320 @@
+//! Tests of the translation, and the fixtures of the crate's other tests.
+
+use allotment_api::hosts::HostConfigSpec;
+use allotment_controllers::framework::ObjectKey;
+use allotment_machinery::json::Value;
+use allotment_machinery::{json, yaml};
+use allotment_store::Tenant;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::environment::Network;
+use super::namespace::{self, Wiring};
+use super::pod::{Inputs, References, host_pod};
+use super::{entries, mirror, objects, status, update};
+use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
+use crate::settings::Settings;
+
+pub(crate) fn cluster() -> VirtualCluster {
+    VirtualCluster {
+        tenant: Tenant::logical("v-1"),
+        key: ObjectKey::new("team", "dev"),
+        uid: "cluster-uid".into(),
+        platform: "platform".into(),
+        host: "lab".into(),
+        namespace: "allot-v-dev-0123".into(),
+    }
+}
+
+pub(crate) fn wiring() -> Wiring {
+    let platform = "192.0.2.1:7444".parse().unwrap();
+    Wiring { user: "syncer".into(), platform, platform_namespace: None, nameservers: Vec::new() }
+}
+
+/// Returns the settings of a ProviderConfig with these additional fields.
+pub(crate) fn settings(fields: &str) -> Settings {
+    let spec = parse(&format!("{{providerRef: virtual, host: {{inCluster: true}}, {fields}}}"));
+    Settings::new(&serde_json::from_slice::<HostConfigSpec>(&spec.to_vec()).unwrap())
+}
+
+pub(crate) fn parse(text: &str) -> Value {
+    yaml::parse_stream(text).unwrap().remove(0).value
+}
+
+/// Returns the object `shop/web` with these fields.
+pub(crate) fn object(fields: &str) -> Object {
+    let mut object = parse(&format!("{{{fields}}}"));
+    for (field, value) in [("name", "web"), ("namespace", "shop"), ("uid", "web-uid")] {
+        object.field_mut("metadata").set(field, value);
+    }
+    Object::new(object)
+}
+
+fn translate_with(pod: &Object, settings: &Settings, services: &[Object]) -> Value {
+    let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services };
+    host_pod(pod, &Inputs { cluster: &cluster(), settings, network })
+}
+
+fn translate(fields: &str) -> Value {
+    translate_with(&object(fields), &settings(""), &[])
+}
+
+fn host_name(kind: Kind, name: &str) -> String {
+    Source::new(kind, "shop", name).host_name()
+}
+
+#[test]
+fn pod_gets_no_host_credential_and_no_tenant_metadata() {
+    let pod = translate(
+        "metadata: {labels: {sidecar.istio.io/inject: 'true'}, annotations: {iam.amazonaws.com/role: admin},
+           finalizers: [example.com/hold], ownerReferences: [{kind: Node, name: n}]},
+         spec: {serviceAccountName: builder, priority: 1000, containers: [{name: main}]}",
+    );
+    let keys = ["metadata.labels", "metadata.annotations"].into_iter().flat_map(|path| entries(&pod, path));
+    assert!(keys.into_iter().all(|(key, _)| key.contains(".allotment.dev/")), "{pod}");
+    assert_eq!(pod.entry("metadata.labels", &tenant_key("sidecar.istio.io/inject")), Some("true"));
+    assert!(!["metadata.finalizers", "metadata.ownerReferences", "spec.priority"].iter().any(|path| pod.has(path)));
+    assert_eq!(pod.text("spec.serviceAccountName"), namespace::SERVICE_ACCOUNT);
+    assert_eq!(pod.field("spec.automountServiceAccountToken"), &Value::Bool(false));
+}
+
+#[test]
+fn renames_every_reference_and_moves_tokens_to_a_secret() {
+    let source = object(
+        "spec: {imagePullSecrets: [{name: pull}],
+          initContainers: [{name: init, envFrom: [{configMapRef: {name: a}}, {secretRef: {name: b}}]}],
+          containers: [{name: main, env: [{name: C, valueFrom: {configMapKeyRef: {name: c}}}]}],
+          ephemeralContainers: [{name: debug, env: [{name: D, valueFrom: {secretKeyRef: {name: d}}}]}],
+          volumes: [{name: e, configMap: {name: e}}, {name: f, secret: {secretName: f}},
+            {name: g, persistentVolumeClaim: {claimName: g}}, {name: h, ephemeral: {volumeClaimTemplate: {}}},
+            {name: api, projected: {sources: [{serviceAccountToken: {path: token, audience: vault}},
+              {configMap: {name: i}}, {secret: {name: j}}]}}]}",
+    );
+    let (pod, references) = (translate_with(&source, &settings(""), &[]), References::of(&source));
+    let used: Vec<String> = references.sources.iter().map(|it| format!("{} {}", it.kind.name(), it.name)).collect();
+    let expected = "ConfigMap a, ConfigMap c, ConfigMap e, ConfigMap i, PersistentVolumeClaim g, \
+                    PersistentVolumeClaim web-h, Secret b, Secret d, Secret f, Secret j, Secret pull";
+    assert_eq!(used.join(", "), expected);
+    assert!(references.sources.iter().all(|source| pod.to_string().contains(&source.host_name())));
+    let token =
+        json!({"secret": {"name": (host_name(Kind::Pod, "web")), "items": [{"key": "token-0", "path": "token"}]}});
+    assert_eq!(pod.list("spec.volumes")[4].list("projected.sources")[0], token);
+    assert_eq!(references.tokens, [("token-0".to_owned(), parse("{path: token, audience: vault}"))]);
+}
+
+#[test]
+fn downward_api_shows_the_tenants_values() {
+    let check = |field: &str, expected: Option<&str>| {
+        let pod = translate(&format!(
+            "metadata: {{labels: {{b: '2', a: '1'}}, annotations: {{note: \"x\\ny\"}}}}, spec: {{serviceAccountName: builder,
+             containers: [{{name: main, env: [{{name: V, valueFrom: {{fieldRef: {{fieldPath: \"{field}\"}}}}}}]}}]}}"
+        ));
+        let path = pod.list("spec.containers")[0].list("env").last().unwrap().text("valueFrom.fieldRef.fieldPath");
+        let key = path.strip_prefix("metadata.annotations['").and_then(|rest| rest.strip_suffix("']"));
+        assert_eq!(key.and_then(|key| pod.entry("metadata.annotations", key)), expected, "{field}");
+    };
+    check("metadata.name", Some("web"));
+    check("metadata.namespace", Some("shop"));
+    check("metadata.uid", Some("web-uid"));
+    check("spec.serviceAccountName", Some("builder"));
+    check("metadata.labels['a']", Some("1"));
+    check("metadata.labels['missing']", Some(""));
+    check("metadata.labels", Some("a=\"1\"\nb=\"2\""));
+    check("metadata.annotations", Some("note=\"x\\ny\""));
+    check("status.podIP", None);
+    check("spec.nodeName", None);
+}
+
+#[test]
+fn service_variables_yield_to_the_containers_own() {
+    let services = [object("spec: {clusterIP: 10.96.3.4, ports: [{name: http-alt, port: 80, protocol: TCP}]}")];
+    let variables = |spec: &str| {
+        let pod = translate_with(&object(&format!("spec: {{{spec}}}")), &settings(""), &services);
+        let env = pod.list("spec.containers")[0].list("env").iter();
+        env.map(|it| format!("{}={}", it.text("name"), it.text("value"))).collect::<Vec<_>>()
+    };
+    let all = variables("containers: [{name: main, env: [{name: WEB_PORT, value: mine}]}]");
+    for expected in
+        ["KUBERNETES_SERVICE_HOST=kubernetes.default.svc", "WEB_SERVICE_HOST=10.96.3.4", "WEB_SERVICE_PORT_HTTP_ALT=80"]
+    {
+        assert!(all.iter().any(|variable| variable == expected), "{expected} in {all:?}");
+    }
+    assert_eq!(all.iter().filter(|it| it.starts_with("WEB_PORT=")).collect::<Vec<_>>(), ["WEB_PORT=mine"]);
+    assert!(
+        variables("enableServiceLinks: false, containers: [{name: main}]")
+            .iter()
+            .all(|it| it.starts_with("KUBERNETES_"))
+    );
+}
+
+#[test]
+fn dns_uses_the_clusters_server_and_keeps_the_pods_options() {
+    let pod = translate(
+        "spec: {dnsPolicy: ClusterFirst, dnsConfig: {searches: [corp], options: [{name: ndots, value: '1'}]}}",
+    );
+    let expected =
+        "{nameservers: [10.96.0.8], searches: [shop.svc.cluster.local, svc.cluster.local, cluster.local, corp],
+                     options: [{name: ndots, value: '1'}]}";
+    assert_eq!((pod.text("spec.dnsPolicy"), pod.field("spec.dnsConfig")), ("None", &parse(expected)));
+    assert!(!translate("spec: {dnsPolicy: Default}").has("spec.dnsConfig"));
+}
+
+#[test]
+fn scheduling_constraints_cannot_leave_the_operators_nodes() {
+    let source = object(
+        "spec: {nodeName: n1, nodeSelector: {pool: system, kubernetes.io/os: linux},
+         tolerations: [{operator: Exists}, {key: node.kubernetes.io/not-ready, effect: NoExecute}]}",
+    );
+    let pod = translate_with(&source, &settings("nodeSelector: {pool: tenants}, tolerations: [{key: tenants}]"), &[]);
+    assert!(!pod.has("spec.nodeName"));
+    assert_eq!(pod.field("spec.nodeSelector"), &json!({"pool": "tenants"}));
+    assert_eq!(
+        pod.field("spec.tolerations"),
+        &parse("[{key: tenants}, {key: node.kubernetes.io/not-ready, effect: NoExecute}]")
+    );
+    let term = format!(
+        "[{{matchExpressions: [{{key: kubernetes.io/os, operator: In, values: [linux]}}, {{key: {}, operator: In, values: [system]}}],
+            matchFields: [{{key: metadata.name, operator: In, values: [n1]}}]}}]",
+        tenant_key("pool")
+    );
+    let terms = "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms";
+    assert_eq!(pod.field(terms), &parse(&term));
+}
+
+#[test]
+fn pod_selectors_match_only_the_named_namespaces_of_the_cluster() {
+    let check = |fields: &str, namespaces: Option<&str>| {
+        let pod = translate(&format!(
+            "spec: {{affinity: {{podAntiAffinity: {{requiredDuringSchedulingIgnoredDuringExecution:
+               [{{topologyKey: kubernetes.io/hostname, labelSelector: {{matchLabels: {{app: db}}}}, {fields}}}]}}}}}}"
+        ));
+        let scope = namespaces
+            .map(|names| format!(", {{key: {NAMESPACE}, operator: In, values: {names}}}"))
+            .unwrap_or_default();
+        let expected = format!(
+            "[{{topologyKey: kubernetes.io/hostname, labelSelector: {{matchExpressions: [{{key: {}, operator: In, values: [db]}}{scope}]}}}}]",
+            tenant_key("app")
+        );
+        assert_eq!(
+            pod.field("spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"),
+            &parse(&expected)
+        );
+    };
+    check("", Some("[shop]"));
+    check("namespaces: [kube-system]", Some("[kube-system]"));
+    check("namespaceSelector: {}", None);
+}
+
+#[test]
+fn large_request_raises_the_default_limit() {
+    let pod = translate(
+        "spec: {containers: [{name: a, resources: {requests: {memory: 1Gi}}}, {name: b, resources: {requests: {memory: 1Mi}}}]}",
+    );
+    let limits: Vec<_> = pod.list("spec.containers").iter().map(|it| it.entry("resources.limits", "memory")).collect();
+    assert_eq!(limits, [Some("1Gi"), None]);
+}
+
+#[test]
+fn status_hides_the_host_and_keeps_the_tenants_fields() {
+    let pod = object(
+        "metadata: {generation: 3}, spec: {containers: [{name: main}], readinessGates: [{conditionType: example.com/lb}]},
+         status: {qosClass: BestEffort, conditions: [{type: DisruptionTarget, status: 'True'},
+           {type: example.com/lb, status: 'True'}, {type: PodScheduled, status: 'False'}]}",
+    );
+    let host = object(
+        "metadata: {generation: 1}, status: {phase: Pending, qosClass: Burstable, observedGeneration: 1, nominatedNodeName: n,
+           conditions: [{type: Ready, status: 'False', message: host}], initContainerStatuses: [{name: allot-hosts}],
+           containerStatuses: [{name: main, volumeMounts: [{name: allot-hosts}]}, {name: injected}]}",
+    );
+    let expected = "{phase: Pending, qosClass: BestEffort, observedGeneration: 3, containerStatuses: [{name: main}],
+        conditions: [{type: Ready, status: 'False', message: tenant}, {type: DisruptionTarget, status: 'True'},
+          {type: example.com/lb, status: 'True'}]}";
+    assert_eq!(status::of_running(&pod, &host, &|message| message.replace("host", "tenant")), parse(expected));
+    let opened = Object::new(status::with_gates(&pod, &host).unwrap());
+    assert!(opened.is("example.com/lb"));
+    assert_eq!(status::with_gates(&pod, &opened), None);
+}
+
+#[test]
+fn secret_copy_cannot_become_a_host_token() {
+    let source = object(
+        "metadata: {annotations: {kubernetes.io/service-account.name: default}}, type: kubernetes.io/service-account-token",
+    );
+    let copy = objects::data(&cluster(), Kind::Secret, &source);
+    assert_eq!(
+        (copy.text("type"), copy.entry("metadata.annotations", "kubernetes.io/service-account.name")),
+        ("Opaque", None)
+    );
+}
+
+#[test]
+fn reverts_edits_but_accepts_the_hosts_defaults() {
+    let service = objects::service(&cluster(), &object("spec: {selector: {app: web}, ports: [{port: 80}]}")).unwrap();
+    let desired = update::with_digest(service);
+    let after = |edit: fn(&mut Value)| {
+        let mut current = desired.clone();
+        edit(&mut current);
+        update::object(Kind::Service, &Object::new(current), &desired)
+    };
+    assert_eq!(after(|it| it.set("spec.sessionAffinity", "None")), None);
+    assert_eq!(after(|it| it.set_entry("metadata.labels", "cost-center", "7")), None);
+    assert_eq!(after(|it| it.set_entry("spec.selector", "extra", "x")).as_ref(), Some(&desired));
+    assert_eq!(after(|it| it.set("spec.externalIPs", json!(["192.0.2.9"]))).as_ref(), Some(&desired));
+    assert_eq!(after(|it| it.set("spec.type", "NodePort")).as_ref(), Some(&desired));
+}
+
+#[test]
+fn updates_a_pod_through_the_right_subresource() {
+    let current = Object::new(translate("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}]}"));
+    let check = |fields: &str, expected: Option<&str>| {
+        assert_eq!(update::pod(&current, &translate(fields)).map(|(subresource, _)| subresource), expected, "{fields}");
+    };
+    check("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}]}", None);
+    check("spec: {containers: [{name: main, image: a}]}", Some(""));
+    check("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: b}]}", Some(""));
+    check(
+        "metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a, resources: {limits: {cpu: '1'}}}]}",
+        Some("resize"),
+    );
+    check(
+        "metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}], ephemeralContainers: [{name: d}]}",
+        Some("ephemeralcontainers"),
+    );
+}
+
+#[test]
+fn node_copy_hides_private_metadata_and_heartbeats() {
+    let node = |heartbeat: &str| {
+        object(&format!(
+            "metadata: {{labels: {{kubernetes.io/os: linux, team: secret}}, annotations: {{note: secret}}, resourceVersion: '{heartbeat}'}},
+             spec: {{providerID: secret, taints: [{{key: secret, effect: NoSchedule}}]}},
+             status: {{images: [{{names: [secret]}}], nodeInfo: {{machineID: secret}},
+               conditions: [{{type: Ready, status: 'True', lastHeartbeatTime: '{heartbeat}'}}]}}"
+        ))
+    };
+    assert_eq!(mirror::node(&node("1")), mirror::node(&node("2")));
+    assert!(!mirror::node(&node("1")).to_string().contains("secret"));
+    assert!(!mirror::is_permitted(&node("1"), &settings("")));
+    assert!(mirror::is_permitted(&node("1"), &settings("tolerations: [{key: secret, operator: Exists}]")));
+    assert!(!mirror::is_permitted(
+        &node("1"),
+        &settings("tolerations: [{operator: Exists}], nodeSelector: {team: other}")
+    ));
+}
+
+#[test]
+fn network_policy_admits_no_private_address_by_default() {
+    let guards = namespace::guards(&cluster(), &settings(""), &wiring());
+    let (_, policy) = guards.iter().find(|(kind, _)| *kind == Kind::NetworkPolicy).unwrap();
+    let admits = |address: &str| {
+        let address: std::net::IpAddr = address.parse().unwrap();
+        let covers = |range: &Value| range.text("").parse::<ipnet::IpNet>().is_ok_and(|range| range.contains(&address));
+        let rules = policy.list("spec.egress").iter().inspect(|rule| assert!(!rule.list("to").is_empty()));
+        let mut peers = rules.filter(|rule| !rule.has("ports")).flat_map(|rule| rule.list("to"));
+        peers.any(|peer| covers(peer.field("ipBlock.cidr")) && !peer.list("ipBlock.except").iter().any(covers))
+    };
+    assert!(admits("203.0.113.5") && admits("2001:db8::1"));
+    for private in ["10.1.2.3", "172.20.0.1", "192.168.1.1", "100.64.0.1", "169.254.1.1", "fd00::1", "fe80::1"] {
+        assert!(!admits(private), "{private}");
+    }
+    assert_eq!(policy.field("spec.ingress"), &parse("[{from: [{podSelector: {}}]}]"));
+}

@@ -1,0 +1,59 @@
+//! Renders the volumes of a host Pod.
+
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::pod::References;
+use super::{items_mut, pick};
+use crate::names::Source;
+
+pub(crate) const VOLUME_FIELDS: &[&str] = &[
+    "name",
+    "configMap",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "image",
+    "persistentVolumeClaim",
+    "projected",
+    "secret",
+];
+pub(crate) const PROJECTION_FIELDS: &[&str] = &["configMap", "downwardAPI", "secret", "serviceAccountToken"];
+
+pub(super) fn volume(source: &Value, references: &mut References<'_>) -> Value {
+    let mut volume = pick(source, VOLUME_FIELDS);
+    if !volume.take("ephemeral").is_null() {
+        volume.set("persistentVolumeClaim.claimName", ephemeral_claim(references.pod, source));
+    }
+    references.rename(Kind::PersistentVolumeClaim, &mut volume, "persistentVolumeClaim.claimName");
+    references.rename(Kind::Secret, &mut volume, "secret.secretName");
+    translate_files(&mut volume, references);
+    for projection in items_mut(&mut volume, "projected.sources") {
+        *projection = pick(projection, PROJECTION_FIELDS);
+        references.rename(Kind::Secret, projection, "secret.name");
+        translate_files(projection, references);
+        let request = projection.take("serviceAccountToken");
+        if !request.is_null() {
+            let key = format!("token-{}", references.tokens.len());
+            let secret = Source::of(Kind::Pod, references.pod).host_name();
+            let item = json!({"key": (key.as_str()), "path": (request.text("path"))});
+            projection.set("secret", json!({"name": secret, "items": [item]}));
+            references.tokens.push((key, request));
+        }
+    }
+    volume
+}
+
+/// Translates the sources that volumes and projections have in common.
+fn translate_files(holder: &mut Value, references: &mut References<'_>) {
+    references.rename(Kind::ConfigMap, holder, "configMap.name");
+    for item in items_mut(holder, "downwardAPI.items") {
+        references.redirect(item, "fieldRef.fieldPath");
+    }
+}
+
+/// Returns the name of the claim that the ephemeral volume controller creates.
+pub(crate) fn ephemeral_claim(pod: &Object, volume: &Value) -> String {
+    format!("{}-{}", pod.name(), volume.text("name"))
+}
