@@ -44,6 +44,8 @@ GROUPS = {
     "offline": {"docs/concepts/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3},
     # The end-to-end suite runs this page, because it needs an OIDC issuer.
     "login": {"docs/operations/authentication.md": 11},
+    # The tests of the node run these pages, because they need a host.
+    "pods": {"README.md": 17, "docs/tasks/run-pods.md": 11},
     "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},
     # These pages share one kube-apiserver and one directory, and each builds on those before it.
     "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25,
@@ -145,7 +147,9 @@ def blocks(document):
 
 def run(document):
     """Runs one document; how many commands that were."""
-    return sum(run_block(block) for block in blocks(document))
+    runnable = [block for block in blocks(document)
+                if "HOST_KUBECONFIG" in env or "$HOST_KUBECONFIG" not in block[0].command]
+    return sum(run_block(block) for block in runnable)
 
 
 def run_block(block):
@@ -167,14 +171,15 @@ def select(name):
     """Returns the group and path of each page that an argument names."""
     if name in GROUPS:
         return [(name, document) for document in GROUPS[name]]
-    pages = [(group, document) for group in GROUPS if group not in ("beside", "bootstrap") for document in GROUPS[group]]
+    pages = [(group, document) for group in GROUPS if group not in ("beside", "bootstrap", "pods") for document in GROUPS[group]]
     return [page for page in pages if pathlib.Path(page[1]).stem == name] or sys.exit(
         f"{name}: choose one of the groups {', '.join(GROUPS)}, "
         f"or one of the pages {', '.join(pathlib.Path(document).stem for _, document in pages)}")
 
 
 RUNNERS = {"standalone": run_standalone, "default-address": run_on_default_address, "platform": run_on_platform,
-           "replicas": run_on_etcd, "offline": run, "login": run_standalone, "bootstrap": run_beside, "beside": run_beside}
+           "replicas": run_on_etcd, "offline": run, "login": run_standalone, "pods": run_standalone,
+           "bootstrap": run_beside, "beside": run_beside}
 
 selected = dict.fromkeys(page for name in sys.argv[2:] or sys.exit(__doc__) for page in select(name))
 failures = []

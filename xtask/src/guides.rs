@@ -8,7 +8,7 @@ use crate::run::{all, root, run, server_dir};
 use crate::server::build;
 use crate::{assets, live};
 
-/// The groups of pages that run on Allotment's own API server. The end-to-end suite runs the group `login`.
+/// The groups of pages that run on Allotment's own API server. The end-to-end tests run `login` and `pods`.
 pub(crate) const EMBEDDED: [&str; 5] = ["standalone", "default-address", "platform", "replicas", "offline"];
 /// The groups of pages that each need a new kube-apiserver.
 pub(crate) const EXTERNAL: [&str; 2] = ["bootstrap", "beside"];

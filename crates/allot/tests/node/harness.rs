@@ -1,7 +1,7 @@
 //! Runs kubectl against the test node, and deploys the controllers there.
 
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Once;
 use std::time::{Duration, Instant};
@@ -14,25 +14,31 @@ use crate::helm;
 pub(crate) const IMAGE: &str = concat!("allot:", env!("CARGO_PKG_VERSION"));
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
+pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+pub(crate) const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
 
 /// A namespace of the test node, or a cluster that it hosts.
 pub(crate) struct Kubectl {
     pub(crate) namespace: &'static str,
-    kubeconfig: Option<NamedTempFile>,
+    kubeconfig: Option<Box<dyn AsRef<Path> + Send + Sync>>,
 }
 
 impl Kubectl {
     /// Deploys the controllers on first use. Returns `None` outside the test node, so no other cluster is touched.
     pub(crate) fn node(namespace: &'static str) -> Option<Self> {
         static DEPLOYED: Once = Once::new();
+        Kubectl::host()?;
+        DEPLOYED.call_once(deploy_controllers);
+        Some(Kubectl::at(namespace))
+    }
+
+    /// Like [`Self::node`], without the controllers.
+    pub(crate) fn host() -> Option<Self> {
         if std::env::var_os("ALLOTMENT_NODE").is_none() {
             allotment_skip::skip("it runs only under `cargo xtask node --test`");
             return None;
         }
-        DEPLOYED.call_once(deploy_controllers);
-        Some(Kubectl::at(namespace))
+        Some(Kubectl::at("default"))
     }
 
     /// Selects another namespace. The caller must have called [`Self::node`].
@@ -49,13 +55,17 @@ impl Kubectl {
     pub(crate) fn connect(kubeconfig: &str) -> Self {
         let mut file = NamedTempFile::new().expect("a temporary file");
         file.write_all(kubeconfig.as_bytes()).expect("the write succeeds");
-        Kubectl { namespace: "default", kubeconfig: Some(file) }
+        Kubectl { namespace: "default", kubeconfig: Some(Box::new(file)) }
+    }
+
+    pub(crate) fn with_file(kubeconfig: PathBuf) -> Self {
+        Kubectl { namespace: "default", kubeconfig: Some(Box::new(kubeconfig)) }
     }
 
     /// Runs kubectl with space-separated arguments and this standard input.
     pub(crate) fn try_run(&self, arguments: &str, input: &str) -> Result<String, String> {
         let mut command = Command::new("kubectl");
-        command.envs(self.kubeconfig.as_ref().map(|file| ("KUBECONFIG", file.path())));
+        command.envs(self.kubeconfig.as_deref().map(|file| ("KUBECONFIG", file.as_ref())));
         output(command.args(["--request-timeout=30s", "-n", self.namespace]).args(arguments.split(' ')), input)
     }
 

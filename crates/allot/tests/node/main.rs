@@ -10,3 +10,4 @@ mod helm;
 mod releases;
 mod seeds;
 mod transfer;
+mod virtual_clusters;
