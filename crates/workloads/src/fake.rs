@@ -6,7 +6,7 @@ use allotment_machinery::json::{self, Value};
 use allotment_machinery::time;
 use jiff::Timestamp;
 
-use crate::{Action, Controller, Event, Fields, Kind, Object, Observed, Plan, Write};
+use crate::{Action, Controller, Event, Failure, Fields, Kind, Object, Observed, Plan, Write};
 
 const MAX_ROUNDS: usize = 100;
 
@@ -15,6 +15,9 @@ pub(crate) struct Fake {
     objects: BTreeMap<Kind, BTreeMap<String, Object>>,
     created: usize,
     pub(crate) now: Timestamp,
+    /// Whether the controllers crash after each write, so that only the first of a plan is applied.
+    pub(crate) crashes: bool,
+    pub(crate) failure: Option<Failure>,
     /// The recorded Events, as `Reason: message`.
     pub(crate) events: Vec<String>,
 }
@@ -43,7 +46,15 @@ pub(crate) fn merge(target: &mut Value, patch: &Value) {
 impl Fake {
     pub(crate) fn new(controllers: &'static [Controller]) -> Self {
         let now = time::parse("2026-01-01T00:00:00Z").unwrap();
-        Fake { controllers, objects: BTreeMap::new(), created: 0, now, events: Vec::new() }
+        Fake {
+            controllers,
+            objects: BTreeMap::new(),
+            created: 0,
+            now,
+            crashes: false,
+            failure: None,
+            events: Vec::new(),
+        }
     }
 
     pub(crate) fn all(&self, kind: Kind) -> Vec<Object> {
@@ -94,7 +105,12 @@ impl Fake {
     pub(crate) fn plan(&self, controller: &Controller, name: &str) -> Plan {
         let related = controller.related.iter().map(|related| (related.kind(), self.all(related.kind()))).collect();
         let object = self.get(controller.kind, name);
-        (controller.decide)(&Observed { object: &object, related: &related, now: self.now, failure: None })
+        (controller.decide)(&Observed {
+            object: &object,
+            related: &related,
+            now: self.now,
+            failure: self.failure.as_ref(),
+        })
     }
 
     /// Reconciles all objects until nothing changes, and returns the writes as `verb Kind`.
@@ -104,7 +120,10 @@ impl Fake {
             let before = self.objects.clone();
             for controller in self.controllers {
                 for object in self.all(controller.kind) {
-                    let plan = self.plan(controller, object.name());
+                    let mut plan = self.plan(controller, object.name());
+                    if self.crashes && !plan.writes.is_empty() {
+                        plan = Plan { writes: plan.writes[..1].to_vec(), ..Plan::default() };
+                    }
                     log.extend(plan.writes.into_iter().map(|write| self.write(write)));
                     plan.events.iter().for_each(|event| self.record(event, ""));
                     if let (Some(status), Some(stored)) =

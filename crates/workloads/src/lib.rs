@@ -3,14 +3,18 @@
 //! Each [`Controller`] is a pure function from stored objects to a [`Plan`]. The API server runs them for the tenants
 //! that run Pods. This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
 
+mod claims;
 mod controller;
+mod cron_job;
 mod deployment;
+mod disruption;
 mod endpoints;
 #[cfg(test)]
 mod fake;
+mod finalizers;
 mod int_or_percent;
+mod job;
 mod kind;
-mod metadata;
 mod object;
 mod ownership;
 mod plan;
@@ -18,8 +22,10 @@ mod pods;
 mod replica_set;
 mod status;
 mod template;
+mod timestamps;
 
 pub use controller::{Controller, Failure, Observed, Related};
+pub use cron_job::{Schedule, time_zone};
 pub use kind::Kind;
 pub use object::{Fields, Object, OwnerRef};
 pub use plan::{Action, Event, Plan, Write};
@@ -33,4 +39,11 @@ pub const CONTROLLERS: &[Controller] = &[
     endpoints::ENDPOINTS,
     endpoints::LEFTOVER_ENDPOINTS,
     endpoints::MIRRORING,
+    job::JOBS,
+    job::ORPHANED_JOB_PODS,
+    job::TTL_AFTER_FINISHED,
+    cron_job::CRON_JOBS,
+    disruption::DISRUPTION_BUDGETS,
+    claims::CLAIM_PROTECTION,
+    claims::EPHEMERAL_VOLUMES,
 ];

@@ -25,6 +25,15 @@ pub(crate) fn reference(kind: Kind, owner: &Object) -> Value {
     })
 }
 
+/// Returns an unnamed object that `owner` controls, with a template's labels, annotations and spec.
+pub(crate) fn dependent(kind: Kind, owner: &Object, template: &Value) -> Value {
+    let mut object = json!({"metadata": {"ownerReferences": [(reference(kind, owner))]}});
+    for path in ["metadata.labels", "metadata.annotations", "spec"] {
+        object.set(path, template.field(path).clone());
+    }
+    object
+}
+
 pub(crate) fn is_controlled_by(object: &Object, owner: &Object) -> bool {
     object.controller().is_some_and(|controller| controller.uid == owner.uid())
 }

@@ -22,6 +22,11 @@ pub(crate) fn is_active(pod: &Object) -> bool {
     !is_finished(pod) && !pod.is_terminating()
 }
 
+/// Returns whether the Pod's deletion is complete, except for its finalizers.
+pub(crate) fn is_removed(pod: &Object) -> bool {
+    pod.is_terminating() && pod.int("metadata.deletionGracePeriodSeconds") == Some(0)
+}
+
 pub(crate) fn is_ready(pod: &Object) -> bool {
     pod.is("Ready")
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::{Fields, Kind, Object, Observed};
+use crate::{Fields, Kind, Object, Observed, pods};
 
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
@@ -26,7 +26,7 @@ impl<'a> Backend<'a> {
         let selector = selector(service)?;
         let is_backend = move |pod: &&Object| {
             pod.labels().is_some_and(|labels| selector.iter().all(|(key, value)| labels.get(key) == Some(value)))
-                && !matches!(pod.text("status.phase"), "Succeeded" | "Failed")
+                && !pods::is_finished(pod)
                 && !pod.list("status.podIPs").is_empty()
         };
         Some(observed.all(Kind::Pod).iter().filter(is_backend).map(move |pod| Backend { pod, service }))

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::metadata::controller_ref;
-use crate::{Action, Fields, Kind, Object, Observed, Write};
+use crate::{Action, Fields, Kind, Object, Observed, Write, ownership};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const MANAGED_BY_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
@@ -160,7 +159,7 @@ impl<'a> Slices<'a> {
 
     fn write(&self, owner: &Object, draft: Draft<'_>) -> Write {
         let mut slice = draft.stored.map(Object::to_value).unwrap_or_else(|| {
-            let (prefix, reference) = (format!("{}-", owner.name()), controller_ref(self.owner_kind, owner));
+            let (prefix, reference) = (format!("{}-", owner.name()), ownership::reference(self.owner_kind, owner));
             let metadata = json!({"generateName": prefix, "ownerReferences": [reference]});
             json!({"metadata": metadata, "addressType": (draft.address_type)})
         });

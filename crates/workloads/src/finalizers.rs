@@ -1,0 +1,19 @@
+//! Edits the finalizers of an object.
+
+use allotment_machinery::json::Value;
+
+use crate::Fields;
+
+pub(crate) fn add(object: &mut Value, finalizer: &str) {
+    let mut finalizers = object.list("metadata.finalizers").to_vec();
+    if !finalizers.contains(&finalizer.into()) {
+        finalizers.push(finalizer.into());
+        object.set("metadata.finalizers", finalizers);
+    }
+}
+
+pub(crate) fn remove(object: &mut Value, finalizer: &str) {
+    let mut finalizers = object.list("metadata.finalizers").to_vec();
+    finalizers.retain(|item| item.as_str() != Some(finalizer));
+    object.set("metadata.finalizers", finalizers);
+}
