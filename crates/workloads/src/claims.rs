@@ -13,16 +13,25 @@ const CONFLICT_INTERVAL_SECS: i64 = 15;
 pub(crate) const CLAIM_PROTECTION: Controller = Controller {
     name: "pvc-protection-controller",
     kind: Kind::PersistentVolumeClaim,
-    related: &[Related::Any(Kind::Pod)],
+    related: &[Related::Released(Kind::Pod, claim_names)],
     decide: decide_protection,
 };
 
 pub(crate) const EPHEMERAL_VOLUMES: Controller = Controller {
     name: "ephemeral-volume-controller",
     kind: Kind::Pod,
-    related: &[Related::Owned(Kind::PersistentVolumeClaim)],
+    related: &[Related::Released(Kind::PersistentVolumeClaim, owning_pod)],
     decide: decide_ephemeral,
 };
+
+fn claim_names(pod: &Object) -> Vec<String> {
+    let persistent = |volume: &Value| volume.field("persistentVolumeClaim.claimName").as_str().map(str::to_owned);
+    pod.list("spec.volumes").iter().filter_map(|it| persistent(it).or_else(|| ephemeral_claim_name(pod, it))).collect()
+}
+
+fn owning_pod(claim: &Object) -> Vec<String> {
+    Vec::from_iter(claim.controller().filter(|owner| owner.kind == Kind::Pod.name()).map(|owner| owner.name.to_owned()))
+}
 
 fn decide_protection(observed: &Observed<'_>) -> Plan {
     let claim = observed.object;

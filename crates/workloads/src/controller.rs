@@ -26,13 +26,21 @@ pub enum Related {
     Owned(Kind),
     /// A change reconciles all objects in the namespace, or in the cluster if the kind is cluster-scoped.
     Any(Kind),
+    /// A change reconciles the object with the same name, and the decision reads no other object of this kind.
+    SameName(Kind),
+    /// The termination or deletion of an object reconciles those that the function names. Other changes do not.
+    Released(Kind, fn(&Object) -> Vec<String>),
     /// A change reconciles nothing.
     Read(Kind),
 }
 
 impl Related {
     pub fn kind(self) -> Kind {
-        let (Related::Owned(kind) | Related::Any(kind) | Related::Read(kind)) = self;
+        let (Related::Owned(kind)
+        | Related::Any(kind)
+        | Related::SameName(kind)
+        | Related::Released(kind, _)
+        | Related::Read(kind)) = self;
         kind
     }
 }

@@ -1,8 +1,11 @@
 //! The workload controllers, with a simulated kubelet. Time is paused, so a sleep ends once all work is done.
 
 mod deployments;
+mod jobs;
+mod protection;
 mod replica_sets;
 mod runner;
+mod services;
 
 use std::time::Duration;
 

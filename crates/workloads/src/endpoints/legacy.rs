@@ -15,13 +15,17 @@ const MAX_ADDRESSES: usize = 1000;
 pub(crate) const ENDPOINTS: Controller = Controller {
     name: NAME,
     kind: Kind::Service,
-    related: &[Related::Any(Kind::Pod), Related::Any(Kind::Endpoints)],
+    related: &[Related::Any(Kind::Pod), Related::SameName(Kind::Endpoints)],
     decide,
 };
 
 /// Deletes the Endpoints of deleted Services. They have no owner reference, so the garbage collector ignores them.
-pub(crate) const LEFTOVER_ENDPOINTS: Controller =
-    Controller { name: NAME, kind: Kind::Endpoints, related: &[Related::Any(Kind::Service)], decide: decide_leftover };
+pub(crate) const LEFTOVER_ENDPOINTS: Controller = Controller {
+    name: NAME,
+    kind: Kind::Endpoints,
+    related: &[Related::SameName(Kind::Service)],
+    decide: decide_leftover,
+};
 
 fn decide(observed: &Observed<'_>) -> Plan {
     let service = observed.object;

@@ -15,7 +15,7 @@ const UNCOPIED_ANNOTATIONS: [&str; 2] =
 pub(crate) const MIRRORING: Controller = Controller {
     name: "endpointslicemirroring-controller",
     kind: Kind::Endpoints,
-    related: &[Related::Any(Kind::Service), Related::Owned(Kind::EndpointSlice)],
+    related: &[Related::SameName(Kind::Service), Related::Owned(Kind::EndpointSlice)],
     decide,
 };
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Resource, Revision, Tenant};
-use allotment_workloads::{Controller, Kind, Object};
+use allotment_workloads::{Controller, Kind, Object, Related};
 
 use crate::controllers::client::{Client, ReconcileError};
 use crate::controllers::graph::ObjectKey;
@@ -59,9 +59,18 @@ impl ParseCache {
     ) -> Result<Option<Inputs>, ReconcileError> {
         let Some(entry) = client.entry(key).await? else { return Ok(None) };
         let mut related = BTreeMap::new();
-        for kind in controller.related.iter().map(|related| related.kind()) {
+        for relation in controller.related {
+            let kind = relation.kind();
             let namespace = if kind.is_namespaced() { key.namespace.clone() } else { "".into() };
-            related.insert(kind, self.list(client, kind, namespace).await?);
+            let objects = if let Related::SameName(_) = relation {
+                let entry =
+                    client.entry(&ObjectKey { resource: resource(kind), namespace, name: key.name.clone() }).await?;
+                client.context().meter.spend(entry.as_ref().map_or(0, |entry| entry.body_len())).await;
+                entry.iter().map(|entry| parse(entry)).collect()
+            } else {
+                self.list(client, kind, namespace).await?
+            };
+            related.insert(kind, objects);
         }
         // The object must hold for all the lists. A deleted owner could otherwise adopt the Pods that it has orphaned.
         match client.entry(key).await? {

@@ -15,14 +15,14 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use allotment_machinery::json::{self, Value};
-use allotment_store::{Entry, Event, Tenant};
+use allotment_store::{Entry, Event, EventKind, Tenant};
 use allotment_workloads::{CONTROLLERS, Fields as _, Kind, Related};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::client::ReconcileError;
-use super::index::head;
+use super::index::{head, may_be_deleting};
 use super::queue::{Item, Queue, Workers};
 use crate::server::{ApiServer, Component};
 use reconcile::Outcome;
@@ -74,7 +74,11 @@ impl Runner {
                     let owners = owners.iter().flatten().filter(|owner| owner.text("kind") == controller.kind.name());
                     owners.for_each(|owner| add(Some(owner.text("name"))));
                 }
-                Some(Related::Read(_)) | None => {}
+                Some(Related::SameName(_)) => add(Some(&entry.name)),
+                Some(Related::Released(_, names)) if event.kind == EventKind::Deleted || may_be_deleting(entry) => {
+                    names(&inputs::parse(entry)).iter().for_each(|name| add(Some(name)));
+                }
+                Some(Related::Released(..) | Related::Read(_)) | None => {}
             }
         }
     }
