@@ -220,9 +220,12 @@ impl HostDetails {
         let host = self.host.iter().map(|host| ("host", format!("{} ({})", host.name, host.state())));
         let problem = self.host.iter().filter_map(HostSummary::problem).map(|problem| ("", problem));
         let quota = self.host_usage.iter().map(|usage| ("quota", usage.describe()));
-        let advice = self.advice.iter().map(|line| ("host", line.clone()));
-        for (label, line) in host.chain(problem).chain(quota).chain(advice) {
+        for (label, line) in host.chain(problem).chain(quota) {
             text += &format!("\n  {label:<11}{}", sanitize(&line));
+        }
+        if !self.advice.is_empty() {
+            text += "\n\nHosts:";
+            text.extend(self.advice.iter().map(|line| format!("\n  {}", sanitize(line))));
         }
         text
     }

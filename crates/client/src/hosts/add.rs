@@ -11,7 +11,7 @@ use allotment_controllers::providers::untrusted_client;
 use allotment_core::requests::has_trait;
 use allotment_machinery::patch::merge;
 use allotment_system::exit::Failure;
-use allotment_views::host::{HostSummary, describe_source};
+use allotment_views::host::{Check, HostSummary, describe_source};
 use anyhow::{anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -198,11 +198,14 @@ impl Addition<'_> {
             let summary = HostSummary::new(host);
             let pending = summary.checks.iter().chain([&summary.ready]).find(|check| check.passed.is_none());
             let pending = pending.filter(|_| !summary.is_checked());
-            pending.map_or(WaitStatus::Done, |check| WaitStatus::Pending(check.describe()))
+            pending.map_or(WaitStatus::Done, |Check { name, message, .. }| {
+                let separator = if message.is_empty() { "" } else { ": " };
+                WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"))
+            })
         };
         let host = until(api, self.name, scope.remaining(), check).await.map_err(|failure| {
             anyhow!(
-                "host {}: {:#}\nhint: the checks continue; follow them with `allot host list`",
+                "host {}: {:#}\nhint: follow the checks with `allot host list`; if they do not start, see `allot top providers`",
                 self.name,
                 failure.error
             )
