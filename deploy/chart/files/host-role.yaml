@@ -60,7 +60,7 @@ metadata:
   name: allot-syncer
 rules:
 - apiGroups: [""]
-  resources: [events, limitranges, nodes, persistentvolumeclaims, persistentvolumes, pods, resourcequotas, services]
+  resources: [events, limitranges, nodes, persistentvolumeclaims, pods, resourcequotas, services]
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
