@@ -6,12 +6,14 @@
 mod claims;
 mod controller;
 mod cron_job;
+mod daemon_set;
 mod deployment;
 mod disruption;
 mod endpoints;
 #[cfg(test)]
 mod fake;
 mod finalizers;
+mod history;
 mod int_or_percent;
 mod job;
 mod kind;
@@ -20,6 +22,7 @@ mod ownership;
 mod plan;
 mod pods;
 mod replica_set;
+mod stateful_set;
 mod status;
 mod template;
 mod timestamps;
@@ -35,6 +38,8 @@ pub const CONTROLLERS: &[Controller] = &[
     deployment::DEPLOYMENT,
     replica_set::REPLICA_SET,
     replica_set::REPLICATION_CONTROLLER,
+    stateful_set::STATEFUL_SET,
+    daemon_set::DAEMON_SET,
     endpoints::ENDPOINT_SLICES,
     endpoints::ENDPOINTS,
     endpoints::LEFTOVER_ENDPOINTS,

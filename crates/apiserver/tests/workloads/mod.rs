@@ -1,11 +1,13 @@
 //! The workload controllers, with a simulated kubelet. Time is paused, so a sleep ends once all work is done.
 
+mod daemon_sets;
 mod deployments;
 mod jobs;
 mod protection;
 mod replica_sets;
 mod runner;
 mod services;
+mod stateful_sets;
 
 use std::time::Duration;
 
