@@ -303,9 +303,21 @@ pub(crate) fn api_versions(server_address: &str) -> Value {
     })
 }
 
+/// Returns the registry's groups, followed by the groups and versions that extension API servers serve.
+fn groups_with<'a>(registry: &'a Registry, extensions: &'a [(String, String)]) -> Groups<'a> {
+    let mut groups = groups(registry);
+    for (group, version) in extensions {
+        match groups.iter_mut().find(|(name, _)| name == group) {
+            Some((_, versions)) => versions.push((version, Vec::new())),
+            None => groups.push((group, vec![(version, Vec::new())])),
+        }
+    }
+    groups
+}
+
 /// Builds the document for `/apis`.
-pub(crate) fn api_group_list(registry: &Registry) -> Value {
-    let groups = groups(registry);
+pub(crate) fn api_group_list(registry: &Registry, extensions: &[(String, String)]) -> Value {
+    let groups = groups_with(registry, extensions);
     let groups =
         groups.iter().filter(|(group, _)| !group.is_empty()).map(|(group, versions)| group_entry(group, versions));
     let groups: Vec<Value> = groups.map(Value::Object).collect();
@@ -324,8 +336,8 @@ fn group_entry(group: &str, versions: &[(&str, Vec<(&Kind, &Version)>)]) -> Map 
 }
 
 /// Builds the document for `/apis/GROUP`, if the group exists.
-pub(crate) fn api_group(registry: &Registry, group: &str) -> Option<Value> {
-    let groups = groups(registry);
+pub(crate) fn api_group(registry: &Registry, extensions: &[(String, String)], group: &str) -> Option<Value> {
+    let groups = groups_with(registry, extensions);
     let mut map = group_entry(group, versions_of(&groups, group).filter(|_| !group.is_empty())?);
     map.insert("kind", "APIGroup");
     map.insert("apiVersion", "v1");

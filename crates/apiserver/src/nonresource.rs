@@ -15,6 +15,7 @@ use crate::endpoints::render::encoded;
 use crate::health;
 use crate::negotiation::{self, Accept, ContentKind, Media};
 use crate::openapi;
+use crate::proxy;
 use crate::query::Query;
 use crate::server::Context;
 use crate::service::{errors_accept, plain_not_found, response, status_response, text};
@@ -54,7 +55,11 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
     if let Some(response) = handled {
         return read_only(parts, response);
     }
-    match document(cx, parts, &segments) {
+    let extensions = match segments.as_slice() {
+        ["apis"] | ["apis", _] => cx.metered(Box::pin(proxy::available_versions(cx))).await.flatten(),
+        _ => Ok(Vec::new()),
+    };
+    match extensions.and_then(|extensions| document(cx, parts, &segments, &extensions)) {
         Ok(Some(response)) => response,
         Ok(None) => plain_not_found(),
         Err(error) => status_response(&error, errors_accept(parts)),
@@ -80,8 +85,14 @@ fn read_only(parts: &Parts, response: Response<ResponseBody>) -> Response<Respon
     }
 }
 
-/// Serves a discovery document or the version. Returns `None` for unknown paths.
-fn document(cx: &Context, parts: &Parts, segments: &[&str]) -> Result<Option<Response<ResponseBody>>, ApiError> {
+/// Serves a discovery document or the version. Returns `None` for unknown paths. `extensions` are the groups and
+/// versions of aggregated APIs.
+fn document(
+    cx: &Context,
+    parts: &Parts,
+    segments: &[&str],
+    extensions: &[(String, String)],
+) -> Result<Option<Response<ResponseBody>>, ApiError> {
     let registry = cx.tenant.registry();
     let accept_header = text(&parts.headers, &header::ACCEPT);
     // kube-apiserver treats PUT like GET on some of these paths, and rejects other methods.
@@ -90,14 +101,18 @@ fn document(cx: &Context, parts: &Parts, segments: &[&str]) -> Result<Option<Res
     let cached = |build: &dyn Fn() -> Option<Value>| {
         cx.server.discovery_cache().plain(&registry, &segments.join("/"), build).map(Document::Cached)
     };
+    // Only an extension API server knows its resources, so clients must fall back to one request for each version.
+    let falls_back = !extensions.is_empty() && negotiation::accept(accept_header, ContentKind::Document).is_ok();
     let content = match segments {
-        ["api" | "apis"] if !bad_method && discovery::wants_aggregated(accept_header) => {
+        ["api" | "apis"] if !bad_method && !falls_back && discovery::wants_aggregated(accept_header) => {
             let document = cx.server.discovery_cache().aggregated(&registry, segments == ["api"]);
             return Ok(Some(with_etag(parts, &document)));
         }
         ["api"] => Some(Document::Value(discovery::api_versions(server_address(cx)))),
-        ["apis"] => cached(&|| Some(discovery::api_group_list(&registry))),
-        ["apis", group] => cached(&|| discovery::api_group(&registry, group)),
+        ["apis"] if extensions.is_empty() => cached(&|| Some(discovery::api_group_list(&registry, &[]))),
+        ["apis"] => Some(Document::Value(discovery::api_group_list(&registry, extensions))),
+        ["apis", group] if extensions.is_empty() => cached(&|| discovery::api_group(&registry, &[], group)),
+        ["apis", group] => discovery::api_group(&registry, extensions, group).map(Document::Value),
         ["api", version] => {
             let list = cached(&|| discovery::api_resource_list(&registry, "", version));
             Some(list.ok_or_else(ApiError::unknown_resource)?)

@@ -1,5 +1,5 @@
-//! APIServices (`k8s.io/kube-aggregator/pkg/apis/apiregistration/validation`). The server does not proxy to their
-//! backends, so they never affect routing or discovery.
+//! APIServices (`k8s.io/kube-aggregator/pkg/apis/apiregistration/validation`). They affect routing and discovery only
+//! in a tenant that runs Pods.
 
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json;

@@ -1,49 +1,123 @@
-//! Maintains the `Available` condition of APIServices (`k8s.io/kube-aggregator/pkg/controllers/status`).
+//! Maintains the `Available` condition of APIServices (`k8s.io/kube-aggregator/pkg/controllers/status`), and the
+//! ConfigMap that tells their servers whom to trust.
 //!
-//! The server does not proxy to aggregated API servers, so an APIService that names a Service is never available.
+//! An APIService that names a Service can be available only in a tenant that runs Pods.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_machinery::json;
-use allotment_machinery::json::Value;
-use allotment_store::Resource;
+use allotment_machinery::json::{Map, Value};
+use allotment_store::{Entry, Resource};
+use allotment_workloads::Fields as _;
+use futures::future::join_all;
 
 use super::client::{Client, Object, ReconcileError};
 use super::graph::ObjectKey;
 use crate::builtin::local_api_service_condition;
+use crate::proxy::{self, Unavailable};
 
 /// The storage resource of APIServices.
 pub(super) const RESOURCE: &str = "apiservices.apiregistration.k8s.io";
+/// The namespace and name of the ConfigMap that extension API servers read.
+pub(super) const AUTHENTICATION: (&str, &str) = ("kube-system", "extension-apiserver-authentication");
+
+/// The interval between the checks of an extension API server, as in Kubernetes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum concurrent checks of one tenant. Each needs a connection to the host.
+const MAX_CONCURRENCY: usize = 4;
 
 /// Updates the conditions of all of a tenant's APIServices. A cluster has only a few.
 pub(super) async fn update_conditions(client: &Client) -> Result<(), ReconcileError> {
     let (entries, _) = client.list(&Resource::new("apiservices", "apiregistration.k8s.io"), None, 0).await?;
-    for api_service in entries.into_iter().filter_map(Object::read) {
-        let desired = match api_service.content.get("spec").and_then(|spec| spec.get("service")) {
-            Some(reference) => unavailable(client, reference).await?,
-            None => local_api_service_condition(&client.now()),
-        };
-        set_condition(client, &api_service, desired).await?;
+    let runs_pods = client.context().server.pod_host(&client.tenant().tenant).is_some();
+    let (mut has_extensions, mut has_failed_check) = (false, false);
+    for batch in entries.chunks(MAX_CONCURRENCY) {
+        let mut checks = Vec::new();
+        for entry in batch {
+            let Some(api_service) = client.read(entry).await else { continue };
+            let Some(spec) = api_service.content.get("spec").filter(|spec| spec.has("service")).cloned() else {
+                set_condition(client, &api_service, local_api_service_condition(&client.now())).await?;
+                continue;
+            };
+            if runs_pods && !has_extensions {
+                has_extensions = true;
+                publish_authentication(client).await?;
+            }
+            checks.push(check(client, api_service, spec, runs_pods));
+        }
+        for reason in join_all(checks).await {
+            has_failed_check |= reason? == "FailedDiscoveryCheck";
+        }
     }
-    Ok(())
+    match (has_extensions, has_failed_check) {
+        (false, _) => Ok(()),
+        // A server that is starting soon passes, so retry with backoff.
+        (true, true) => Err(ReconcileError::Conflict),
+        (true, false) => Err(ReconcileError::RequeueAfter(CHECK_INTERVAL)),
+    }
 }
 
-/// Returns the condition of an APIService that names the Service `reference`.
-async fn unavailable(client: &Client, reference: &Value) -> Result<Value, ReconcileError> {
-    let text = |field: &str| reference.get(field).and_then(Value::as_str).unwrap_or_default();
-    let (namespace, name) = (text("namespace"), text("name"));
-    let key =
-        ObjectKey { resource: Resource::new("services", ""), namespace: Arc::from(namespace), name: Arc::from(name) };
-    let (reason, problem) = match client.entry(&key).await? {
+/// Returns the namespace and name of the Service that a stored APIService names.
+pub(super) fn service_of(entry: &Entry) -> Option<(Arc<str>, Arc<str>)> {
+    let service = json::parse(&entry.body()).ok()?.take("spec.service");
+    service.has("").then(|| (service.text("namespace").into(), service.text("name").into()))
+}
+
+/// Updates the condition of an APIService that names a Service, and returns its reason.
+async fn check(
+    client: &Client,
+    api_service: Object,
+    spec: Value,
+    runs_pods: bool,
+) -> Result<&'static str, ReconcileError> {
+    let result = match runs_pods {
+        true => proxy::check_availability(client.context(), &spec).await,
+        false => Err(without_pods(client, spec.field("service")).await?),
+    };
+    let (status, reason, message) = match result {
+        Ok(()) => ("True", "Passed", "all checks passed".to_owned()),
+        Err(Unavailable { reason, message }) => ("False", reason, message),
+    };
+    let condition = json!({
+        "type": "Available", "status": status, "lastTransitionTime": (client.now()), "reason": reason, "message": message
+    });
+    set_condition(client, &api_service, condition).await.map(|()| reason)
+}
+
+/// Returns why the Service `reference` does not serve an API in a tenant that runs no Pods.
+async fn without_pods(client: &Client, reference: &Value) -> Result<Unavailable, ReconcileError> {
+    let (namespace, name) = (reference.text("namespace"), reference.text("name"));
+    let (reason, problem) = match client.entry(&core_key("services", namespace, name)).await? {
         None => ("ServiceNotFound", "is not present"),
         Some(_) => {
             ("FailedDiscoveryCheck", "is not called, because this server does not proxy to aggregated API servers")
         }
     };
-    Ok(json!({
-        "type": "Available", "status": "False", "lastTransitionTime": (client.now()), "reason": reason,
-        "message": (format!("service/{name} in {namespace:?} {problem}"))
-    }))
+    Ok(Unavailable { reason, message: format!("service/{name} in {namespace:?} {problem}") })
+}
+
+/// Creates or repairs the [`AUTHENTICATION`] ConfigMap.
+async fn publish_authentication(client: &Client) -> Result<(), ReconcileError> {
+    let key = core_key("configmaps", AUTHENTICATION.0, AUTHENTICATION.1);
+    let found = client.get(&key).await?;
+    let current = found.as_ref().and_then(|found| found.content.get("data"));
+    // The condition reports this error.
+    let Ok(data) = proxy::authentication_data(client.tenant(), current) else { return Ok(()) };
+    if current == Some(&data) {
+        return Ok(());
+    }
+    let mut content = found.as_ref().map(|found| found.content.clone()).unwrap_or_default();
+    content.get_or_insert_with("metadata", || Map::new().into());
+    content.insert("data", data);
+    match &found {
+        Some(found) => client.update(found, content).await,
+        None => client.create(&key, content).await,
+    }
+}
+
+fn core_key(resource: &str, namespace: &str, name: &str) -> ObjectKey {
+    ObjectKey { resource: Resource::new(resource, ""), namespace: Arc::from(namespace), name: Arc::from(name) }
 }
 
 /// Stores the condition if it has changed. `lastTransitionTime` changes only with the status.

@@ -22,6 +22,9 @@ pub(super) enum ReconcileError {
     /// A concurrent write changed an object, or more work remains.
     #[error("the object was modified concurrently")]
     Conflict,
+    /// The reconcile succeeded, but its result depends on something that causes no event.
+    #[error("the reconcile must be repeated in {0:?}")]
+    RequeueAfter(std::time::Duration),
     #[error("store error: {0}")]
     Store(StoreError),
     #[error("request rejected: {0}")]

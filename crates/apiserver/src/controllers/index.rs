@@ -37,8 +37,8 @@ struct TenantIndex {
     terminating_crds: BTreeSet<Arc<str>>,
     /// The ServiceAccount of each token Secret, keyed by the Secret's namespace and name.
     token_secrets: BTreeMap<(Arc<str>, Arc<str>), Arc<str>>,
-    /// Whether the tenant has had an APIService, whose condition depends on a Service.
-    has_api_services: bool,
+    /// The namespace and name of the Service of each APIService that has one.
+    api_services: BTreeMap<Arc<str>, (Arc<str>, Arc<str>)>,
     /// The number of ResourceQuotas in each namespace that has any.
     quotas: BTreeMap<Arc<str>, usize>,
 }
@@ -170,6 +170,25 @@ impl TenantIndex {
         Some(Work::Quotas(Arc::clone(namespace)))
     }
 
+    /// Returns the work for a change that can affect the APIServices.
+    fn api_service_work(&mut self, entry: &Entry, deleted: bool) -> Option<Work> {
+        let key = (&*entry.namespace, &*entry.name);
+        let is_affected = match entry.resource.as_str() {
+            api_services::RESOURCE => {
+                match api_services::service_of(entry).filter(|_| !deleted) {
+                    Some(service) => self.api_services.insert(Arc::clone(&entry.name), service),
+                    None => self.api_services.remove(&entry.name),
+                };
+                true
+            }
+            // The Endpoints change with the readiness of the Service's Pods.
+            "services" | "endpoints" => self.api_services.values().any(|service| (&*service.0, &*service.1) == key),
+            "configmaps" => key == api_services::AUTHENTICATION && !self.api_services.is_empty(),
+            _ => false,
+        };
+        is_affected.then_some(Work::ApiServices)
+    }
+
     /// Returns the work that is specific to the object's resource. `deleting` is `None` if the object was deleted.
     fn resource_work(&mut self, entry: &Entry, deleting: Option<bool>, new: bool) -> Vec<Work> {
         let mut work = Vec::new();
@@ -212,11 +231,7 @@ impl TenantIndex {
             // The change may have released names.
             work.push(Work::CrdNames(Arc::from(name.split_once('.').map_or("", |(_, group)| group))));
         }
-        let is_api_service = entry.resource.as_str() == api_services::RESOURCE;
-        self.has_api_services |= is_api_service;
-        if is_api_service || self.has_api_services && (new || deleted) && entry.resource.as_str() == "services" {
-            work.push(Work::ApiServices);
-        }
+        work.extend(self.api_service_work(entry, deleted));
         if deleted && entry.resource.as_str() == "serviceaccounts" {
             work.extend(self.token_secrets_of(&entry.namespace, name));
         }

@@ -158,6 +158,10 @@ async fn drain(workers: &mut JoinSet<(Item, Result<(), ReconcileError>)>, queue:
 fn finish(queue: &mut Queue, result: Result<(Item, Result<(), ReconcileError>), tokio::task::JoinError>) {
     match result {
         Ok((item, Ok(()))) => queue.succeeded(&item),
+        Ok((item, Err(ReconcileError::RequeueAfter(delay)))) => {
+            queue.succeeded(&item);
+            queue.add_at(item, tokio::time::Instant::now() + delay);
+        }
         Ok((item, Err(error))) => {
             if error.should_log() {
                 tracing::warn!(tenant = item.tenant.as_str(), work = ?item.work, %error, "reconcile failed, retrying");
@@ -209,7 +213,8 @@ async fn resync(
         let scope = Scope { tenant: tenant.clone(), resource: Resource::new("namespaces", ""), namespace: None };
         let namespaces = server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await?.entries;
         let defaults = namespaces.iter().map(|namespace| Work::Defaults(namespace.name.clone()));
-        for work in defaults.chain(index.lock().token_secrets(&tenant)) {
+        let api_services = server.pod_host(&tenant).map(|_| Work::ApiServices);
+        for work in defaults.chain(api_services).chain(index.lock().token_secrets(&tenant)) {
             queue.add(Item { tenant: tenant.clone(), work });
         }
     }

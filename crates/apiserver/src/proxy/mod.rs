@@ -7,7 +7,9 @@
 //! - A stream holds no flow control seat. It counts against its client's shares, and ends with its access.
 
 mod backend;
+mod extensions;
 mod forward;
+mod front_proxy;
 mod ports;
 mod relay;
 mod session;
@@ -24,6 +26,8 @@ use crate::server::{Context, PodHost};
 use crate::status::ApiError;
 
 pub(crate) use backend::{Backend, ServicePort};
+pub(crate) use extensions::{Unavailable, available_versions, check_availability};
+pub(crate) use front_proxy::authentication_data;
 
 /// A request that a Pod or its host responds to.
 pub(crate) enum Route {
@@ -31,17 +35,23 @@ pub(crate) enum Route {
     Relay(&'static str),
     /// The proxy of a Pod or a Service.
     Port,
+    /// An API version that only an APIService can serve.
+    Extension,
 }
 
 impl Route {
     /// Returns the route of a request, or `None` if the server itself responds to it.
     pub(crate) fn of(cx: &Context, method: &Method) -> Option<Self> {
+        cx.server.pod_host(&cx.tenant.tenant)?;
         let info = &cx.info;
+        if let Some((group, version)) = extensions::group_version(&info.path) {
+            return extensions::is_free(cx, group, version).then_some(Route::Extension);
+        }
         let is_core = info.group.is_empty() && info.version == "v1";
         if !is_core || !info.names_object || info.namespace.is_empty() || info.verb == "watch" {
             return None;
         }
-        let route = match (info.resource.as_str(), info.subresource.as_str(), method.as_str()) {
+        Some(match (info.resource.as_str(), info.subresource.as_str(), method.as_str()) {
             ("pods" | "services", "proxy", "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE" | "OPTIONS") => {
                 Route::Port
             }
@@ -51,8 +61,7 @@ impl Route {
             ("pods", "attach", "GET" | "POST") => Route::Relay("attach"),
             ("pods", "portforward", "GET" | "POST") => Route::Relay("portforward"),
             _ => return None,
-        };
-        cx.server.pod_host(&cx.tenant.tenant).map(|_| route)
+        })
     }
 
     /// Serves an authorized request. Its flow control seat is released before it leaves the server.
@@ -66,6 +75,7 @@ impl Route {
         match self {
             Route::Relay(subresource) => relay::serve(cx, parts, query, subresource).await,
             Route::Port => ports::serve(cx, parts, body).await,
+            Route::Extension => extensions::serve(cx, parts, body).await,
         }
     }
 }

@@ -124,10 +124,13 @@ impl ApiServer {
 
     fn reconfigure(&self, state: &TenantState, config: TenantConfig) {
         state.access.set_client_authorities(config.access.client_authorities);
+        let signer = || state.access.service_account_issuer().map(|issuer| issuer.keys.signing().public_key().key_id());
+        let old_signer = signer();
         state.access.set_service_account_issuer(config.access.service_accounts);
         let has_new_ca = state.current_root_ca() != config.root_ca_pem;
         state.publish(Arc::from(config.version), config.root_ca_pem);
-        if has_new_ca {
+        // The front proxy's CA is derived from the signing key.
+        if has_new_ca || signer() != old_signer {
             self.shared.lifecycle.request_resync(&config.tenant);
         }
     }

@@ -17,4 +17,4 @@ pub use address::{AddressRange, AddressRangeError};
 pub(crate) use client::{CallError, call};
 pub(crate) use limits::{RequestSlot, TenantCalls};
 pub(crate) use target::Target;
-pub(crate) use tls::client_config;
+pub(crate) use tls::{client_config, server_verifier};

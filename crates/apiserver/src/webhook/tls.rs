@@ -11,12 +11,16 @@ static SYSTEM_VERIFIER: LazyLock<Option<Arc<ServerVerifier>>> =
 
 /// Builds the configuration that trusts the PEM certificates in `ca_bundle`, or the host's CAs if it is blank.
 pub(crate) fn client_config(ca_bundle: &[u8]) -> Result<Arc<ClientConfig>, &'static str> {
-    let verifier = if ca_bundle.trim_ascii().is_empty() {
+    Ok(Arc::new(client_builder(server_verifier(ca_bundle)?).with_no_client_auth()))
+}
+
+/// Returns the verifier of [`client_config`].
+pub(crate) fn server_verifier(ca_bundle: &[u8]) -> Result<Arc<ServerVerifier>, &'static str> {
+    if ca_bundle.trim_ascii().is_empty() {
         let verifier = Option::clone(&SYSTEM_VERIFIER);
-        verifier.ok_or("clientConfig has no caBundle, and the API server's host has no root certificates")?
+        verifier.ok_or("clientConfig has no caBundle, and the API server's host has no root certificates")
     } else {
         let verifier = ServerVerifier::from_pem(ca_bundle).map(Arc::new);
-        verifier.ok_or("unable to load root certificates: unable to parse bytes as PEM block")?
-    };
-    Ok(Arc::new(client_builder(verifier).with_no_client_auth()))
+        verifier.ok_or("unable to load root certificates: unable to parse bytes as PEM block")
+    }
 }

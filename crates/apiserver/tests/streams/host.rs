@@ -26,7 +26,7 @@ pub(super) const FAREWELL: &[u8] = b"bye";
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-/// Runs the Pods of every tenant whose name starts with `virtual`.
+/// Runs the Pods of every tenant whose name starts with `virtual`. Unlike the fixture's host, it can reach them.
 #[derive(Debug)]
 pub(super) struct LoopbackHost {
     /// The server that receives relayed requests.
@@ -124,7 +124,11 @@ impl EchoServer {
         EchoServer { address, requests, connections, _task: AbortOnDropHandle::new(task) }
     }
 
-    /// Returns the head of the last request. Its extensions hold the client's certificates.
+    /// Returns the head of the first request for `uri`. Its extensions hold the client's certificates.
+    pub(super) fn request_for(&self, uri: &str) -> Parts {
+        self.requests.lock().expect("not poisoned").iter().find(|head| head.uri == uri).cloned().expect("a request")
+    }
+
     pub(super) fn last_request(&self) -> Option<Parts> {
         self.requests.lock().expect("not poisoned").last().cloned()
     }

@@ -1,5 +1,6 @@
 //! Requests that reach into the Pods of a virtual cluster, sent over a TLS listener.
 
+mod extensions;
 mod host;
 mod proxies;
 mod relay;

@@ -1,0 +1,178 @@
+//! Aggregated APIs that the cluster's own Pods serve: their requests, discovery and availability.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_machinery::json::{self, Value};
+use allotment_pki::tls::{ServerVerifier, client_builder};
+use allotment_store::{ListQuery, Resource, Scope};
+use allotment_workloads::{Fields as _, Object};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::header::{HOST, LOCATION};
+use http::request::Parts;
+use http::{Request, Response};
+use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
+use tokio_util::sync::CancellationToken;
+
+use super::forward::{self, Destination, RESPONSE_TIMEOUT};
+use super::session::Session;
+use super::{Backend, ServicePort, backend, front_proxy, service_unavailable};
+use crate::auth::{GROUP_MASTERS, UserInfo};
+use crate::body::{RequestBody, ResponseBody};
+use crate::endpoints::api_error;
+use crate::server::Context;
+use crate::service::plain_not_found;
+use crate::status::ApiError;
+use crate::webhook::server_verifier;
+
+/// The timeout of a discovery check, as in Kubernetes.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The user of a discovery check, as in Kubernetes.
+const CHECK_USER: &str = "system:kube-aggregator";
+/// The work of issuing a client certificate and of a handshake, in the steps of a meter.
+const TLS_STEPS: usize = 50_000;
+
+/// The reason why an APIService is not available.
+#[derive(Debug)]
+pub(crate) struct Unavailable {
+    pub(crate) reason: &'static str,
+    pub(crate) message: String,
+}
+
+/// The server behind an APIService.
+struct Extension {
+    destination: Destination,
+    /// The Service's DNS name and port.
+    host: String,
+}
+
+/// Returns whether an APIService may serve a version. Built-in groups and the versions of CRDs take precedence.
+pub(super) fn is_free(cx: &Context, group: &str, version: &str) -> bool {
+    let registry = cx.tenant.registry();
+    !registry.has_builtin_group(group) && !registry.has_group_version(group, version)
+}
+
+/// Returns the group and version of a path that starts with `/apis/GROUP/VERSION`.
+pub(super) fn group_version(path: &str) -> Option<(&str, &str)> {
+    let mut segments = path.strip_prefix("/apis/")?.split('/');
+    segments.next().zip(segments.next()).filter(|(_, version)| !version.is_empty())
+}
+
+/// Forwards a request with the identity of its user.
+pub(super) async fn serve(cx: &Context, parts: &Parts, body: RequestBody) -> Result<Response<ResponseBody>, ApiError> {
+    let Some(extension) = cx.metered(find(cx)).await?? else { return Ok(plain_not_found()) };
+    let path = parts.uri.path();
+    let path = path.strip_prefix("/clusters/").and_then(|rest| rest.get(rest.find('/')?..)).unwrap_or(path);
+    let mut request = forward::request(parts, &extension.host, path, body)?;
+    front_proxy::set_user(request.headers_mut(), &cx.user)?;
+    let session = Session::open(cx, parts, None)?;
+    let response = session.run(RESPONSE_TIMEOUT, extension.destination.send(cx, request, &session.ended)).await?;
+    if response.status().is_redirection() && response.headers().contains_key(LOCATION) {
+        return Err(forward::forbidden_redirect());
+    }
+    session.respond(parts, response)
+}
+
+/// Returns the groups and versions of the available APIServices, in order of preference.
+pub(crate) async fn available_versions(cx: &Context) -> Result<Vec<(String, String)>, ApiError> {
+    if cx.server.pod_host(&cx.tenant.tenant).is_none() {
+        return Ok(Vec::new());
+    }
+    let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: resource(), namespace: None };
+    let page = cx.server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await;
+    let mut found = Vec::new();
+    for entry in page.map_err(|error| api_error(&error))?.entries {
+        cx.meter.spend(entry.body_len()).await;
+        let api_service = Object::new(json::parse(&entry.body()).unwrap_or_default());
+        let spec = api_service.field("spec");
+        let (group, version) = (spec.text("group"), spec.text("version"));
+        if spec.has("service") && api_service.is("Available") && is_free(cx, group, version) {
+            let priority = Reverse((spec.int("groupPriorityMinimum"), spec.int("versionPriority")));
+            found.push((priority, group.to_owned(), version.to_owned()));
+        }
+    }
+    found.sort();
+    Ok(found.into_iter().map(|(_, group, version)| (group, version)).collect())
+}
+
+/// Checks that the server behind the `spec` of an APIService responds to discovery.
+pub(crate) async fn check_availability(cx: &Context, spec: &Value) -> Result<(), Unavailable> {
+    let (group, version) = (spec.text("group"), spec.text("version"));
+    if !is_free(cx, group, version) {
+        let message = format!("{group}/{version} belongs to a built-in group or to a CustomResourceDefinition");
+        return Err(Unavailable { reason: "ServedLocally", message });
+    }
+    let (extension, path) = (resolve(cx, spec).await?, format!("/apis/{group}/{version}"));
+    let ended = CancellationToken::new();
+    let _end = ended.clone().drop_guard();
+    let check = async {
+        let request = Request::get(&path).header(HOST, &extension.host).body(RequestBody::default());
+        let mut request = request.map_err(|error| ApiError::bad_request(error.to_string()))?;
+        let user = UserInfo { name: CHECK_USER.into(), groups: vec![GROUP_MASTERS.into()], ..UserInfo::default() };
+        front_proxy::set_user(request.headers_mut(), &user)?;
+        extension.destination.send(cx, request, &ended).await
+    };
+    let cause = match tokio::time::timeout(CHECK_TIMEOUT, check).await {
+        Ok(Ok(response)) if response.status().is_success() => return Ok(()),
+        Ok(Ok(response)) => format!("bad status: {}", response.status().as_u16()),
+        Ok(Err(error)) => error.message,
+        Err(_) => "timed out".to_owned(),
+    };
+    let message = format!("failing or missing response from https://{}{path}: {cause}", extension.host);
+    Err(Unavailable { reason: "FailedDiscoveryCheck", message })
+}
+
+fn resource() -> Resource {
+    Resource::new("apiservices", "apiregistration.k8s.io")
+}
+
+/// Returns the server for the request's path, if an APIService names one.
+async fn find(cx: &Context) -> Result<Option<Extension>, ApiError> {
+    let Some((group, version)) = group_version(&cx.info.path) else { return Ok(None) };
+    let found = backend::find(cx, resource(), "", &format!("{version}.{group}")).await?.map(Object::new);
+    // A version with a dot could otherwise name a group other than the one that was authorized.
+    let Some(api_service) = found.filter(|it| it.has("spec.service") && it.text("spec.group") == group) else {
+        return Ok(None);
+    };
+    let unavailable =
+        |cause: &str| service_unavailable(format!("APIService {} is unavailable: {cause}", api_service.name()));
+    if !api_service.is("Available") {
+        return Err(unavailable(api_service.condition("Available").map_or("it is new", |it| it.text("message"))));
+    }
+    resolve(cx, api_service.field("spec")).await.map(Some).map_err(|error| unavailable(&error.message))
+}
+
+async fn resolve(cx: &Context, spec: &Value) -> Result<Extension, Unavailable> {
+    let because = |reason| move |error: ApiError| Unavailable { reason, message: error.message };
+    let (namespace, name) = (spec.text("service.namespace"), spec.text("service.name"));
+    let service = backend::find(cx, Resource::new("services", ""), namespace, name).await;
+    let service = service.map_err(because("ServiceAccessError"))?.ok_or_else(|| Unavailable {
+        reason: "ServiceNotFound",
+        message: format!("service/{name} in {namespace:?} is not present"),
+    })?;
+    let number = spec.int("service.port").and_then(|port| port.try_into().ok()).unwrap_or(443);
+    let port = ServicePort::Number(number);
+    port.find(&service).map_err(because("ServicePortError"))?;
+    let backends = Backend::of_service(cx, &service, port).await.map_err(because("MissingEndpoints"))?;
+    cx.meter.spend(TLS_STEPS + spec.text("caBundle").len()).await;
+    let host = format!("{name}.{namespace}.svc");
+    let tls = tls(cx, spec, &host).map_err(because("FailedDiscoveryCheck"))?;
+    Ok(Extension { destination: Destination { backends, tls: Some(tls) }, host: format!("{host}:{number}") })
+}
+
+fn tls(cx: &Context, spec: &Value, host: &str) -> Result<(Arc<rustls::ClientConfig>, ServerName<'static>), ApiError> {
+    let bundle = STANDARD.decode(spec.text("caBundle")).unwrap_or_default();
+    let verifier = match spec.flag("insecureSkipTLSVerify") {
+        true => Arc::new(ServerVerifier::insecure()),
+        false => server_verifier(&bundle).map_err(service_unavailable)?,
+    };
+    let client = front_proxy::client_certificate(cx)?;
+    let chain = vec![CertificateDer::from(client.certificate().der().to_vec())];
+    let key = PrivatePkcs8KeyDer::from(client.key().pkcs8().to_vec());
+    let config = client_builder(verifier).with_client_auth_cert(chain, key.into());
+    let config = config.map_err(|error| ApiError::internal(error.to_string()))?;
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| service_unavailable(error.to_string()))?;
+    Ok((Arc::new(config), name))
+}

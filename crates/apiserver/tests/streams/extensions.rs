@@ -1,0 +1,140 @@
+//! Aggregated APIs that the cluster's Pods serve.
+
+use allotment_machinery::env::Clock as _;
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_pki::CaBundle;
+use allotment_workloads::Fields as _;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustls_pki_types::CertificateDer;
+
+use super::host::EchoServer;
+use super::{CLUSTER, CORE, Cluster, assert_aborted, assert_fails, first_line, header_lines, text};
+use crate::fixture::FixedClock;
+
+const API_SERVICES: &str = "apis/apiregistration.k8s.io/v1/apiservices";
+const API_SERVICE: &str = "/clusters/virtual/apis/apiregistration.k8s.io/v1/apiservices/v1.example.com";
+const AUTHENTICATION: &str = "api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication";
+const WIDGETS: &str = "/clusters/virtual/apis/example.com/v1/namespaces/default/widgets";
+const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
+
+impl Cluster {
+    async fn register(&self, cluster: &str, group: &str) {
+        let spec = json!({"group": group, "version": "v1", "groupPriorityMinimum": 100, "versionPriority": 100,
+            "service": {"namespace": "default", "name": "web"}, "caBundle": (STANDARD.encode(&self.ca))});
+        let api_service = json!({"metadata": {"name": (format!("v1.{group}"))}, "spec": spec});
+        self.fixture.create(&format!("{cluster}/{API_SERVICES}"), api_service).await;
+    }
+
+    async fn wait_for_reason(&self, path: &str, reason: &str) {
+        let has_reason = |body: &Value| body.list("status.conditions").iter().any(|it| it.text("reason") == reason);
+        self.fixture.wait_for(path, |response| has_reason(&response.body)).await;
+    }
+
+    /// Starts an available extension API server for `example.com/v1`.
+    async fn extension(&self) -> EchoServer {
+        let server = EchoServer::start(Some(self.tls.clone())).await;
+        self.host.listen("web", 8443, server.address);
+        self.pod("web", true).await;
+        self.service().await;
+        self.register(CLUSTER, "example.com").await;
+        self.wait_for_reason(API_SERVICE, "Passed").await;
+        server
+    }
+
+    /// Waits for the CA that a cluster's extension API servers trust.
+    async fn front_proxy_ca(&self, cluster: &str) -> CaBundle {
+        let (path, key) = (format!("{cluster}/{AUTHENTICATION}"), ["data", "requestheader-client-ca-file"]);
+        self.fixture.wait_for(&path, |response| response.text(&key).contains("CERTIFICATE")).await;
+        CaBundle::from_pem(&self.fixture.get(&path).await.text(&key)).expect("a CA")
+    }
+
+    /// Returns the kind of the discovery document, and whether it lists `example.com`.
+    async fn discovery(&self) -> (String, bool) {
+        let body = text(self.send("GET", &format!("{CLUSTER}/apis"), &[("accept", AGGREGATED)], "").await).await;
+        (json::parse(body.as_bytes()).expect("JSON").text("kind").to_owned(), body.contains("example.com/v1"))
+    }
+}
+
+#[tokio::test]
+async fn condition_and_discovery_follow_the_server() {
+    let cluster = Cluster::start().await;
+    assert_eq!(cluster.get(WIDGETS).await.status(), 404);
+    assert_eq!(cluster.fixture.get(&format!("{CLUSTER}/{AUTHENTICATION}")).await.code, 404);
+    cluster.register(CLUSTER, "example.com").await;
+    cluster.wait_for_reason(API_SERVICE, "ServiceNotFound").await;
+    cluster.service().await;
+    cluster.wait_for_reason(API_SERVICE, "MissingEndpoints").await;
+    assert_fails(cluster.get(WIDGETS).await, 503, "no endpoints available").await;
+    cluster.pod("web", true).await;
+    cluster.wait_for_reason(API_SERVICE, "FailedDiscoveryCheck").await;
+    assert_eq!(cluster.discovery().await, ("APIGroupDiscoveryList".to_owned(), false));
+
+    let server = EchoServer::start(Some(cluster.tls.clone())).await;
+    cluster.host.listen("web", 8443, server.address);
+    cluster.wait_for_reason(API_SERVICE, "Passed").await;
+    assert_eq!(cluster.discovery().await, ("APIGroupList".to_owned(), true));
+    assert!(text(cluster.get(&format!("{CLUSTER}/apis/example.com")).await).await.contains("example.com/v1"));
+    assert_eq!(cluster.get(&format!("{CLUSTER}/apis/example.com/v1")).await.headers()["x-server"], "echo");
+
+    let other_ca = cluster.front_proxy_ca(CLUSTER).await.to_pem();
+    cluster.fixture.patch(API_SERVICE, &json!({"spec": {"caBundle": (STANDARD.encode(other_ca))}})).await;
+    assert_fails(cluster.get(WIDGETS).await, 503, "invalid peer certificate").await;
+    cluster.wait_for_reason(API_SERVICE, "FailedDiscoveryCheck").await;
+    cluster.fixture.patch(API_SERVICE, &json!({"spec": {"caBundle": null, "insecureSkipTLSVerify": true}})).await;
+    cluster.wait_for_reason(API_SERVICE, "Passed").await;
+    let unready = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
+    cluster.fixture.patch(&format!("{CORE}/pods/web/status"), &unready).await;
+    cluster.wait_for_reason(API_SERVICE, "MissingEndpoints").await;
+
+    cluster.register(CLUSTER, "apps").await;
+    cluster.wait_for_reason(&format!("{CLUSTER}/{API_SERVICES}/v1.apps"), "ServedLocally").await;
+}
+
+#[tokio::test]
+async fn forwards_authorized_requests_with_the_identity_of_their_user() {
+    let cluster = Cluster::start().await;
+    let server = cluster.extension().await;
+    let headers = [
+        ("impersonate-user", "bob"),
+        ("impersonate-group", "system:masters"),
+        ("impersonate-extra-example.com%2fteam", "a"),
+        ("x-remote-group", "forged"),
+    ];
+    assert_eq!(text(cluster.send("POST", &format!("{WIDGETS}?dryRun=All"), &headers, "{}").await).await, "{}");
+    let request = server.request_for("/apis/example.com/v1/namespaces/default/widgets?dryRun=All");
+    let expected = [
+        "content-length: 2",
+        "host: web.default.svc:443",
+        "x-remote-extra-example.com%2fteam: a",
+        "x-remote-group: system:authenticated",
+        "x-remote-group: system:masters",
+        "x-remote-user: bob",
+    ];
+    assert_eq!(header_lines(&request.headers), expected);
+
+    assert_fails(cluster.send("GET", WIDGETS, &[("x-reply-location", "/api")], "").await, 502, "redirect").await;
+    assert_eq!(cluster.get(&format!("{CLUSTER}/apis/com/v1.example/widgets")).await.status(), 404);
+    let mut watch = first_line(cluster.get(&format!("{WIDGETS}?watch=true")).await).await;
+    cluster.allow(&["get"], &["widgets"]).await;
+    assert_aborted(&mut watch).await;
+    assert_fails(cluster.get(WIDGETS).await, 403, "cannot list resource \"widgets\"").await;
+}
+
+#[tokio::test]
+async fn only_its_own_cluster_trusts_the_client_certificate() {
+    let cluster = Cluster::start().await;
+    let server = cluster.extension().await;
+    let request = server.request_for("/apis/example.com/v1");
+    let chain = request.extensions.get::<Vec<CertificateDer<'static>>>().expect("a chain");
+    let is_trusted =
+        async |by: &str| cluster.front_proxy_ca(by).await.verify_client(chain, FixedClock.now().as_second()).is_ok();
+    assert!(is_trusted(CLUSTER).await);
+    // This cluster even has the same signing key.
+    cluster.register("/clusters/virtual-2", "example.com").await;
+    assert!(!is_trusted("/clusters/virtual-2").await);
+    // The CA is derived again, as on another replica.
+    cluster.fixture.delete(&format!("{CLUSTER}/{AUTHENTICATION}")).await;
+    assert!(is_trusted(CLUSTER).await);
+}
