@@ -27,7 +27,9 @@ const TOKEN_PROTOCOL: &str = "base64url.bearer.authorization.k8s.io.";
 pub(super) fn requested_protocol(parts: &Parts) -> Option<&HeaderValue> {
     let is_requested = list(&parts.headers, &CONNECTION).any(|option| option.eq_ignore_ascii_case("upgrade"));
     let is_possible = parts.extensions.get::<OnUpgrade>().is_some() && parts.method != Method::HEAD;
-    parts.headers.get(UPGRADE).filter(|_| is_requested && is_possible)
+    // HTTP/2 would carry further requests that the server has not authorized.
+    let is_http = list(&parts.headers, &UPGRADE).any(|protocol| protocol.eq_ignore_ascii_case("h2c"));
+    parts.headers.get(UPGRADE).filter(|value| is_requested && is_possible && !is_http && value.to_str().is_ok())
 }
 
 /// Adds the headers that request or confirm an upgrade.

@@ -102,6 +102,8 @@ async fn service_proxy_reaches_only_ready_pods_that_the_selector_matches() {
 async fn upgrades_and_long_responses_end_with_their_access() {
     let cluster = Cluster::start().await;
     cluster.pod("web", true).await;
+    let h2c = [("connection", "Upgrade"), ("upgrade", "h2c")];
+    assert_eq!(cluster.send("GET", &format!("{CORE}/pods/web/proxy/"), &h2c, "").await.status(), 200);
     let mut tunnel = cluster.tunnel("GET", &format!("{CORE}/pods/web/proxy/socket"), WEBSOCKET).await;
     let mut events = first_line(cluster.get(&format!("{CORE}/pods/web/proxy/events?follow=true")).await).await;
     cluster.allow(&["get"], &["pods"]).await;
