@@ -80,7 +80,8 @@ async fn check(
         Err(Unavailable { reason, message }) => ("False", reason, message),
     };
     let condition = json!({
-        "type": "Available", "status": status, "lastTransitionTime": (client.now()), "reason": reason, "message": message
+        "type": "Available", "status": status, "lastTransitionTime": (client.now()), "reason": reason,
+        "message": message
     });
     set_condition(client, &api_service, condition).await.map(|()| reason)
 }

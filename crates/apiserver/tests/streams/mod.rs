@@ -117,7 +117,9 @@ impl Cluster {
             "spec": {"nodeName": "node", "containers": [{"name": "app", "image": "app", "ports": ports}]}});
         let uid = self.fixture.create(&format!("{CORE}/pods"), pod).await.text(&["metadata", "uid"]);
         let condition = json!({"type": "Ready", "status": (if is_ready { "True" } else { "False" })});
-        let status = json!({"status": {"phase": "Running", "conditions": [condition]}});
+        // The Endpoints controller needs an address. The server never dials it.
+        let status = json!({"status": {"phase": "Running", "conditions": [condition], "podIP": "192.0.2.1",
+            "podIPs": [{"ip": "192.0.2.1"}]}});
         assert_eq!(self.fixture.patch(&format!("{CORE}/pods/{name}/status"), &status).await.code, 200);
         self.host.listen(name, 8080, self.echo.address);
         uid
