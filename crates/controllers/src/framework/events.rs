@@ -39,7 +39,7 @@ where
 }
 
 /// Creates an Event, or counts a repetition of it.
-pub(crate) async fn emit(client: &Client, event: &Event) -> Result<(), kube::Error> {
+pub async fn emit(client: &Client, event: &Event) -> Result<(), kube::Error> {
     let params = PostParams { field_manager: Some(COMPONENT.to_owned()), ..PostParams::default() };
     let api = Api::<Event>::namespaced(client.clone(), &event.namespace().unwrap_or_default());
     match api.create(&params, event).await {
@@ -77,13 +77,8 @@ async fn increment_count(api: &Api<Event>, event: &Event) -> Result<(), kube::Er
     ignore_rejection(api.patch(&name, &params, &Patch::Merge(&patch)).await.map(drop))
 }
 
-pub(crate) fn new_event(
-    now: Timestamp,
-    object: ObjectReference,
-    type_: &str,
-    reason: impl Display,
-    message: &str,
-) -> Event {
+/// Returns an Event whose name is a hash of its content.
+pub fn new_event(now: Timestamp, object: ObjectReference, type_: &str, reason: impl Display, message: &str) -> Event {
     let namespace = object.namespace.as_deref().unwrap_or("default");
     let uid = object.uid.as_deref().unwrap_or_default();
     let message = truncate(message, MAX_MESSAGE_BYTES);

@@ -19,6 +19,7 @@ mod metrics;
 mod object_cache;
 mod operation;
 mod queue;
+mod refresh;
 mod registry;
 mod shared;
 mod steps;
@@ -40,7 +41,8 @@ pub use env::Env;
 #[cfg(test)]
 pub(crate) use env::fixed_env;
 pub use events::emit_warning;
-pub(crate) use events::{emit, new_event};
+#[doc(hidden)]
+pub use events::{emit, new_event};
 pub(crate) use executor::Executor;
 pub use failure_signal::FailureSignal;
 pub(crate) use failure_signal::{catch_panic, catch_panic_sync};
@@ -52,6 +54,7 @@ pub(crate) use metrics::Labels;
 pub use object_cache::{Change, ObjectCache};
 pub(crate) use operation::{Operation, with_timeout};
 pub use queue::Queue;
+pub(crate) use refresh::Refresher;
 pub use registry::Controllers;
 pub(crate) use registry::Registry;
 pub(crate) use steps::{Step, run_steps};

@@ -28,6 +28,7 @@ pub(crate) type SchedulingLock = Arc<tokio::sync::Mutex<()>>;
 
 /// The controller for ClusterRequests.
 pub(crate) struct Scheduler {
+    client: Client,
     executor: Executor<State>,
     cache: Arc<RequestsCache>,
     env: Env,
@@ -37,8 +38,8 @@ pub(crate) struct Scheduler {
 
 impl Scheduler {
     pub(crate) fn new(client: Client, cache: Arc<RequestsCache>, env: Env, scheduling_lock: SchedulingLock) -> Self {
-        let executor = Executor::new(client, MANAGER, cache.clone());
-        Scheduler { executor, cache, env, scheduling_lock, batch: Batch::default() }
+        let executor = Executor::new(client.clone(), MANAGER, cache.clone());
+        Scheduler { client, executor, cache, env, scheduling_lock, batch: Batch::default() }
     }
 
     fn decide(&self, key: &ObjectKey) -> Plan {
@@ -57,9 +58,13 @@ impl Scheduler {
                 return Ok(());
             }
             let mut names = proposals(self.env.entropy.as_ref());
+            let revision = self.cache.placement_revision();
             let steps = self.cache.schedule(self.batch.scheduled_with(key), &failed, self.env.now(), &mut names);
             if steps.is_empty() {
                 return Ok(());
+            }
+            if !self.cache.confirm_placement(&self.client, &steps, revision).await? {
+                continue;
             }
             let written = join_all(steps.iter().map(|step| self.executor.apply(step.write()))).await;
             let mut own = Ok(true);

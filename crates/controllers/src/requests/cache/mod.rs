@@ -86,6 +86,8 @@ pub struct State {
     pub(crate) cluster_configs: ObjectCache<ClusterConfig>,
     /// Whether the provider `gardener` is enabled.
     pub(crate) has_gardener: bool,
+    /// Whether the objects that reserve Seeds are watched.
+    pub(crate) has_placement: bool,
     placement: placement::Objects,
     pub equivalences: ObjectCache<TraitEquivalence>,
     pub access: ObjectCache<AccessRequest>,
@@ -105,7 +107,7 @@ pub struct State {
     pub(crate) decisions: Option<DecisionLog>,
     /// The running providers. They own the cache, so a strong reference would form a cycle.
     pub(crate) registry: Weak<crate::providers::ProviderRegistry>,
-    /// AccessRequests whose cluster may have a new endpoint or CA.
+    /// AccessRequests whose objects were changed, or whose cluster may have a new endpoint or CA.
     needs_drift_check: BTreeSet<ObjectKey>,
 }
 

@@ -4,14 +4,18 @@ use std::convert::identity;
 use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
+use allotment_api::gardener::PACKAGE;
 use allotment_api::placement::Seed;
+use allotment_api::tenancy::names::COPIED_FROM;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
-use allotment_core::placement::ShootEntry;
-use kube::Resource;
+use allotment_core::placement::{Policy, ShootEntry};
+use allotment_core::requests::Step;
+use allotment_core::write::{Kind, Write};
 use kube::api::ObjectMeta;
+use kube::{Client, Resource};
 
 use super::{RequestsCache, State};
-use crate::framework::{Cached, Change, ObjectCache, Registry, WatchOptions};
+use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Refresher, Registry, WatchOptions};
 
 #[derive(Debug, Default)]
 pub(super) struct Objects {
@@ -20,6 +24,8 @@ pub(super) struct Objects {
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
     shoots: ObjectCache<ShootSeeds>,
+    /// The number of changes that have affected the placement rule.
+    revision: u64,
 }
 
 /// The identity of a Shoot, and the Seeds that it occupies.
@@ -40,12 +46,56 @@ pub(crate) fn watch_placement(
     shoots: WatchOptions<Stored<Shoot>>,
 ) -> Option<Arc<RequestsCache>> {
     let cache = registry.cache::<State>().filter(|cache| cache.read().has_gardener)?;
+    cache.write().has_placement = true;
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch_with(&cache, bindings, identity);
     registry.watch_with(&cache, shoots, ShootSeeds::new);
     Some(cache)
+}
+
+impl RequestsCache {
+    /// Returns a number that changes with the placement rule.
+    pub(crate) fn placement_revision(&self) -> u64 {
+        self.read().placement.revision
+    }
+
+    /// Returns whether `steps`, which were decided at `revision`, respect every reservation that is stored by now.
+    ///
+    /// Only joining a Shoot's Cluster needs the reads. For a new Cluster, the Shoot scheduler checks the tenants.
+    pub(crate) async fn confirm_placement(
+        &self,
+        client: &Client,
+        steps: &[Step],
+        revision: u64,
+    ) -> Result<bool, kube::Error> {
+        if !steps.iter().any(|step| self.read().joins_shoot(step)) {
+            return Ok(true);
+        }
+        let refresher = Refresher { cache: self, client };
+        refresher.refresh_kind(Some(format!("!{COPIED_FROM}")), identity::<SeedBinding>).await?;
+        refresher.refresh_kind(None, identity::<ProjectGroup>).await?;
+        refresher.refresh_kind(None, identity::<Seed>).await?;
+        Ok(self.placement_revision() == revision)
+    }
+}
+
+impl State {
+    fn joins_shoot(&self, step: &Step) -> bool {
+        let (Write::Patch { kind, key, .. } | Write::Apply { kind, key, .. }) = step.write() else { return false };
+        let cluster = self.clusters.get(key).filter(|_| self.has_placement && *kind == Kind::Cluster);
+        let provider = cluster.map(|cluster| ObjectKey::cluster_wide(&cluster.spec.cluster_provider_ref.name));
+        provider.and_then(|key| self.providers.get(&key)).is_some_and(|provider| provider.spec.package == PACKAGE)
+    }
+
+    fn update_policy(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
+        self.snapshot.update_placement(|policy| {
+            let has_changed = update(policy);
+            self.placement.revision += u64::from(has_changed);
+            has_changed
+        });
+    }
 }
 
 impl ShootSeeds {
@@ -68,7 +118,7 @@ impl Cached<State> for Seed {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.update_placement(|policy| policy.set_seed(&change.key.name, change.after.clone()));
+        state.update_policy(|policy| policy.set_seed(&change.key.name, change.after.clone()));
     }
 }
 
@@ -78,7 +128,7 @@ impl Cached<State> for Project {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.update_placement(|policy| policy.set_project(&change.key.name, change.after.as_deref()));
+        state.update_policy(|policy| policy.set_project(&change.key.name, change.after.as_deref()));
     }
 }
 
@@ -88,7 +138,7 @@ impl Cached<State> for ProjectGroup {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.update_placement(|policy| policy.set_group(&change.key.name, change.after.as_deref()));
+        state.update_policy(|policy| policy.set_group(&change.key.name, change.after.as_deref()));
     }
 }
 
@@ -98,7 +148,7 @@ impl Cached<State> for SeedBinding {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.update_placement(|policy| policy.set_binding(&change.key, change.after.as_deref()));
+        state.update_policy(|policy| policy.set_binding(&change.key, change.after.as_deref()));
     }
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
+use allotment_api::tenancy::{Project, SeedBinding};
 use allotment_core::write::merge_apply;
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::sync::IgnorePoison;
@@ -18,6 +20,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
+use crate::contract::records::shoot_name_of;
 use crate::framework::{Cached, FailureSignal};
 
 #[derive(Debug, Default)]
@@ -50,6 +53,13 @@ struct Server {
 impl Server {
     async fn respond(&self, request: Request<Body>) -> Result<Response<Body>, kube::Error> {
         let (parts, body) = request.into_parts();
+        if parts.method == Method::GET {
+            let (objects, path) = (self.objects.lock().ignore_poison(), parts.uri.path());
+            let plural = path.rsplit('/').next();
+            let items = objects.iter().filter(|(path, _)| path.rsplit('/').nth(1) == plural).map(|(_, item)| item);
+            let list = json!({"metadata": {}, "items": Vec::from_iter(items)});
+            return Ok(response(200, objects.get(path).unwrap_or(&list)));
+        }
         let body = body.collect().await?.to_bytes();
         let body: Value = serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?;
         let mut path = parts.uri.path().trim_end_matches("/status").to_owned();
@@ -233,4 +243,36 @@ async fn failing_cluster_creation_does_not_block_other_requests() {
     assert_eq!(*server.rejected.lock().expect("lock is not poisoned"), 2 * stuck.len());
     let clusters: Vec<Arc<Cluster>> = cache.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
     assert_eq!(clusters[0].spec.tenants[0].name, "last");
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_does_not_join_a_seed_whose_reservation_the_cache_lacks() {
+    let (cache, server) = fixture();
+    let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+    cache.write().has_placement = true;
+    let mut provider = json!(**cache.read().providers.get(&ObjectKey::cluster_wide("p")).expect("the provider"));
+    provider["spec"]["package"] = json!(allotment_api::gardener::PACKAGE);
+    provider["metadata"]["resourceVersion"] = json!("2");
+    cache.apply_event(Event::Apply(serde_json::from_value::<ClusterProvider>(provider).expect("a provider")));
+    put::<Seed>(&cache, &server, json!({"metadata": {"name": "vault", "labels": {"vault": "yes"}}, "spec": {}}));
+    put::<Project>(&cache, &server, json!({"metadata": {"name": "bank"}, "spec": {}}));
+    let schedule = async |namespace: &str| {
+        let key = add_request(&cache, &server, namespace, "r", json!({"purposes": ["all"]}));
+        dequeue_all(&cache).await;
+        scheduler.reconcile(&key).await.expect("reconcile succeeds");
+        let state = cache.read();
+        let mut clusters = state.clusters.iter().map(|(_, cluster)| cluster);
+        let cluster = clusters.find(|cluster| cluster.spec.tenants.iter().any(|tenant| tenant.namespace == namespace));
+        cluster.and_then(|cluster| cluster.metadata.uid.clone()).expect("the request has a Cluster")
+    };
+    let first = schedule("garden-bank").await;
+    let shoot = ObjectKey::new("garden-bank", shoot_name_of(&first));
+    cache.write().snapshot.set_shoot(&shoot, Some(vec!["vault".to_owned()]));
+    assert_eq!(schedule("early").await, first);
+
+    let (other_cache, _) = fixture();
+    let binding = json!({"metadata": {"namespace": "garden-bank", "name": "vault"}, "taintSeed": true,
+        "seedSelector": {"matchLabels": {"vault": "yes"}}});
+    put::<SeedBinding>(&other_cache, &server, binding);
+    assert_ne!(schedule("late").await, first);
 }
