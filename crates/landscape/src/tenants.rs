@@ -30,7 +30,7 @@ pub(crate) use shared::SharedTenants;
 /// The token issuer of nested control planes, as in the templates. It names no tenant, so tokens survive a migration.
 const NESTED_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 /// The user name with which the controllers write to logical clusters.
-const ADMIN: &str = "system:allotment";
+pub(crate) const ADMIN: &str = "system:allotment";
 /// The writes of a copy that share one sync of the store.
 const MAX_CONCURRENT_COPIES: usize = 128;
 
@@ -140,6 +140,10 @@ impl Tenants for LogicalTenants {
 
     async fn is_absent(&self, id: &str) -> Result<bool, TenantError> {
         Ok(!self.has_storage(id).await?)
+    }
+
+    fn stores_records(&self) -> bool {
+        self.server.tenant(&StorageTenant::platform()).is_some()
     }
 
     fn served_clusters(&self) -> Vec<ObjectKey> {

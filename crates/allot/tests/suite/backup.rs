@@ -225,7 +225,18 @@ async fn cluster_that_the_store_lacks_is_not_ready_and_can_be_deleted() {
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     Workload::create(&env).await;
+    let stopped = Api::<Cluster>::all(client(&env.kubeconfig()).await);
     server.interrupt().await;
+    if crate::harness::is_external() {
+        let cluster = stopped.list(&Default::default()).await.expect("a list").items.remove(0).metadata;
+        // The webhooks are down with the platform, which alone can write without them.
+        let clusters = Api::<Cluster>::namespaced(
+            client(&env.controller_kubeconfig()).await,
+            &cluster.namespace.expect("a namespace"),
+        );
+        let wipe = kube::api::Patch::Merge(json!({"status": null}));
+        clusters.patch_status(&cluster.name.expect("a name"), &Default::default(), &wipe).await.expect("a patch");
+    }
     // This is what restoring an older backup does in external mode.
     let store = Embedded::open(&env.data().join("store"), Options::default()).await.expect("the store opens");
     for tenant in store.tenants().await.expect("tenants").into_iter().filter(|tenant| !tenant.is_platform()) {

@@ -234,6 +234,10 @@ impl Tenants for SharedTenants {
         self.local.is_absent(id).await
     }
 
+    fn stores_records(&self) -> bool {
+        self.local.stores_records()
+    }
+
     fn served_clusters(&self) -> Vec<ObjectKey> {
         self.local.served_clusters()
     }

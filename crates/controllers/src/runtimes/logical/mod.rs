@@ -9,7 +9,8 @@
 //! deterministic, so a restart or a second replica never creates a second record.
 //!
 //! # Guarantees
-//! A record is never replaced. Removal deletes it last, so an interrupted removal resumes. A control plane is served
+//! A record is never replaced. If it is in another store than the data, it is marked before the control plane is first
+//! reported as healthy, so that a later loss of the data cannot pass for an interrupted creation. Removal deletes it last, so an interrupted removal resumes. A control plane is served
 //! only from the store that holds its data. A record that has neither a Cluster nor data is deleted at the next start.
 //!
 //! # Caveats
@@ -28,7 +29,7 @@ use allotment_core::providers::{Health, Removal};
 use allotment_core::requests::is_provisioned;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::ListParams;
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 
 use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
@@ -40,6 +41,7 @@ pub use record::PLANES_NAMESPACE;
 use record::{from_secret, record_name, to_secret};
 pub use tenants::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 
+const MANAGER: &str = "allot-logical";
 /// Number of records per list request.
 const PAGE_SIZE: u32 = 500;
 
@@ -58,7 +60,7 @@ impl LogicalRuntime {
     /// Creates a runtime that stores its records through the `platform` client.
     pub fn new(platform: Client, tenants: Arc<dyn Tenants>, keys: Arc<dyn KeySource>, env: Env) -> Self {
         let secrets = Api::namespaced(platform, PLANES_NAMESPACE);
-        LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new("allot-logical"), id_prefix: "" }
+        LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new(MANAGER), id_prefix: "" }
     }
 
     /// Sets a prefix for the IDs of new control planes, by which the API server recognizes them.
@@ -73,10 +75,10 @@ impl LogicalRuntime {
 
     /// Serves the Cluster's control plane. Creates it first if needed, unless the Cluster is terminating.
     pub async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        let tenant = match self.read_record(context).await? {
-            Some(tenant) => match self.check_store(&tenant).await? {
+        let (tenant, is_marked) = match self.read_marked_record(context).await? {
+            Some((tenant, is_marked)) => match self.check_store(&tenant, is_marked).await? {
                 Some(unhealthy) => return Ok(unhealthy),
-                None => tenant,
+                None => (tenant, is_marked),
             },
             None if context.going => {
                 let message = "the Cluster is being deleted and its control plane was never created".to_owned();
@@ -95,20 +97,25 @@ impl LogicalRuntime {
                     // A replica with another store was faster.
                     return self.observe(context).await;
                 }
-                tenant
+                (tenant, false)
             }
         };
         self.tenants.ensure(&tenant).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
+        if !is_marked && !self.tenants.stores_records() {
+            let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+            let mark = serde_json::json!({"metadata": {"annotations": {record::HAS_DATA: "true"}}});
+            self.secrets.patch(&record_name(&context.uid), &params, &Patch::Merge(mark)).await?;
+        }
         Ok(Health::Healthy { version: tenant.version })
     }
 
     /// Returns the health of the Cluster's control plane.
     pub async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        let Some(tenant) = self.read_record(context).await? else {
+        let Some((tenant, is_marked)) = self.read_marked_record(context).await? else {
             let message = "the control plane has not been created yet".to_owned();
             return Ok(Health::Progressing { message });
         };
-        if let Some(unhealthy) = self.check_store(&tenant).await? {
+        if let Some(unhealthy) = self.check_store(&tenant, is_marked).await? {
             return Ok(unhealthy);
         }
         if self.tenants.is_served(&tenant.id) {
@@ -169,10 +176,10 @@ impl LogicalRuntime {
 
     /// Returns an unhealthy state if another store holds the control plane, or this one has lost it. Serving it would
     /// present an empty cluster that accepts the original's credentials.
-    async fn check_store(&self, tenant: &Tenant) -> Result<Option<Health>, ProviderError> {
+    async fn check_store(&self, tenant: &Tenant, is_marked: bool) -> Result<Option<Health>, ProviderError> {
         let message = if tenant.home != self.tenants.home() {
             "the control plane is stored in a different data directory than the leader's"
-        } else if !self.tenants.is_served(&tenant.id) && self.has_lost_data(tenant).await? {
+        } else if !self.tenants.is_served(&tenant.id) && self.has_lost_data(tenant, is_marked).await? {
             "the store does not hold the control plane's data, for example because it was restored from an older \
              backup; restore a newer backup, or delete the Cluster's requests and create them again"
         } else {
@@ -182,13 +189,13 @@ impl LogicalRuntime {
     }
 
     /// Returns whether the store lacks a control plane that was served before. A crash can also leave a record without
-    /// data, but then the Cluster has never been healthy.
-    async fn has_lost_data(&self, tenant: &Tenant) -> Result<bool, ProviderError> {
+    /// data, but then the record has no mark and the Cluster has never been healthy.
+    async fn has_lost_data(&self, tenant: &Tenant, is_marked: bool) -> Result<bool, ProviderError> {
         if !self.tenants.is_absent(&tenant.id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
             return Ok(false);
         }
         let live = self.read_cluster(&tenant.cluster, &tenant.cluster_uid).await?;
-        Ok(live.is_some_and(|cluster| is_provisioned(&cluster)))
+        Ok(is_marked || live.is_some_and(|cluster| is_provisioned(&cluster)))
     }
 
     /// Confirms with a live read that the Cluster exists and is not terminating.
@@ -202,8 +209,13 @@ impl LogicalRuntime {
     }
 
     async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {
-        let secret = self.secrets.get_opt(&record_name(&context.uid)).await?;
-        secret.map(|secret| from_secret(&secret, context)).transpose()
+        Ok(self.read_marked_record(context).await?.map(|(tenant, _)| tenant))
+    }
+
+    /// Returns the record, and whether it says that the control plane has had data.
+    async fn read_marked_record(&self, context: &ClusterContext) -> Result<Option<(Tenant, bool)>, ProviderError> {
+        let Some(secret) = self.secrets.get_opt(&record_name(&context.uid)).await? else { return Ok(None) };
+        Ok(Some((from_secret(&secret, context)?, secret.annotations().contains_key(record::HAS_DATA))))
     }
 
     async fn create_record(&self, context: &ClusterContext) -> Result<Tenant, ProviderError> {

@@ -1,4 +1,4 @@
-//! The record of a logical control plane: one Secret, written once.
+//! The record of a logical control plane: one Secret, whose data is written once.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,8 @@ pub const PLANES_NAMESPACE: &str = "allot-planes";
 const SECRET_TYPE: &str = "cluster.x-k8s.io/secret";
 const CLUSTER_LABEL: &str = "cluster.x-k8s.io/cluster-name";
 const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
+/// Annotation of a record whose storage tenant has been created.
+pub(super) const HAS_DATA: &str = "cluster.openmcp.cloud/has-data";
 
 const TENANT: &str = "tenant";
 const VERSION: &str = "version";

@@ -61,6 +61,11 @@ pub trait Tenants: Debug + Send + Sync + 'static {
         Ok(false)
     }
 
+    /// Returns whether the store also holds the platform's objects, so that a restore keeps both consistent.
+    fn stores_records(&self) -> bool {
+        false
+    }
+
     /// Returns the Clusters of the served tenants.
     fn served_clusters(&self) -> Vec<ObjectKey> {
         Vec::new()
