@@ -34,6 +34,11 @@ pub const PLANES_NAMESPACE: &str = "allot-planes";
 pub const CLUSTERS_NAMESPACE: &str = "allot-clusters";
 /// Namespace in a target cluster that holds the ServiceAccounts of AccessRequests.
 pub const ACCESS_NAMESPACE: &str = "allot-access";
+/// Annotation of such a ServiceAccount that changes when it loses permissions. In a logical cluster, the change ends
+/// the tokens and webhooks that the account created before.
+pub const ACCESS_EPOCH: &str = "allotment.dev/access-epoch";
+/// Annotation with which admission signs an object in external mode.
+pub const ADMISSION_SIGNATURE: &str = "allotment.dev/admission-signature";
 
 /// Prefix of the labels and annotations that only the platform can write. [`FORCE_DELETE`] is the exception.
 pub const PLATFORM_PREFIX: &str = "cluster.openmcp.cloud/";

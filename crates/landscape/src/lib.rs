@@ -5,6 +5,7 @@
 //!
 //! The binary and the simulation share this crate. The binary handles files, sockets and TLS.
 
+mod access_drift;
 mod admission;
 mod admission_key;
 mod areas;

@@ -27,6 +27,7 @@ use allotment_store::{Store, Template};
 use allotment_syncer::{ProviderOptions, VirtualClusters, VirtualProvider};
 use kube::Client;
 
+use crate::access_drift::AccessDrift;
 use crate::cluster_index::ClusterIndex;
 use crate::directory::ClusterDirectory;
 use crate::metrics::ControllerMetrics;
@@ -120,6 +121,7 @@ impl LogicalClusters {
         let prefixes = Arc::new(PrefixPolicy::new(index.clone(), store.clone()));
         let mut chain: Vec<Arc<dyn InProcessAdmission>> = admission.into_iter().collect();
         chain.push(prefixes.clone());
+        chain.push(Arc::new(AccessDrift(prefixes.controllers.clone())));
         let workloads = Arc::new(Workloads::new(index.clone()));
         chain.push(workloads.clone());
         let directory = Arc::new(ClusterDirectory::new(index.clone()));

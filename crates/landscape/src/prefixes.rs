@@ -37,7 +37,7 @@ const CONFIRM_POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) struct PrefixPolicy {
     index: Arc<ClusterIndex>,
     store: Arc<dyn Store>,
-    controllers: CurrentControllers,
+    pub(crate) controllers: Arc<CurrentControllers>,
     pub(crate) platform: OnceLock<Client>,
 }
 
@@ -49,7 +49,7 @@ impl fmt::Debug for PrefixPolicy {
 
 impl PrefixPolicy {
     pub(crate) fn new(index: Arc<ClusterIndex>, store: Arc<dyn Store>) -> Self {
-        PrefixPolicy { index, store, controllers: CurrentControllers::default(), platform: OnceLock::new() }
+        PrefixPolicy { index, store, controllers: Arc::default(), platform: OnceLock::new() }
     }
 
     /// Sets the controllers whose cache provides the prefixes.

@@ -208,7 +208,7 @@ fn unreachable_server_gives_one_line_error() {
 #[tokio::test]
 async fn deleted_service_account_is_recreated_with_new_token() {
     let env = TestEnv::new();
-    let server = Server::start(&env).await;
+    let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
     let (access, first) = setup_access(&admin, "n").await;
     let uid = access.get("a").await.expect("the object exists").metadata.uid.expect("a UID");
@@ -217,6 +217,8 @@ async fn deleted_service_account_is_recreated_with_new_token() {
         json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest",
         "metadata": {"name": "janitor"}, "spec": {"requestRef": {"name": "r"}, "permissions": [
             {"namespace": "allot-access", "rules": [{"apiGroups": [""], "resources": ["serviceaccounts"],
+                "verbs": ["delete"]}]},
+            {"rules": [{"apiGroups": ["rbac.authorization.k8s.io"], "resources": ["clusterrolebindings"],
                 "verbs": ["delete"]}]}]}}),
     )
     .await;
@@ -231,10 +233,6 @@ async fn deleted_service_account_is_recreated_with_new_token() {
     let list = ListParams::default();
     assert_eq!(code(Api::<Namespace>::all(client_from(&first).await).list(&list).await), 401);
 
-    // Drift is checked at startup and then every ten minutes, so restart the server.
-    server.kill();
-    let _server = Server::start(&env).await;
-    let secrets = Api::<Secret>::namespaced(client(&env.kubeconfig()).await, "n");
     let old = first.clone();
     let secret = wait_for(&secrets, "a-kubeconfig", move |secret: &Secret| {
         secret.data.as_ref().is_some_and(|data| data["kubeconfig"].0 != old.as_bytes())

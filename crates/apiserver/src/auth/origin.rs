@@ -4,19 +4,23 @@
 //! a request is the managed account from which its credential descends. A token names its origin in a claim, and a
 //! stored object in the annotation [`ORIGIN`]. Impersonation keeps the origin.
 //!
+//! An origin includes the account's *epoch*, which the owner changes when it lowers the account's permissions.
+//!
 //! # Guarantees
 //! - Only the owner can create or change a managed account, impersonate it or get a token for it.
-//! - A token, token Secret or webhook has no effect while its origin does not exist.
+//! - A token, token Secret or webhook has no effect while its origin does not exist, or has another epoch.
+//! - Only the owner and the cluster's administrators can delete a managed account.
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{metadata_mut, metadata_str, stored_metadata};
+use allotment_machinery::rbac::ResourceRequest;
 use allotment_pki::{BoundObject, Claims};
 use allotment_store::{Key, ListQuery, Resource, Scope};
 
 use super::authenticate::{StoredObject, TokenRejection, get_object};
 use super::rbac::RBAC_GROUP;
 use super::user::{EXTRA_ORIGIN, split_service_account};
-use super::{GROUP_MASTERS, UserInfo};
+use super::{Action, ActionTarget, Decision, GROUP_MASTERS, UserInfo, decide};
 use crate::server::{ApiServer, Context, TenantState};
 use crate::status::{ApiError, ErrorSubject};
 
@@ -26,6 +30,8 @@ pub(crate) const ORIGIN: &str = "allotment.dev/access";
 /// that lasts longer.
 pub(super) const MAX_MANAGED_LIFETIME_SECS: i64 = 24 * 3600;
 
+/// The annotation of a managed account that holds its epoch.
+const EPOCH: &str = "allotment.dev/access-epoch";
 const TOKEN_SECRET_TYPE: &str = "kubernetes.io/service-account-token";
 const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
 const ACCOUNTS: (&str, &str) = ("", "serviceaccounts");
@@ -46,15 +52,18 @@ impl ManagedAccounts {
         namespace == self.namespace && name.starts_with(self.prefix)
     }
 
-    /// Returns the UID of a managed account, unless it is missing or terminating.
+    /// Returns the UID of an origin's account, unless it is missing, terminating or in another epoch.
     async fn live_uid(
         &self,
         server: &ApiServer,
         tenant: &TenantState,
-        name: &str,
+        origin: &str,
     ) -> Result<Option<String>, TokenRejection> {
+        let name = account_name(origin);
         let account = get_object(server, tenant, "serviceaccounts", self.namespace, name).await?;
-        Ok(account.filter(is_live).map(|account| account.uid))
+        Ok(account
+            .filter(|account| is_live(account) && current_origin(name, account) == origin)
+            .map(|account| account.uid))
     }
 }
 
@@ -64,6 +73,17 @@ pub(super) fn of_user(user: &UserInfo) -> Option<BoundObject> {
         [name, uid] => Some(BoundObject { name: name.clone(), uid: uid.clone() }),
         _ => None,
     }
+}
+
+/// Returns the name of an origin's account.
+pub(super) fn account_name(origin: &str) -> &str {
+    origin.split_once('/').map_or(origin, |(name, _)| name)
+}
+
+/// Returns the origin of what a managed account creates now: `NAME`, or `NAME/EPOCH` if it has an epoch.
+fn current_origin(name: &str, account: &StoredObject) -> String {
+    let epoch = account.object.as_object().and_then(|account| annotation(account, EPOCH));
+    epoch.map_or_else(|| name.to_owned(), |epoch| format!("{name}/{epoch}"))
 }
 
 /// Returns the name of an object's origin.
@@ -86,7 +106,9 @@ pub(super) async fn of_token(
         if claims.exp.saturating_sub(claims.iat) > MAX_MANAGED_LIFETIME_SECS {
             return invalid("was not obtained by the platform");
         }
-        return if is_live(account) { Ok(Some(bound.serviceaccount.clone())) } else { invalid("has been revoked") };
+        let origin =
+            BoundObject { name: current_origin(&bound.serviceaccount.name, account), uid: account.uid.clone() };
+        return if is_live(account) { Ok(Some(origin)) } else { invalid("has been revoked") };
     }
     let secret = secret.filter(|_| claims.is_legacy()).and_then(|secret| secret.object.as_object());
     // Only a token Secret records its origin, so a copy of the token in another Secret must not count.
@@ -99,7 +121,7 @@ pub(super) async fn of_token(
         Some(uid) if claimed.as_ref().is_none_or(|claimed| claimed.uid == uid) => {
             Ok(Some(BoundObject { name: name.to_owned(), uid }))
         }
-        _ => invalid("was obtained with access that has ended"),
+        _ => invalid("was obtained with access that has ended or was lowered"),
     }
 }
 
@@ -155,6 +177,26 @@ pub(crate) async fn admit(
         }
     }
     record(cx, managed, kind, object, old.and_then(Value::as_object))
+}
+
+/// Admits the deletion of a stored object.
+///
+/// An account of a platform that imported the cluster under an earlier release has no origin, and so looks managed. That
+/// platform can also delete ClusterRoleBindings, with which any user could end the same access.
+pub(crate) async fn admit_deletion(cx: &Context, kind: (&str, &str), old: &Value) -> Result<(), ApiError> {
+    let Some(managed) = cx.server.managed_accounts(&cx.tenant).filter(|_| kind == ACCOUNTS) else { return Ok(()) };
+    let text = |field: &str| old.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
+    let name = text("name");
+    if !managed.matches(text("namespace"), name) || has_origin(old) || is_owner(&cx.user) {
+        return Ok(());
+    }
+    let resource = "clusterrolebindings";
+    let request = ResourceRequest { verb: "delete", api_group: RBAC_GROUP, resource, subresource: "", name };
+    let action = Action { namespace: "", target: ActionTarget::Resource(request) };
+    match Box::pin(decide(&cx.server, &cx.tenant, &cx.user, &action)).await {
+        Decision::Allow { .. } => Ok(()),
+        Decision::NoOpinion { .. } => Err(reserved(name, "delete it")),
+    }
 }
 
 /// Returns whether the owner has bound a role to the account `name`. Such a binding has the account's name.

@@ -49,7 +49,7 @@ impl WatchGuard {
         let (managed, origin) = (cx.server.managed_accounts(&cx.tenant), origin::of_user(&cx.user));
         let origin = managed
             .zip(origin.as_ref())
-            .map(|(managed, origin)| ("serviceaccounts", managed.namespace, origin.name.as_str()));
+            .map(|(managed, origin)| ("serviceaccounts", managed.namespace, origin::account_name(&origin.name)));
         let objects = claims.iter().flat_map(bound_objects).chain(origin).map(|(resource, namespace, name)| {
             Dependency::Object { resource, namespace: namespace.into(), name: name.into() }
         });

@@ -84,6 +84,7 @@ impl Admission<'_> {
 
     /// Runs mutating and validating admission for a deletion.
     pub(super) async fn delete(&self, old: &Value) -> Result<(), ApiError> {
+        auth::origin::admit_deletion(self.cx, (&self.resource.kind.group, &self.resource.kind.plural), old).await?;
         if self.has_plugins() {
             self.run_plugins(&mut Value::Null, old, Phase::Mutate).await?;
             self.run_plugins(&mut Value::Null, old, Phase::Validate).await?;

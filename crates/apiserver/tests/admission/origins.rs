@@ -197,6 +197,45 @@ async fn tokens_end_with_the_access_that_obtained_them() {
 }
 
 #[tokio::test]
+async fn new_epoch_ends_the_tokens_that_an_account_obtained_before() {
+    let cluster = Cluster::new().await;
+    let bob = cluster.bob.as_str();
+    for epoch in ["2", "3"] {
+        let tokens = [cluster.token(bob, DEFAULT).await, cluster.secret_token(bob, &format!("s{epoch}")).await];
+        assert_eq!([cluster.code(&tokens[0]).await, cluster.code(&tokens[1]).await], [200, 200]);
+        let watch = format!("{NAMESPACES}/default/pods?watch=true");
+        let mut watch = cluster.fixture.open_watch(request(&tokens[0], "GET", &watch, &Value::Null, &[])).await;
+        let path = format!("{MANAGED}/access-bob");
+        let patch = json!({"metadata": {"annotations": {"allotment.dev/access-epoch": epoch}}});
+        assert_eq!(cluster.send(bob, "PATCH", &path, &patch).await.code, 403);
+        assert_eq!(cluster.fixture.patch(&path, &patch).await.code, 200);
+        assert_eq!([cluster.code(&tokens[0]).await, cluster.code(&tokens[1]).await], [401, 401]);
+        assert_eq!(cluster.code(bob).await, 200);
+        let event = next(&mut watch).await.expect("an error event");
+        assert_eq!(event.at(&["object", "code"]).and_then(Value::as_i64), Some(401), "{event}");
+    }
+}
+
+#[tokio::test]
+async fn editor_cannot_delete_managed_accounts() {
+    let cluster = Cluster::new().await;
+    let bindings = "/clusters/a/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
+    let binding = json!({
+        "metadata": {"name": "editors"}, "roleRef": {"kind": "ClusterRole", "name": "edit"},
+        "subjects": [{"kind": "Group", "name": "system:serviceaccounts"}]
+    });
+    cluster.fixture.create(bindings, binding).await;
+    cluster.fixture.delete(&format!("{bindings}/all")).await;
+    for path in [MANAGED.to_owned(), format!("{MANAGED}/access-owner")] {
+        let response = cluster.send(&cluster.bob, "DELETE", &path, &Value::Null).await;
+        assert_fails(&response, 403, "only the platform can delete it");
+    }
+    assert_eq!(cluster.code(&cluster.owner).await, 200);
+    cluster.create(&cluster.bob, MANAGED, &named("access-own")).await;
+    assert_eq!(cluster.send(&cluster.bob, "DELETE", &format!("{MANAGED}/access-own"), &Value::Null).await.code, 200);
+}
+
+#[tokio::test]
 async fn copy_of_a_token_secret_does_not_keep_its_token_valid() {
     let cluster = Cluster::new().await;
     let token = cluster.secret_token(&cluster.bob, "s").await;

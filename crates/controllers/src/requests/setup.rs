@@ -119,6 +119,14 @@ impl Controllers {
             .is_some_and(|cluster| state.simulates_rollouts(&cluster.spec.cluster_provider_ref.profile))
     }
 
+    /// Compares the objects in the target cluster with the AccessRequest that has this UID, ahead of its drift check.
+    #[doc(hidden)]
+    pub fn check_access_drift(&self, uid: &str) {
+        if let Some(cache) = self.cache::<State>() {
+            cache.mark_drift(uid);
+        }
+    }
+
     /// Returns a cached Cluster.
     #[doc(hidden)]
     pub fn cluster(&self, key: &ObjectKey) -> Option<Arc<Cluster>> {

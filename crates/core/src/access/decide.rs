@@ -205,7 +205,8 @@ fn grant(
     if let Some(write) = record(request, allowed, observed.now) {
         return AccessPlan::Record(write);
     }
-    let Changes { revocations, grants } = remote_objects::changes(request, uid, subject, state);
+    let is_applied = is_granted(request) && observes_current(request);
+    let Changes { revocations, grants } = remote_objects::changes(request, uid, subject, state, is_applied);
     if !revocations.is_empty() || !grants.is_empty() {
         return AccessPlan::Change { cluster: allowed.target.clone(), takes: revocations, gives: grants };
     }

@@ -24,6 +24,9 @@ const RBAC: &str = "rbac.authorization.k8s.io/v1";
 #[doc(hidden)]
 pub const OBJECT_PREFIX: &str = "access-";
 
+/// The end of a ServiceAccount's epoch while it loses permissions.
+const LOWERING: &str = "-lowering";
+
 /// Returns the name shared by all of an AccessRequest's objects in the target cluster.
 pub(crate) fn object_name(uid: &str) -> String {
     format!("{OBJECT_PREFIX}{uid}")
@@ -104,7 +107,16 @@ pub(crate) struct Changes {
 }
 
 /// Returns the next changes that move `state` toward the desired state. They are empty once it has converged.
-pub(crate) fn changes(request: &AccessRequest, uid: &str, subject: Subject<'_>, state: &RemoteState) -> Changes {
+///
+/// `is_applied` says that the cluster has accepted the current spec before, so that any difference is drift.
+pub(crate) fn changes(
+    request: &AccessRequest,
+    uid: &str,
+    subject: Subject<'_>,
+    state: &RemoteState,
+    is_applied: bool,
+) -> Changes {
+    let generation = request.metadata.generation.unwrap_or(1);
     let desired = desired(request, uid, subject);
     let current: BTreeMap<ObjectId<'_>, &Value> =
         state.objects.iter().map(|object| (object_id(object), object)).collect();
@@ -115,6 +127,8 @@ pub(crate) fn changes(request: &AccessRequest, uid: &str, subject: Subject<'_>, 
     let (mut narrowed, mut widened, mut created) = (Vec::new(), Vec::new(), Vec::new());
     for object in &desired {
         match current.get(&object_id(object)) {
+            // A recreated account must not return to an epoch that has ended.
+            None if is_account(object) && generation > 1 => created.push(with_epoch(object, generation.to_string())),
             None => created.push(object.clone()),
             Some(existing) if is_up_to_date(existing, object) => {}
             // A binding's `roleRef` is immutable, so re-create the binding.
@@ -144,6 +158,22 @@ pub(crate) fn changes(request: &AccessRequest, uid: &str, subject: Subject<'_>, 
         }
     }
     obsolete.sort_by_key(|object| !is_binding(object));
+    let loses_rules = !narrowed.is_empty() || obsolete.iter().any(|object| !rules(object).is_empty());
+    let account = desired.iter().find(|object| is_account(object));
+    let account = account.and_then(|account| Some((account, *current.get(&object_id(account))?)));
+    let epoch = account.and_then(|(account, existing)| {
+        let is_lowering = epoch(existing).is_some_and(|epoch| epoch.ends_with(LOWERING));
+        // The first change records the loss across a crash. The second ends what was obtained in between.
+        let epoch = match (is_lowering, loses_rules) {
+            (false, true) if !is_applied => format!("{generation}{LOWERING}"),
+            (true, false) => generation.to_string(),
+            _ => return None,
+        };
+        let mut account = with_epoch(account, epoch);
+        account["metadata"]["uid"] = existing["metadata"]["uid"].clone();
+        Some(Change::Apply(account))
+    });
+    let losses = obsolete.into_iter().map(delete).chain(narrowed.into_iter().map(Change::Apply));
     let needed = |name: &String| match subject {
         Subject::ServiceAccount => true,
         Subject::User(_) => request.spec.permissions.iter().any(|requested| requested.namespace.as_ref() == Some(name)),
@@ -158,7 +188,7 @@ pub(crate) fn changes(request: &AccessRequest, uid: &str, subject: Subject<'_>, 
     });
     let additions = new_namespaces.map(Change::Create).chain(widened.into_iter().map(Change::Apply));
     Changes {
-        revocations: obsolete.into_iter().map(delete).chain(narrowed.into_iter().map(Change::Apply)).collect(),
+        revocations: epoch.into_iter().chain(losses).collect(),
         grants: additions.chain(created.into_iter().map(Change::Create)).collect(),
     }
 }
@@ -200,6 +230,20 @@ fn key(object: &Value) -> ObjectKey {
 
 fn object_id(object: &Value) -> ObjectId<'_> {
     (object["kind"].as_str().unwrap_or_default(), key(object))
+}
+
+fn is_account(object: &Value) -> bool {
+    object["kind"] == "ServiceAccount"
+}
+
+fn epoch(account: &Value) -> Option<&str> {
+    account["metadata"]["annotations"][names::ACCESS_EPOCH].as_str()
+}
+
+fn with_epoch(account: &Value, epoch: String) -> Value {
+    let mut account = account.clone();
+    account["metadata"]["annotations"][names::ACCESS_EPOCH] = epoch.into();
+    account
 }
 
 fn is_binding(object: &Value) -> bool {

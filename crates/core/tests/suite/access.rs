@@ -2,6 +2,7 @@
 
 mod default_ceiling;
 mod delegated;
+mod epochs;
 mod fixture;
 mod oidc;
 mod prefix_ownership;
@@ -189,13 +190,15 @@ fn revocations_precede_grants() {
     assert_eq!(
         fixture.actions[before..],
         [
+            "apply ServiceAccount allot-access",
             "delete ClusterRoleBinding",
             "delete ClusterRole",
             "apply Role b",
             "create Namespace",
             "apply Role a",
             "create Role",
-            "create RoleBinding"
+            "create RoleBinding",
+            "apply ServiceAccount allot-access"
         ]
     );
     assert_eq!(fixture.status("team", "a")["observedGeneration"], 2);

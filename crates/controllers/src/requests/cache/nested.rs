@@ -49,6 +49,17 @@ impl Cached<State> for NestedControlPlane {
 }
 
 impl RequestsCache {
+    /// Marks the AccessRequest with this UID for an early drift check, and enqueues it.
+    pub(crate) fn mark_drift(&self, uid: &str) {
+        let find = |state: &State| {
+            let found = state.access.iter().find(|(_, access)| access.metadata.uid.as_deref() == Some(uid));
+            found.map(|(key, _)| key.clone())
+        };
+        let Some(key) = self.read_consistent().and_then(|state| find(&state)) else { return };
+        self.write().needs_drift_check.insert(key.clone());
+        self.queues.access.add(key);
+    }
+
     /// Clears an AccessRequest's mark for an early drift check. Returns its UID if it was marked.
     pub(crate) fn take_drift_mark(&self, access: &ObjectKey) -> Option<String> {
         self.read().needs_drift_check.get(access)?;
