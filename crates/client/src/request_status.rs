@@ -123,7 +123,7 @@ pub fn cluster<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) ->
 }
 
 /// Returns whether the `local` provider serves the Cluster.
-pub(crate) fn is_logical(cluster: &Cluster) -> bool {
+pub fn is_logical(cluster: &Cluster) -> bool {
     cluster.finalizers().iter().any(|finalizer| finalizer == LOCAL_FINALIZER)
 }
 

@@ -53,22 +53,34 @@ pub struct Granted {
     pub access: AccessRequest,
     pub grant: ClusterRequestGrant,
     pub secret: Secret,
+    /// The AccessRequest that had this name before the command.
+    pub previous: Option<AccessRequest>,
 }
 
 impl RoleAccess<'_> {
-    /// Creates or updates the AccessRequest. Returns the Grant of its ClusterRequest.
-    pub fn submit<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
+    /// Creates or updates the AccessRequest. Returns the Grant of its ClusterRequest, and the earlier AccessRequest.
+    pub fn submit<'a>(
+        &'a self,
+        scope: &'a Scope,
+    ) -> LocalBoxFuture<'a, anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)>> {
         Box::pin(async move {
             let grant = scope.grant(self.request).await?;
-            self.apply(scope, self.desired(scope, &grant).await, &grant.spec.prefix).await?;
-            Ok(grant)
+            let desired = self.desired(scope, &grant).await;
+            // Read first, because admission checks a create and charges it to a quota even if the name is taken.
+            let previous = scope.get::<AccessRequest>(self.name).await.ok().flatten();
+            let existing = match previous.clone() {
+                Some(existing) => existing,
+                None => scope.ensure(&desired).await?,
+            };
+            self.apply(scope, existing, desired, &grant.spec.prefix).await?;
+            Ok((grant, previous))
         })
     }
 
     /// Submits the AccessRequest, and waits for its credentials.
     pub fn ensure<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Granted, Failure>> {
         Box::pin(async move {
-            let grant = self.submit(scope).await.map_err(|error| match error.is::<DeniedChange>() {
+            let (grant, previous) = self.submit(scope).await.map_err(|error| match error.is::<DeniedChange>() {
                 true => Failure::new(Code::Denied, error.to_string()),
                 false => error.into(),
             })?;
@@ -87,7 +99,7 @@ impl RoleAccess<'_> {
                 tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
                 secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
             }
-            Ok(Granted { access, grant, secret })
+            Ok(Granted { access, grant, secret, previous })
         })
     }
 
@@ -115,12 +127,13 @@ impl RoleAccess<'_> {
         access
     }
 
-    async fn apply(&self, scope: &Scope, mut desired: AccessRequest, prefix: &str) -> anyhow::Result<()> {
-        // Read first, because admission checks a create and charges it to a quota even if the name is taken.
-        let existing = match scope.get::<AccessRequest>(self.name).await {
-            Ok(Some(existing)) => existing,
-            Ok(None) | Err(_) => scope.ensure(&desired).await?,
-        };
+    async fn apply(
+        &self,
+        scope: &Scope,
+        existing: AccessRequest,
+        mut desired: AccessRequest,
+        prefix: &str,
+    ) -> anyhow::Result<()> {
         if !refers_to(&existing, self.request) || existing.spec.type_ == Some(AccessType::Oidc) {
             bail!(
                 "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
@@ -209,11 +222,16 @@ impl Granted {
         roles::name_of(&self.access.spec.permissions, &self.grant.spec.prefix)
     }
 
-    /// Returns whether `previous` is an earlier state of this access, and may have had more permissions.
-    pub fn has_lower_role_than(&self, previous: &AccessRequest) -> bool {
-        let rank = |role: &str| ["view", "edit", "admin", "cluster-admin", "custom"].iter().position(|it| *it == role);
-        let earlier = roles::name_of(&previous.spec.permissions, &self.grant.spec.prefix);
-        previous.uid() == self.access.uid() && rank(self.role()) < rank(earlier)
+    /// Returns the earlier AccessRequest, if it had ended and this one replaces it.
+    pub fn replaced(&self) -> Option<&AccessRequest> {
+        self.previous.as_ref().filter(|previous| previous.uid() != self.access.uid())
+    }
+
+    /// Returns whether the command changed the access to a role that may have fewer permissions.
+    pub fn is_lowered(&self) -> bool {
+        let role = |access: &AccessRequest| roles::role_of(&access.spec.permissions, &self.grant.spec.prefix);
+        let previous = self.previous.as_ref().filter(|previous| previous.uid() == self.access.uid());
+        previous.zip(role(&self.access)).is_some_and(|(previous, new)| role(previous).is_none_or(|old| new < old))
     }
 
     /// Describes the access, such as `role edit in namespace shop-default, TTL 8h`.

@@ -21,9 +21,14 @@ pub(crate) fn permissions(role: Role, prefix: &str, with_urls: bool) -> Vec<Perm
 
 /// Returns the name of the role that has these permissions, or `custom`.
 pub fn name_of(granted: &[Permission], prefix: &str) -> &'static str {
-    let matches = |role: &&Role| [true, false].into_iter().any(|urls| permissions(**role, prefix, urls) == granted);
+    role_of(granted, prefix).map_or("custom", Role::as_str)
+}
+
+/// Returns the role that has exactly these permissions.
+pub(crate) fn role_of(granted: &[Permission], prefix: &str) -> Option<Role> {
+    let matches = |role: &Role| [true, false].into_iter().any(|urls| permissions(*role, prefix, urls) == granted);
     // Try `cluster-admin` first, which avoids building the default policy.
-    Role::ALL.iter().rev().find(matches).map_or("custom", |role| role.as_str())
+    Role::ALL.into_iter().rev().find(matches)
 }
 
 fn resource_rules(role: Role) -> Vec<PolicyRule> {
@@ -45,8 +50,8 @@ fn all() -> Vec<String> {
     vec!["*".to_owned()]
 }
 
-/// One of the default user-facing roles of Kubernetes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// One of the default user-facing roles of Kubernetes, ordered from the least to the most privileged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     View,
     Edit,

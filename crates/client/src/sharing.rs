@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use crate::connection::INLINE_KUBECONFIG;
 use crate::role_access::Granted;
-use crate::scope::Scope;
+use crate::scope::{Object, Scope};
 use crate::wait::{self, WaitStatus};
 use crate::{access, request_status, roles};
 
@@ -104,17 +104,17 @@ pub fn ensure_account<'a>(
         let read = |group: &str, resource: &str, name: String| json!({"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": ["get"]});
         let rules =
             [read(GROUP, "accessrequests", granted.access.name_any()), read("", "secrets", granted.secret.name_any())];
-        scope.ensure::<ServiceAccount>(&from_value(json!({"metadata": metadata}))?).await?;
-        scope.ensure::<rbac::Role>(&from_value(json!({"metadata": metadata, "rules": rules}))?).await?;
+        ensure_missing::<ServiceAccount>(scope, &from_value(json!({"metadata": metadata}))?).await?;
+        ensure_missing::<rbac::Role>(scope, &from_value(json!({"metadata": metadata, "rules": rules}))?).await?;
         let binding = json!({
             "metadata": metadata,
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
             "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": scope.namespace}],
         });
-        scope.ensure::<rbac::RoleBinding>(&from_value(binding)?).await?;
+        ensure_missing::<rbac::RoleBinding>(scope, &from_value(binding)?).await?;
         metadata["annotations"] = json!({"kubernetes.io/service-account.name": name});
         let secret = json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"});
-        scope.ensure::<Secret>(&from_value(secret)?).await?;
+        ensure_missing::<Secret>(scope, &from_value(secret)?).await?;
         let has_token = |secret: &Secret| match access::text(secret, "token") {
             Ok(_) => WaitStatus::Done,
             Err(_) => WaitStatus::Pending(format!("waiting for the token controller to fill Secret {name}")),
@@ -122,6 +122,14 @@ pub fn ensure_account<'a>(
         let secret = wait::until(scope.api(), &name, scope.remaining(), has_token).await?;
         Ok(access::text(&secret, "token")?.into())
     })
+}
+
+/// Creates an object unless it exists. A create would fail at the storage limit even if the name is taken.
+async fn ensure_missing<K: Object>(scope: &Scope, object: &K) -> anyhow::Result<()> {
+    if scope.get::<K>(&object.name_any()).await?.is_none() {
+        scope.ensure(object).await?;
+    }
+    Ok(())
 }
 
 pub fn kubeconfig<'a>(

@@ -3,7 +3,7 @@
 use allotment_api::controlplanes::NestedConfig;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ExistingConfig};
 use k8s_openapi::api::authentication::v1::TokenRequest;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, ResourceQuota, Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -43,6 +43,8 @@ async fn revoked_editor_keeps_no_token() {
     let (owner, bob) = (client_from(&kubeconfig).await, client_from(&issued(&admin, "dev.bob").await).await);
     let uid = Api::<AccessRequest>::default_namespaced(admin).get("dev").await.expect("access").uid().expect("a UID");
     assert_eq!(code(token(&bob, "allot-access", &format!("access-{uid}")).await), 403);
+    let identities = Api::<ServiceAccount>::namespaced(bob.clone(), "allot-access");
+    assert_eq!(code(identities.delete(&format!("access-{uid}"), &DeleteParams::default()).await), 403);
     let mut accounts = Vec::new();
     for user in [&owner, &bob] {
         let token = eventually(async || token(user, "default", "default").await).await;
@@ -51,6 +53,34 @@ async fn revoked_editor_keeps_no_token() {
     assert_eq!(code(accounts[1].list_api_groups().await), 200);
     check(&env, "share cluster dev --with bob --revoke", 0, "Credentials from Secrets");
     assert_eq!([code(accounts[0].list_api_groups().await), code(accounts[1].list_api_groups().await)], [200, 401]);
+}
+
+#[tokio::test]
+async fn lowered_role_ends_the_tokens_of_the_higher_one() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let kubeconfig = check(&env, "create cluster dev --static --write-kubeconfig -", 0, "");
+    check(&env, "share cluster dev --with bob --role edit", 0, "role edit");
+    let bob = client_from(&issued(&client(&env.kubeconfig()).await, "dev.bob").await).await;
+    let account =
+        client_with_token(&kubeconfig, &eventually(async || token(&bob, "default", "default").await).await).await;
+    check(&env, "share cluster dev --with bob --role admin", 0, "role admin");
+    assert_eq!(code(account.list_api_groups().await), 200);
+    check(&env, "share cluster dev --with bob --role view", 0, "with the earlier role have ended");
+    assert_eq!([code(bob.list_api_groups().await), code(account.list_api_groups().await)], [200, 401]);
+}
+
+#[tokio::test]
+async fn role_changes_when_the_namespace_has_no_room_for_more_objects() {
+    embedded_only!("needs the controller of ResourceQuotas");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    check(&env, "create cluster dev --static --write-kubeconfig -", 0, "");
+    check(&env, "share cluster dev --with bob --role edit", 0, "role edit");
+    let quotas = Api::<ResourceQuota>::default_namespaced(client(&env.kubeconfig()).await);
+    create(&quotas, json!({"metadata": {"name": "full"}, "spec": {"hard": {"secrets": "1"}}})).await;
+    wait_for(&quotas, "full", |quota| quota.status.as_ref().is_some_and(|status| status.used.is_some())).await;
+    check(&env, "share cluster dev --with bob --role view", 0, "role view");
 }
 
 #[tokio::test]

@@ -63,7 +63,6 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args)).await?;
     let request = wait_until_ready(&scope, name).await?;
     let is_new = is_new || is_unfinished(&scope, &request).await?;
-    let previous = if is_new { None } else { scope.get::<AccessRequest>(name).await.ok().flatten() };
     let desired = RoleAccess {
         name,
         request: &request,
@@ -80,10 +79,15 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         true => format!("Created cluster {name} in {} ({details}).", duration::human(started.elapsed())),
         false => format!("Cluster {name} already exists and is ready ({details})."),
     });
-    if previous.is_some_and(|previous| previous.uid() != granted.access.uid()) {
+    if !is_new && granted.replaced().is_some() {
         note(
             "warning: your earlier access had ended. In a logical cluster, so have the tokens and webhooks that it \
              created. Create them again, and pass `--ttl never` to keep them.",
+        );
+    }
+    if granted.is_lowered() {
+        note(
+            "warning: in a logical cluster, the tokens and webhooks that you created with the earlier role have ended.",
         );
     }
     notes.iter().for_each(|line| note(line));

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
+use allotment_client::request_status;
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
@@ -16,7 +17,6 @@ use allotment_system::net;
 use allotment_system::shell::quote_path;
 use anyhow::Context as _;
 use k8s_openapi::api::rbac::v1 as rbac;
-use kube::ResourceExt;
 
 use super::kubeconfig_file::{self, is_stdout};
 use crate::cli::ShareCluster;
@@ -55,7 +55,6 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     // Fail before granting anything if the user cannot manage Roles.
     let needs_admin = || format!("sharing needs the `admin` role in namespace {}", scope.namespace);
     scope.get::<rbac::Role>(&name).await.with_context(needs_admin)?;
-    let previous = scope.get::<AccessRequest>(&name).await?;
     let desired = RoleAccess {
         name: &name,
         request: &request,
@@ -68,14 +67,19 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     kubeconfig_file::write(&path, &kubeconfig(&scope, &granted, &token).await?)?;
 
     note(&format!("Shared cluster {cluster} with {person} ({}).", granted.describe()));
-    if previous.as_ref().is_some_and(|previous| granted.has_lower_role_than(previous)) {
-        note(&format!(
-            "warning: tokens that {person} created with the earlier role still work. To end them, run `allot share \
-             cluster {selector} --with {person} --revoke`, and then share the cluster again."
-        ));
+    if granted.is_lowered() {
+        let is_logical =
+            request_status::cluster(&scope.platform, &request).await.as_ref().map(request_status::is_logical);
+        note(&match is_logical {
+            Some(true) => format!("The tokens and webhooks that {person} created with the earlier role have ended."),
+            Some(false) | None => format!(
+                "warning: unless this is a logical cluster, tokens that {person} created with the earlier role still \
+                 work. For the steps that end them, run `allot share cluster {selector} --with {person} --revoke`."
+            ),
+        });
     }
-    if let Some(previous) = previous.filter(|previous| previous.uid() != granted.access.uid()) {
-        delete_account(&scope, &previous).await?;
+    if let Some(previous) = granted.replaced() {
+        delete_account(&scope, previous).await?;
         note(&format!("The kubeconfig that {person} received earlier no longer works."));
     }
     if !is_stdout(&path) {
