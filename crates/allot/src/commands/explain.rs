@@ -7,6 +7,7 @@ mod input;
 pub(crate) mod profile;
 pub(crate) mod shoot;
 
+use allotment_api::reasons::RequestReason;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
@@ -51,7 +52,10 @@ pub(super) async fn explain_existing(
             return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", errors::explain(&error)).into());
         }
     };
-    if !matches!(format, ExplainFormat::Text) {
+    // The status hides a restricted or reserved profile, which an operator needs in order to allow the namespace.
+    let hides_profile =
+        request.status.as_ref().is_some_and(|status| status.reason == RequestReason::NamespaceNotAllowed.as_str());
+    if hides_profile || !matches!(format, ExplainFormat::Text) {
         complete_findings(platform, &mut request).await;
     }
     let hosts = hosts::explain(platform, &request).await;
