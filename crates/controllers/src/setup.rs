@@ -62,7 +62,8 @@ impl ControllersBuilder {
 
     /// Adds Projects, ProjectGroups and SeedBindings.
     pub fn tenancy(mut self) -> Self {
-        crate::tenancy::register(&mut self.registry);
+        let admission_check = self.providers.as_ref().and_then(|providers| providers.admission_check());
+        crate::tenancy::register(&mut self.registry, admission_check);
         self
     }
 

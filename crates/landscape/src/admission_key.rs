@@ -1,7 +1,8 @@
-//! The key with which external mode derives the webhooks' tokens and signs admitted AccessRequests.
+//! The key with which external mode derives the webhooks' tokens and signs admitted objects.
 //!
 //! All replicas share it through a Secret, which the leader creates. The Secret's creation time separates the
-//! AccessRequests that need a signature from the older ones, so losing the key revokes no access.
+//! AccessRequests that need a signature from the older ones, so losing the key revokes no access. The leader signs the
+//! existing objects of the other kinds, and then marks the Secret.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,6 +22,8 @@ pub(crate) const KEY_SECRET: &str = "admission-key";
 const KEY: &str = "key";
 /// Annotation of a key that was created while replicas of an earlier version could still admit objects.
 const UPGRADED_ANNOTATION: &str = "cluster.openmcp.cloud/created-by-upgrade";
+/// Annotation of a key with which the leader has signed all objects that are older than it.
+pub(crate) const COMPLETE_ANNOTATION: &str = "cluster.openmcp.cloud/objects-signed";
 /// Time for the API server to switch from those replicas to the new webhook configurations.
 const UPGRADE_GRACE_SECS: i64 = 30;
 
@@ -28,8 +31,10 @@ const UPGRADE_GRACE_SECS: i64 = 30;
 #[derive(Debug)]
 pub(crate) struct AdmissionKey {
     pub(crate) mac: MacKey,
-    /// The latest creation time of objects that need no signature, in Unix seconds on the API server's clock.
+    /// The latest creation time of AccessRequests that need no signature, in Unix seconds on the API server's clock.
     pub(crate) unsigned_until: i64,
+    /// Whether all objects of the other signed kinds need a signature.
+    pub(crate) is_complete: bool,
 }
 
 /// A shared handle to a replica's latest key.
@@ -42,7 +47,8 @@ impl AdmissionKey {
         let bytes = secret.data.as_ref()?.get(KEY).filter(|bytes| bytes.0.len() >= 32)?;
         let created = secret.metadata.creation_timestamp.as_ref()?.0.as_second();
         let grace = if secret.annotations().contains_key(UPGRADED_ANNOTATION) { UPGRADE_GRACE_SECS } else { 0 };
-        Some(AdmissionKey { mac: MacKey::new(&bytes.0), unsigned_until: created + grace })
+        let is_complete = secret.annotations().contains_key(COMPLETE_ANNOTATION);
+        Some(AdmissionKey { mac: MacKey::new(&bytes.0), unsigned_until: created + grace, is_complete })
     }
 
     /// Returns the stored key, or creates one. If `is_upgrade` is set, replicas that do not sign may have admitted

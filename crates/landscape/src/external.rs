@@ -29,12 +29,15 @@ use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::admission::Context;
-use crate::admission::signatures::Signer;
+use crate::admission::bypass_audit::BypassAudit;
+use crate::admission::in_flight::InFlightWrites;
+use crate::admission::signer::{SignatureCheck, Signer};
+use crate::admission::{Chain, Context};
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::Installer;
@@ -54,6 +57,10 @@ const BACKOFF_THRESHOLD: u32 = 16;
 const MAX_DEBOUNCE: Duration = Duration::from_millis(25_600);
 /// Timeout for one attempt, including all its requests.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay between a change of the installation and the audit, in which the API server loads the webhooks again.
+const AUDIT_DELAY: Duration = Duration::from_secs(2);
+/// Timeout for one audit. The objects that it has signed by then stay signed.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
@@ -96,6 +103,7 @@ pub struct ExternalLandscape {
     areas: Vec<Area>,
     admission: Arc<Context>,
     authenticator: Arc<Authenticator>,
+    in_flight: Arc<InFlightWrites>,
     /// The handler for `areas`, built on first use.
     webhook: OnceLock<Webhook>,
     optional: OptionalAreas,
@@ -139,6 +147,7 @@ impl ExternalLandscape {
             throttle,
             user,
             areas,
+            in_flight: Arc::new(InFlightWrites::new(admission.clone())),
             admission,
             authenticator,
             webhook: OnceLock::new(),
@@ -273,10 +282,25 @@ impl ExternalLandscape {
     /// Returns the handler for admission reviews.
     pub fn webhook(&self) -> Webhook {
         let build = || {
-            let signer = Signer::new(self.authenticator.key.clone(), self.admission.clone());
-            Webhook::new(areas::admission_chain(&self.areas, &self.admission).with_last(signer))
+            let chain = areas::admission_chain(&self.areas, &self.admission);
+            Webhook::new(chain.with_last(SignatureCheck(self.authenticator.key.clone())))
+                .with_locks(self.in_flight.clone())
         };
         self.webhook.get_or_init(build).clone()
+    }
+
+    /// Returns the handler for the mutating webhook that signs objects.
+    #[doc(hidden)]
+    pub fn signing_webhook(&self) -> Webhook {
+        let (key, context) = (self.authenticator.key.clone(), self.admission.clone());
+        let rules = areas::admission_chain(&self.areas, &context);
+        Webhook::new(Chain::new(vec![Box::new(Signer { key, context, rules })]))
+    }
+
+    /// Lets the validating webhook hold its locks in `tasks`, until the API server has stored each write.
+    #[doc(hidden)]
+    pub fn hold_locks_in(&self, tasks: &Tasks) {
+        self.in_flight.run_in(tasks);
     }
 
     /// Returns the authenticator for the webhooks' callers.
@@ -384,8 +408,36 @@ impl ExternalLandscape {
     }
 
     /// Repairs the webhook configurations and CRDs after every change, and periodically. This also rotates the
-    /// webhooks' tokens. Runs until dropped.
+    /// webhooks' tokens, and reports the objects that bypassed admission. Runs until dropped.
     pub async fn reconcile_installation(&self, client: &Client) {
+        let repaired = Notify::new();
+        futures::future::join(self.repair_installation(client, &repaired), self.audit(client, &repaired)).await;
+    }
+
+    /// Audits the signatures now, and after every change of the installation. The hourly rotation is such a change.
+    async fn audit(&self, client: &Client, repaired: &Notify) {
+        let resources = self.areas.iter().flat_map(Area::resources).flat_map(|(_, plurals)| plurals).collect();
+        let audit = BypassAudit { client, env: &self.env, manager: FIELD_MANAGER, resources };
+        let mut repeats = 0_u32;
+        loop {
+            let is_done = self.authenticator.required_key().is_none()
+                || match timeout(AUDIT_TIMEOUT, audit.run()).await {
+                    Ok(Ok(is_done)) => is_done,
+                    Ok(Err(error)) => {
+                        log_failure(&self.throttle, "failed to check the admission signatures, retrying", &error);
+                        false
+                    }
+                    Err(_) => false,
+                };
+            repeats = if is_done { 0 } else { repeats.saturating_add(1) };
+            if is_done {
+                repaired.notified().await;
+            }
+            sleep(exponential(AUDIT_DELAY, RESYNC_INTERVAL, repeats.saturating_sub(1))).await;
+        }
+    }
+
+    async fn repair_installation(&self, client: &Client, repaired: &Notify) {
         let installer = self.installer(client);
         let (mut changes, mut changed) = (watch::changes(client, &self.areas), 0_u32);
         loop {
@@ -400,6 +452,9 @@ impl ExternalLandscape {
             }
             if let Err(error) = with_timeout(self.ensure_webhooks(client, false)).await {
                 log_failure(&self.throttle, "failed to reconcile webhooks, retrying", &error);
+            }
+            if changed > 0 {
+                repaired.notify_one();
             }
             if let Err(error) = with_timeout(installer.crds()).await {
                 log_failure(&self.throttle, "failed to reconcile CRDs, retrying", &error);

@@ -102,6 +102,7 @@ async fn run(
     served: &CancellationToken,
 ) -> anyhow::Result<std::convert::Infallible> {
     external.start_authenticator(tasks).await;
+    external.hold_locks_in(tasks);
     let mut certificate = WebhookCertificate { names, issuer: String::new(), pair: None };
     let certificates = loop {
         match certificate.renew_if_needed(external).await {
@@ -117,7 +118,7 @@ async fn run(
         tokio::time::sleep(INITIAL_CA_POLL_INTERVAL).await;
     };
     let config = server_config(certificates.clone())?;
-    let (reviews, stop) = (Reviews::new(external.webhook(), external.authenticator(), endpoints), tasks.stopping());
+    let (reviews, stop) = (Reviews::new(external, endpoints), tasks.stopping());
     let (ended, mut end) = tokio::sync::oneshot::channel();
     tasks.spawn_draining(async move {
         // The receiver is dropped during shutdown.

@@ -1,5 +1,6 @@
 //! The rules that Projects and ProjectGroups share: names, namespaces, owners and members.
 
+use allotment_api::names::ADMISSION_SIGNATURE;
 use allotment_api::tenancy::{Role, SeedBinding, Subject, names};
 use allotment_core::metadata::{annotation, has_finalizer};
 use allotment_core::tenancy::{Team, TeamKind};
@@ -15,7 +16,8 @@ use crate::Caller;
 const MAX_NAMESPACE_LENGTH: usize = 63;
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 /// Annotations that change along with the spec.
-const DERIVED_ANNOTATIONS: [&str; 2] = [names::PROJECT_UIDS, "kubectl.kubernetes.io/last-applied-configuration"];
+const DERIVED_ANNOTATIONS: [&str; 3] =
+    [names::PROJECT_UIDS, ADMISSION_SIGNATURE, "kubectl.kubernetes.io/last-applied-configuration"];
 
 /// The values that mutation gives the common fields.
 pub(super) struct Defaults {

@@ -168,6 +168,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
     let validating = validating.into_iter().flat_map(|found| found.webhooks);
     let mutating = mutating
         .flatten()
+        .filter(|hook| hook.name != "sign.cluster.openmcp.cloud")
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let validating = validating
         .flatten()

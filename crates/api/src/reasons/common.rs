@@ -116,6 +116,14 @@ string_enums! {
         /// A granted ClusterRequest or AccessRequest was deleted, expired or is no longer allowed.
         Revoked,
     }
+
+    /// Reasons for writes that an external API server stored although admission could not vouch for them.
+    AdmissionReason [non_exhaustive] {
+        /// A field that needs a special permission was written without the webhooks. Revert the change, or accept it.
+        AdmissionBypassed,
+        /// A profile and a dependent object changed at the same time, and no longer match. Correct one of them.
+        ConcurrentChange,
+    }
 }
 
 impl ConditionType {

@@ -60,7 +60,7 @@ mod requests;
 mod tenancy;
 
 pub use catalog::CatalogReason;
-pub use common::{ConditionType, EventReason};
+pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
 pub use hosts::{HostCondition, HostReason};
 pub use placement::{AgentReason, OperationState, OperationType, PlacementReason};

@@ -14,11 +14,14 @@ use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::requests::cache::RequestsCache;
 
-/// A check for AccessRequests on an API server that can store objects without the platform's admission.
+/// A check for objects on an API server that can store objects without the platform's admission.
 #[doc(hidden)]
 pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
     /// Returns whether admission has seen the request's current spec.
     fn was_admitted(&self, request: &AccessRequest) -> bool;
+
+    /// Returns whether admission has seen the current members of a Project or ProjectGroup.
+    fn was_team_admitted(&self, resource: &str, object: &serde_json::Value) -> bool;
 }
 
 /// The built-in providers, and the runner for external ones.
@@ -66,10 +69,14 @@ impl ProviderRegistry {
         ProviderRegistry { runner, ..self }
     }
 
-    /// Denies access to the providers' Clusters for AccessRequests that fail `check`.
+    /// Grants no access and no roles for the objects that fail `check`.
     #[doc(hidden)]
     pub fn with_admission_check(self, check: Arc<dyn AdmissionCheck>) -> Self {
         ProviderRegistry { admission_check: Some(check), ..self }
+    }
+
+    pub(crate) fn admission_check(&self) -> Option<Arc<dyn AdmissionCheck>> {
+        self.admission_check.clone()
     }
 
     pub(crate) fn was_admitted(&self, request: &AccessRequest) -> bool {

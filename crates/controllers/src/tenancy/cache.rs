@@ -10,8 +10,11 @@ use allotment_core::tenancy::{RbacObject, Resource, Snapshot, TeamKind};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 use kube::api::ObjectMeta;
+use serde::Serialize;
+use serde_json::json;
 
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::providers::AdmissionCheck;
 
 /// Delay before a status that summarizes many objects is updated, so that one write covers a burst of changes.
 const STATUS_DELAY: Duration = Duration::from_millis(200);
@@ -19,6 +22,7 @@ const STATUS_DELAY: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) snapshot: Snapshot,
+    admission_check: Option<Arc<dyn AdmissionCheck>>,
     projects: ObjectCache<Project>,
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
@@ -56,6 +60,18 @@ impl From<Stored<Shoot>> for ShootLocation {
     }
 }
 
+impl State {
+    pub(super) fn new(admission_check: Option<Arc<dyn AdmissionCheck>>) -> Self {
+        State { admission_check, ..State::default() }
+    }
+
+    fn check_admission(&mut self, kind: TeamKind, name: &str, team: Option<&impl Serialize>) {
+        let checked = self.admission_check.as_ref().zip(team);
+        let is_admitted = checked.is_none_or(|(check, team)| check.was_team_admitted(kind.plural(), &json!(team)));
+        self.snapshot.set_admitted(kind.named(name), is_admitted);
+    }
+}
+
 impl CacheState for State {
     type Queues = Queues;
 
@@ -86,6 +102,7 @@ impl Cached<State> for Project {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
+        state.check_admission(TeamKind::Project, &change.key.name, change.after.as_deref());
         state.snapshot.set_project(&change.key.name, change.after.clone());
     }
 }
@@ -96,6 +113,7 @@ impl Cached<State> for ProjectGroup {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
+        state.check_admission(TeamKind::Group, &change.key.name, change.after.as_deref());
         state.snapshot.set_group(&change.key.name, change.after.clone());
     }
 }

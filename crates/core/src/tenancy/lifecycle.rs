@@ -1,6 +1,7 @@
 //! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
 
-use allotment_api::reasons::{ProjectPhase, TenancyReason};
+use allotment_api::names::ADMISSION_SIGNATURE;
+use allotment_api::reasons::{AdmissionReason, ConditionType, ProjectPhase, TenancyReason};
 use allotment_api::tenancy::SeedBinding;
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
 use allotment_machinery::text::join_truncated;
@@ -10,7 +11,9 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::plan::{MAX_MESSAGE_NAMES, ready};
-use super::roles::{decide_roles, render_expiring_role, render_namespace_roles, render_object_roles};
+use super::roles::{
+    decide_roles, render_expiring_role, render_namespace_roles, render_object_roles, without_new_subjects,
+};
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
 use crate::conditions::DesiredCondition;
@@ -38,6 +41,15 @@ enum NamespaceState<'a> {
 #[doc(hidden)]
 pub fn asks_to_be_kept(namespace: &ObjectMeta) -> Option<bool> {
     annotation(namespace, KEEP_NAMESPACE).map(|value| matches!(value, "1" | "t" | "T" | "true" | "True" | "TRUE"))
+}
+
+/// Returns the message for an object whose signed fields were written without admission.
+#[doc(hidden)]
+pub fn bypass_message(fields: &str) -> String {
+    format!(
+        "{fields} may have been written without the platform's admission webhooks; revert the change, or ask an \
+         administrator to review it and to set the annotation {ADMISSION_SIGNATURE}=accept"
+    )
 }
 
 impl<'a> Lifecycle<'a> {
@@ -75,6 +87,9 @@ impl<'a> Lifecycle<'a> {
         }
         let mut roles = if self.has_namespace() { render_namespace_roles(team) } else { Vec::new() };
         roles.extend(render_object_roles(team));
+        if self.snapshot.unadmitted.contains(&team.key) {
+            roles = without_new_subjects(self.snapshot, &team.key, roles);
+        }
         decide_roles(self.snapshot, &team.key, &roles)
     }
 
@@ -131,6 +146,10 @@ impl<'a> Lifecycle<'a> {
     pub(super) fn readiness(&self) -> DesiredCondition {
         let name = &self.team.namespace;
         match &self.namespace {
+            NamespaceState::Active(_) if self.snapshot.unadmitted.contains(&self.team.key) => {
+                let message = format!("no roles are granted, because {}", bypass_message("the spec"));
+                DesiredCondition::new(ConditionType::Ready, false, AdmissionReason::AdmissionBypassed.as_str(), message)
+            }
             NamespaceState::Active(_) => ready(TenancyReason::Reconciled, format!("members can use namespace {name}")),
             NamespaceState::Foreign(reason) => ready(TenancyReason::NamespaceConflict, reason),
             NamespaceState::Missing | NamespaceState::Terminating => {

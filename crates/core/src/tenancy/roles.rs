@@ -109,6 +109,26 @@ pub(super) fn decide_roles(snapshot: &Snapshot, team: &TeamKey, desired: &[RbacO
     Some(Plan::new(resource, metadata, Action::Apply(next.to_json())))
 }
 
+/// Reduces the bindings in `desired` to the subjects that they already have.
+pub(super) fn without_new_subjects(snapshot: &Snapshot, team: &TeamKey, desired: Vec<RbacObject>) -> Vec<RbacObject> {
+    let reduce = |mut object: RbacObject| {
+        let current = snapshot.rbac.get(team).and_then(|objects| objects.get(&object.id()));
+        let (subjects, current) = match (&mut object, current) {
+            (RbacObject::ClusterRole(_), _) => return Some(object),
+            (RbacObject::ClusterRoleBinding(new), Some(RbacObject::ClusterRoleBinding(old))) => {
+                (Arc::make_mut(new).subjects.as_mut()?, old.subjects.as_ref()?)
+            }
+            (RbacObject::RoleBinding(new), Some(RbacObject::RoleBinding(old))) => {
+                (Arc::make_mut(new).subjects.as_mut()?, old.subjects.as_ref()?)
+            }
+            _ => return None,
+        };
+        subjects.retain(|subject| current.contains(subject));
+        (!subjects.is_empty()).then_some(object)
+    };
+    desired.into_iter().filter_map(reduce).collect()
+}
+
 /// Plans the removal of the roles of a team that no longer exists.
 pub(super) fn decide_leftover_roles(snapshot: &Snapshot, team: &TeamKey) -> Option<Plan> {
     let objects = snapshot.rbac.get(team)?.values().filter(|object| object.parts().1.deletion_timestamp.is_none());

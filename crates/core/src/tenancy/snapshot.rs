@@ -27,6 +27,8 @@ pub struct Snapshot {
     pub(super) bindings: BTreeMap<ObjectKey, Arc<SeedBinding>>,
     pub(super) namespaces: BTreeMap<String, Arc<Namespace>>,
     pub(super) rbac: BTreeMap<TeamKey, BTreeMap<(Resource, ObjectKey), RbacObject>>,
+    /// The teams whose members were written without admission.
+    pub(super) unadmitted: BTreeSet<TeamKey>,
     /// The Seed of each Shoot.
     shoots: BTreeMap<ObjectKey, Option<String>>,
     shoots_by_seed: Index<ObjectKey>,
@@ -106,6 +108,16 @@ impl Snapshot {
             if changes_policy {
                 self.touch_source(&group.namespace_name());
             }
+        }
+    }
+
+    /// Records whether admission has seen a team's members. If not, the team's roles can only lose subjects.
+    #[doc(hidden)]
+    pub fn set_admitted(&mut self, team: TeamKey, is_admitted: bool) {
+        let has_changed =
+            if is_admitted { self.unadmitted.remove(&team) } else { self.unadmitted.insert(team.clone()) };
+        if has_changed {
+            self.touch_team(team);
         }
     }
 

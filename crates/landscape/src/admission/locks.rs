@@ -1,6 +1,6 @@
 //! Locks that keep an object from changing between the validation and storage of a dependent object.
 //!
-//! They work only in embedded mode: a webhook cannot hold a lock until an external API server has stored the write.
+//! The embedded server holds them until it has stored the write. For an external one, `in_flight` does so for the catalog.
 //! [`KeyedLocks`] are local to this process. On a shared store, plugins use the store's locks instead.
 
 use std::collections::HashMap;

@@ -4,6 +4,7 @@
 //! server and the webhooks run the same [`Chain`] of plugins.
 
 mod bundled_roles;
+pub(crate) mod bypass_audit;
 pub(crate) mod catalog;
 mod chain;
 mod claims;
@@ -14,6 +15,7 @@ pub(crate) mod event_rate;
 mod freeze;
 pub(crate) mod gardener;
 pub(crate) mod hosts;
+pub(crate) mod in_flight;
 mod locks;
 mod lookup;
 pub(crate) mod placement;
@@ -21,6 +23,7 @@ pub(crate) mod releases;
 pub(crate) mod request_limits;
 pub(crate) mod requests;
 pub(crate) mod signatures;
+pub(crate) mod signer;
 pub(crate) mod team_creation;
 pub(crate) mod tenancy;
 

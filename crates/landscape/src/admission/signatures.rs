@@ -1,94 +1,85 @@
-//! Signatures that prove to the controllers that an AccessRequest passed admission.
+//! Signatures that prove to the controllers that an object passed admission.
 //!
-//! An external API server stores objects without admission while the webhook configurations are missing. Permission
-//! ceilings and OIDC users depend on `spec.requestedBy`, which cannot be checked afterwards. The mutating webhook
-//! therefore signs the namespace and the spec, and the access controller denies a request without a valid signature.
+//! An external API server stores objects without admission while the webhook configurations are missing. A stored
+//! object does not show whether its author had a custom verb, or is the user in `spec.requestedBy`. Admission therefore
+//! signs the fields that depend on the author.
 
-use std::sync::Arc;
-
-use allotment_api::names::GROUP;
+use allotment_api::names::ADMISSION_SIGNATURE;
 use allotment_api::requests::{AccessRequest, AccessRequestSpec};
-use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
-use allotment_apiserver::status::ApiError;
-use allotment_machinery::json::{Map, Value};
-use allotment_macros::async_impl;
+use allotment_api::tenancy::names::PROJECT_UIDS;
+use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
 use jiff::Timestamp;
 use kube::ResourceExt;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
-use super::context::Context;
-use super::requests::RequestsAdmission;
-use crate::admission_key::{AdmissionKey, CurrentKey};
+use crate::admission_key::AdmissionKey;
 
-const SIGNATURE_ANNOTATION: &str = "allotment.dev/admission-signature";
+pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
+/// The signed kinds in Gardener's API group: the resource, the kind, and the signed fields for messages.
+pub(crate) const SIGNED_KINDS: [(&str, &str, &str); 5] = [
+    ("projects", "Project", "the owner, members or toleration whitelist"),
+    ("projectgroups", "ProjectGroup", "the owner, members or projects"),
+    ("seedbindings", "SeedBinding", "taintSeed, seedSelector or the lock"),
+    ("shoots", "Shoot", "spec.seedName or spec.tolerations"),
+    ("privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
+];
 
-/// The plugin that signs AccessRequests. It must run after all others.
-#[derive(Debug)]
-pub(crate) struct Signer {
-    key: CurrentKey,
-    rules: RequestsAdmission,
+/// Returns the signed fields of an object of [`SIGNED_KINDS`], or `None` if it needs no signature.
+pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
+    let spec = &object["spec"];
+    // The controllers check teams after decoding them, which drops empty and unknown fields.
+    let mut fields = match resource {
+        "projects" => {
+            let spec = ProjectSpec::deserialize(spec).unwrap_or_default();
+            json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist])
+        }
+        "projectgroups" => {
+            let spec = ProjectGroupSpec::deserialize(spec).unwrap_or_default();
+            json!([spec.owner, spec.members, spec.projects, object["metadata"]["annotations"][PROJECT_UIDS]])
+        }
+        "seedbindings" => {
+            let binding = SeedBinding::deserialize(object).ok().filter(|binding| !binding.is_copy())?;
+            json!([binding.is_tainting(), binding.is_locked(), binding.selector()])
+        }
+        "shoots" => json!([spec["seedName"], spec["tolerations"]]),
+        "privatecloudprofiles" => json!([spec["kubernetes"], spec["machineImages"]]),
+        _ => return None,
+    };
+    fields.sort_all_objects();
+    Some(fields)
 }
 
-impl Signer {
-    pub(crate) fn new(key: CurrentKey, context: Arc<Context>) -> Self {
-        Signer { key, rules: RequestsAdmission::new(context) }
+/// Returns the signed text of an object. If its name is still to be generated, the text has the prefix instead.
+pub(super) fn message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
+    if resource == ACCESS_REQUESTS {
+        return message(namespace, &AccessRequestSpec::deserialize(&object["spec"]).ok()?);
     }
-
-    /// Returns the signature that the written object must have, if it needs and deserves one.
-    fn expected_signature(&self, request: &AdmissionRequest<'_>) -> Option<String> {
-        let key = self.key.get().filter(|_| request.subresource.is_empty())?;
-        let message_of = |object: &Value| {
-            let spec = serde_json::from_slice(&object.get("spec")?.to_vec()).ok()?;
-            message(request.namespace, &spec)
-        };
-        match request.operation {
-            AdmissionOperation::Create => {}
-            AdmissionOperation::Update => {
-                let created = request.old.at(&["metadata", "creationTimestamp"])?.as_str()?.parse().ok()?;
-                // An update must not make a request that bypassed admission trusted.
-                if predates(&key, created) || !key.mac.verify(&message_of(request.old)?, signature(request.old)?) {
-                    return None;
-                }
-            }
-            AdmissionOperation::Delete | AdmissionOperation::Connect => return None,
-        }
-        Some(key.mac.sign(&message_of(&*request.object)?))
-    }
+    let name = match metadata_text(object, "name") {
+        "" => format!("{}*", metadata_text(object, "generateName")),
+        name => name.to_owned(),
+    };
+    Some(format!("{resource}/{namespace}/{name}/{}", signed_fields(resource, object)?))
 }
 
-#[async_impl]
-impl InProcessAdmission for Signer {
-    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == GROUP && resource == "accessrequests"
-    }
+/// Returns whether a named object has a valid signature, or needs none.
+pub(crate) fn is_signed(key: &AdmissionKey, resource: &str, object: &Value) -> bool {
+    let signature = object["metadata"]["annotations"][ADMISSION_SIGNATURE].as_str().unwrap_or_default();
+    let (namespace, prefix) = (metadata_text(object, "namespace"), metadata_text(object, "generateName"));
+    let verify =
+        |object: &Value| message_of(resource, namespace, object).is_none_or(|text| key.mac.verify(&text, signature));
+    // Any change of the spec replaces a signature that names only the prefix.
+    let is_generated = !prefix.is_empty() && metadata_text(object, "name").starts_with(prefix);
+    verify(object)
+        || (is_generated && object["metadata"]["generation"] == 1 && {
+            let mut unnamed = object.clone();
+            unnamed["metadata"]["name"] = Value::Null;
+            verify(&unnamed)
+        })
+}
 
-    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let Some(expected) = self.expected_signature(request) else { return Ok(Vec::new()) };
-        // An edit can borrow the creator's groups. The validating webhook denies that, but it may be the missing one.
-        let is_edit = !request.old.is_null() && signature(request.old) != Some(expected.as_str());
-        if is_edit && self.rules.validate(request).await.is_err() {
-            return Ok(Vec::new());
-        }
-        if let Some(metadata) = request.object.get_mut("metadata").and_then(Value::as_object_mut) {
-            let mut annotations: Map =
-                metadata.get("annotations").and_then(Value::as_object).cloned().unwrap_or_default();
-            annotations.insert(SIGNATURE_ANNOTATION, expected);
-            metadata.insert("annotations", Value::Object(annotations));
-        }
-        Ok(Vec::new())
-    }
-
-    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        match self.expected_signature(request) {
-            // Storing the object would revoke its access.
-            Some(expected) if signature(&*request.object) != Some(expected.as_str()) => {
-                Err(ApiError::unavailable(format!(
-                    "metadata.annotations[{SIGNATURE_ANNOTATION}] was not set by the platform's mutating webhook, or another \
-                 webhook changed the object afterwards; no changes were saved, retry the request"
-                )))
-            }
-            _ => Ok(Vec::new()),
-        }
-    }
+fn metadata_text<'a>(object: &'a Value, field: &str) -> &'a str {
+    object["metadata"][field].as_str().unwrap_or_default()
 }
 
 /// Returns whether the request has a valid signature, or is too old to have one.
@@ -97,34 +88,29 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
         return true;
     }
     let message = message(request.metadata.namespace.as_deref().unwrap_or_default(), &request.spec);
-    let signed = message.zip(request.annotations().get(SIGNATURE_ANNOTATION));
+    let signed = message.zip(request.annotations().get(ADMISSION_SIGNATURE));
     signed.is_some_and(|(message, signature)| key.mac.verify(&message, signature))
 }
 
-fn predates(key: &AdmissionKey, created: Timestamp) -> bool {
+pub(super) fn predates(key: &AdmissionKey, created: Timestamp) -> bool {
     created.as_second() <= key.unsigned_until
 }
 
-/// Returns the signed text. The mutating webhook knows neither the UID nor a generated name.
+/// Returns the signed text of an AccessRequest. The mutating webhook knows neither the UID nor a generated name.
 fn message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
     let mut spec = serde_json::to_value(spec).ok()?;
     spec.sort_all_objects();
     Some(format!("accessrequests/{namespace}/{spec}"))
 }
 
-fn signature(object: &Value) -> Option<&str> {
-    object.at(&["metadata", "annotations", SIGNATURE_ANNOTATION])?.as_str()
-}
-
 #[cfg(test)]
 mod tests {
     use allotment_pki::mac::MacKey;
-    use serde_json::json;
 
     use super::*;
 
     fn request(created: i64, namespace: &str, group: &str, signature: &str) -> AccessRequest {
-        let metadata = json!({"name": "a", "namespace": namespace, "annotations": {SIGNATURE_ANNOTATION: signature},
+        let metadata = json!({"name": "a", "namespace": namespace, "annotations": {ADMISSION_SIGNATURE: signature},
             "creationTimestamp": Timestamp::from_second(created).unwrap().to_string()});
         let rules = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]);
         let spec = json!({"requestRef": {"name": "r"}, "permissions": [{"rules": rules}], "ttl": "1h",
@@ -134,13 +120,35 @@ mod tests {
 
     #[test]
     fn trusts_only_signed_requests_and_those_older_than_the_key() {
-        let key = AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 100 };
+        let key = AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 100, is_complete: true };
         let signature = key.mac.sign(&message("team", &request(0, "team", "dev", "").spec).unwrap());
         assert!(was_admitted(&key, &request(101, "team", "dev", &signature)));
         assert!(was_admitted(&key, &request(100, "team", "dev", "")));
         assert!(!was_admitted(&key, &request(101, "team", "dev", "")));
         assert!(!was_admitted(&key, &request(101, "team", "admins", &signature)));
         assert!(!was_admitted(&key, &request(101, "other", "dev", &signature)));
+    }
+
+    #[test]
+    fn signature_covers_the_name_and_only_the_protected_fields() {
+        let key = AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0, is_complete: true };
+        for (signed_name, patch, expected) in [
+            ("s-1", json!({"metadata": {"generation": 2}, "spec": {"region": "there"}}), true),
+            ("s-1", json!({"spec": {"seedName": "vault"}}), false),
+            ("s-1", json!({"spec": {"seedName": null}}), false),
+            ("s-1", json!({"metadata": {"namespace": "other"}}), false),
+            ("s-2", json!({}), false),
+            ("", json!({}), true),
+            ("", json!({"metadata": {"generation": 2}}), false),
+        ] {
+            let metadata = json!({"name": signed_name, "generateName": "s-", "namespace": "team", "generation": 1});
+            let mut shoot = json!({"metadata": metadata, "spec": {"seedName": "common"}});
+            let signature = key.mac.sign(&message_of("shoots", "team", &shoot).unwrap());
+            shoot["metadata"]["annotations"][ADMISSION_SIGNATURE] = signature.into();
+            shoot["metadata"]["name"] = json!("s-1");
+            allotment_core::write::merge_apply(&mut shoot, &patch);
+            assert_eq!(is_signed(&key, "shoots", &shoot), expected, "{signed_name} {patch}");
+        }
     }
 
     /// A change of this text would revoke the access of all stored requests.

@@ -1,8 +1,9 @@
 //! Authenticates the API server to the webhooks, by a token in the path that the webhook configurations contain.
 //!
 //! A managed API server has no client certificate, so the path is all that can carry a credential. The API server
-//! prints it when a call fails. Each stage therefore has its own token, and the tokens change every hour.
+//! prints it when a webhook fails closed. Each webhook therefore has its own token, and the tokens change every hour.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
@@ -19,9 +20,9 @@ use kube::client::Body;
 use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
-use super::configuration::{MUTATE_PATH, NAME, Paths, VALIDATE_PATH};
-use super::review::Stage;
-use crate::admission::signatures::was_admitted;
+use super::configuration::{MUTATE_PATH, NAME, Paths, SIGN_PATH, VALIDATE_PATH};
+use super::review::{Route, Stage};
+use crate::admission::signatures::{is_signed, was_admitted};
 use crate::admission_key::{AdmissionKey, CurrentKey, KEY_SECRET};
 use crate::error::{LandscapeError, call_failed};
 
@@ -31,6 +32,11 @@ const ROTATION_SECS: i64 = 3600;
 const OVERLAP_SECS: i64 = 600;
 /// Time that paths without a token stay valid after the configuration has stopped using them.
 const SWITCH_SECS: i64 = 5;
+const ROUTES: [(Route, &str); 3] = [
+    (Route::Rules(Stage::Mutate), MUTATE_PATH),
+    (Route::Rules(Stage::Validate), VALIDATE_PATH),
+    (Route::Sign, SIGN_PATH),
+];
 const TOKEN_BYTES: usize = 32;
 const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -64,18 +70,19 @@ impl Authenticator {
         self.requires_tokens.store(is_required, Ordering::Relaxed);
     }
 
-    /// Returns the stage that a request's path selects, or `None` if the caller is not authenticated.
-    pub fn authenticate(&self, path: &str) -> Option<Stage> {
-        let stages = [(Stage::Mutate, MUTATE_PATH), (Stage::Validate, VALIDATE_PATH)];
-        let (stage, base) = stages.into_iter().find(|(_, base)| path.starts_with(base))?;
+    /// Returns the webhook that a request's path selects, or `None` if the caller is not authenticated.
+    pub fn authenticate(&self, path: &str) -> Option<Route> {
+        let (route, base) = ROUTES.into_iter().find(|(_, base)| path.starts_with(base))?;
         let now = self.env.now().as_second();
         let is_valid = if path == base {
-            !self.requires_tokens.load(Ordering::Relaxed) || now < self.open_until.load(Ordering::Relaxed)
+            // A signature from the switch to tokens would stay valid.
+            let is_switching = route != Route::Sign && now < self.open_until.load(Ordering::Relaxed);
+            !self.requires_tokens.load(Ordering::Relaxed) || is_switching
         } else {
             let (key, token) = (self.key.get()?, path[base.len()..].strip_prefix('/')?);
             [now - OVERLAP_SECS, now + OVERLAP_SECS].into_iter().any(|at| key.mac.verify(&message(base, at), token))
         };
-        is_valid.then_some(stage)
+        is_valid.then_some(route)
     }
 
     /// Watches the key and the stored configuration until dropped. Cancels `synced` once it has read both.
@@ -109,6 +116,11 @@ impl Authenticator {
         }
     }
 
+    /// Returns the key, if this replica is the leader and objects need signatures.
+    pub(crate) fn required_key(&self) -> Option<Arc<AdmissionKey>> {
+        self.key.get().filter(|_| self.requires_signatures.load(Ordering::Relaxed))
+    }
+
     fn set_open(&self, is_open: bool) {
         match is_open {
             true => self.open_until.store(i64::MAX, Ordering::Relaxed),
@@ -139,14 +151,17 @@ impl Authenticator {
 
 impl AdmissionCheck for Authenticator {
     fn was_admitted(&self, request: &AccessRequest) -> bool {
-        let key = self.key.get().filter(|_| self.requires_signatures.load(Ordering::Relaxed));
-        key.is_none_or(|key| was_admitted(&key, request))
+        self.required_key().is_none_or(|key| was_admitted(&key, request))
+    }
+
+    fn was_team_admitted(&self, resource: &str, object: &serde_json::Value) -> bool {
+        self.required_key().is_none_or(|key| !key.is_complete || is_signed(&key, resource, object))
     }
 }
 
 fn paths_at(key: &MacKey, now: i64) -> Paths {
     let path = |base: &str| format!("{base}/{}", key.sign(&message(base, now)));
-    Paths { mutate: path(MUTATE_PATH), validate: path(VALIDATE_PATH) }
+    Paths { mutate: path(MUTATE_PATH), validate: path(VALIDATE_PATH), sign: path(SIGN_PATH) }
 }
 
 fn message(base: &str, at: i64) -> String {
@@ -183,7 +198,7 @@ pub(crate) fn redacting_client(client: Client) -> Client {
 
 fn redact(text: &mut [u8]) {
     for start in 0..text.len() {
-        let follows_path = [MUTATE_PATH, VALIDATE_PATH].iter().any(|base| text[..start].ends_with(base.as_bytes()));
+        let follows_path = ROUTES.iter().any(|(_, base)| text[..start].ends_with(base.as_bytes()));
         if let Some([b'/', token @ ..]) = text.get_mut(start..=start + TOKEN_BYTES)
             && follows_path
             && token.iter().all(u8::is_ascii_hexdigit)
@@ -195,8 +210,6 @@ fn redact(text: &mut [u8]) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use allotment_machinery::env::{Clock, Entropy};
     use jiff::Timestamp;
 
@@ -220,7 +233,7 @@ mod tests {
     fn authenticator() -> (Authenticator, Arc<Fake>) {
         let clock = Arc::<Fake>::default();
         let authenticator = Authenticator::new(Env { clock: clock.clone(), entropy: clock.clone() });
-        authenticator.key.set(AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0 });
+        authenticator.key.set(AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0, is_complete: true });
         authenticator.require_tokens(true);
         (authenticator, clock)
     }
@@ -228,15 +241,21 @@ mod tests {
     #[test]
     fn token_is_valid_for_one_stage_and_hour() {
         let (authenticator, clock) = authenticator();
-        let Paths { mutate, validate } = paths_at(&MacKey::new(b"key"), 0);
-        assert_eq!(authenticator.authenticate(&mutate), Some(Stage::Mutate));
+        let Paths { mutate, validate, sign } = paths_at(&MacKey::new(b"key"), 0);
+        assert_eq!(authenticator.authenticate(&mutate), Some(Route::Rules(Stage::Mutate)));
+        assert_eq!(authenticator.authenticate(&sign), Some(Route::Sign));
+        assert_eq!(authenticator.authenticate(&mutate.replace(MUTATE_PATH, SIGN_PATH)), None);
         let (swapped, foreign) = (mutate.replace(MUTATE_PATH, VALIDATE_PATH), paths_at(&MacKey::new(b"other"), 0));
         for path in [&swapped, &foreign.validate, &validate[..20], "/validate", "/validate/", "/validated", "/"] {
             assert_eq!(authenticator.authenticate(path), None, "{path}");
         }
         for (now, is_valid) in [(-601, false), (-600, true), (1800, true), (4199, true), (4200, false)] {
             clock.0.store(now, Ordering::Relaxed);
-            assert_eq!(authenticator.authenticate(&validate), is_valid.then_some(Stage::Validate), "{now}");
+            assert_eq!(
+                authenticator.authenticate(&validate),
+                is_valid.then_some(Route::Rules(Stage::Validate)),
+                "{now}"
+            );
         }
     }
 
@@ -247,11 +266,16 @@ mod tests {
         assert_eq!(authenticator.authenticate(MUTATE_PATH), None);
         authenticator.set_open(true);
         authenticator.set_open(false);
-        assert_eq!(authenticator.authenticate(MUTATE_PATH), Some(Stage::Mutate), "calls may be in flight");
+        assert_eq!(
+            authenticator.authenticate(MUTATE_PATH),
+            Some(Route::Rules(Stage::Mutate)),
+            "calls may be in flight"
+        );
+        assert_eq!(authenticator.authenticate(SIGN_PATH), None);
         clock.0.store(SWITCH_SECS, Ordering::Relaxed);
         assert_eq!(authenticator.authenticate(MUTATE_PATH), None);
         authenticator.require_tokens(false);
-        assert_eq!(authenticator.authenticate(MUTATE_PATH), Some(Stage::Mutate));
+        assert_eq!(authenticator.authenticate(MUTATE_PATH), Some(Route::Rules(Stage::Mutate)));
     }
 
     #[tokio::test]

@@ -22,13 +22,16 @@ use serde_json::Value;
 use tracing::warn;
 
 use crate::admission::BundledRoles;
-use crate::areas::{Area, cluster_roles};
+use crate::admission::signer::is_signed_resource;
+use crate::areas::{Area, cluster_roles, write_rule};
 use crate::error::{LandscapeError, call_failed};
 
 /// URL path of the mutating webhook.
 pub const MUTATE_PATH: &str = "/mutate";
 /// URL path of the validating webhook.
 pub const VALIDATE_PATH: &str = "/validate";
+/// URL path of the mutating webhook that signs objects.
+pub const SIGN_PATH: &str = "/sign";
 
 /// Annotation with the identity of the leader that last wrote a configuration.
 pub(crate) const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
@@ -108,15 +111,16 @@ impl WebhookAddress {
     }
 }
 
-/// The URL paths of both webhooks. They can contain tokens, so they must not be logged.
+/// The URL paths of the webhooks. They can contain tokens, so they must not be logged.
 pub(crate) struct Paths {
     pub(super) mutate: String,
     pub(super) validate: String,
+    pub(super) sign: String,
 }
 
 impl Paths {
     pub(crate) fn without_tokens() -> Self {
-        Paths { mutate: MUTATE_PATH.to_owned(), validate: VALIDATE_PATH.to_owned() }
+        Paths { mutate: MUTATE_PATH.to_owned(), validate: VALIDATE_PATH.to_owned(), sign: SIGN_PATH.to_owned() }
     }
 }
 
@@ -213,7 +217,16 @@ impl Configurations<'_> {
             timeout_seconds: Some(TIMEOUT_SECS),
             admission_review_versions: vec!["v1".to_owned()],
         };
-        MutatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(vec![webhook]) }
+        let signer = MutatingWebhook {
+            name: format!("sign.{GROUP}"),
+            client_config: self.address.client_config(&self.paths.sign, self.bundle),
+            rules: Some(signing_rules(self.areas)),
+            match_conditions: None,
+            // `Fail` would show the token to the user. The validating webhook rejects an object that was not signed.
+            failure_policy: Some("Ignore".to_owned()),
+            ..webhook.clone()
+        };
+        MutatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(vec![webhook, signer]) }
     }
 
     fn validating(&self, rules: Vec<RuleWithOperations>) -> ValidatingWebhookConfiguration {
@@ -273,6 +286,16 @@ impl Configurations<'_> {
             expression: format!("request.userInfo.username != {user} || ({else_if})"),
         }
     }
+}
+
+/// Returns rules that match the creation and the updates of the signed kinds.
+fn signing_rules(areas: &[Area]) -> Vec<RuleWithOperations> {
+    let rule = |(group, plurals): (String, Vec<String>)| {
+        let signed = Vec::from_iter(plurals.iter().map(String::as_str).filter(|name| is_signed_resource(&group, name)));
+        let operations = Some(vec!["CREATE".to_owned(), "UPDATE".to_owned()]);
+        (!signed.is_empty()).then(|| RuleWithOperations { operations, ..write_rule(&[&group], &signed) })
+    };
+    areas.iter().flat_map(Area::resources).filter_map(rule).collect()
 }
 
 /// Returns a CEL expression that matches the platform's own writes that need mutation.
@@ -367,7 +390,7 @@ fn ca_certificates(config: &Value) -> Option<BTreeSet<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::areas::{catalog, requests, write_rule};
+    use crate::areas::{catalog, requests};
 
     #[test]
     fn mutates_only_the_platform_writes_that_areas_list() {

@@ -9,9 +9,9 @@ mod review;
 
 pub use authenticator::Authenticator;
 pub use ca::{WEBHOOK_AUTHORITY, WebhookCa, needs_renewal};
-pub use configuration::{MUTATE_PATH, VALIDATE_PATH, WebhookAddress};
+pub use configuration::{MUTATE_PATH, SIGN_PATH, VALIDATE_PATH, WebhookAddress};
 pub use deprecated::*;
-pub use review::{Stage, Webhook};
+pub use review::{Route, Stage, Webhook};
 
 pub(crate) use authenticator::redacting_client;
 pub(crate) use ca::CaStore;

@@ -12,6 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::admission::Chain;
+use crate::admission::in_flight::InFlightWrites;
 
 const API_VERSION: &str = "admission.k8s.io/v1";
 
@@ -24,15 +25,31 @@ pub enum Stage {
     Validate,
 }
 
+/// One of the webhooks that a replica serves.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// The webhook that runs the admission rules of a stage.
+    Rules(Stage),
+    /// The mutating webhook that signs objects.
+    Sign,
+}
+
 /// A handler for admission reviews.
 #[derive(Clone, Debug)]
 pub struct Webhook {
     chain: Arc<Chain>,
+    in_flight: Option<Arc<InFlightWrites>>,
 }
 
 impl Webhook {
     pub(crate) fn new(chain: Chain) -> Self {
-        Webhook { chain: Arc::new(chain) }
+        Webhook { chain: Arc::new(chain), in_flight: None }
+    }
+
+    /// Makes the validating stage lock the catalog until each write is stored.
+    pub(crate) fn with_locks(self, in_flight: Arc<InFlightWrites>) -> Self {
+        Webhook { in_flight: Some(in_flight), ..self }
     }
 
     /// Handles one JSON-encoded `AdmissionReview` and returns the response body.
@@ -119,7 +136,17 @@ impl Webhook {
                 diff("", &sent, &object, &mut patch);
                 Ok(Admitted { warnings, patch })
             }
-            Stage::Validate => Ok(Admitted { warnings: self.chain.validate(&request).await?, patch: Vec::new() }),
+            Stage::Validate => {
+                let locks = match &self.in_flight {
+                    Some(in_flight) => in_flight.lock(&request).await?.map(|locks| (in_flight, locks)),
+                    None => None,
+                };
+                let warnings = self.chain.validate(&request).await?;
+                if let Some((in_flight, locks)) = locks {
+                    in_flight.hold(&request, locks);
+                }
+                Ok(Admitted { warnings, patch: Vec::new() })
+            }
         }
     }
 }

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{ConnectionState, Limits, RequestHandler};
-use allotment_landscape::webhook::{Authenticator, MUTATE_PATH, Stage, VALIDATE_PATH, Webhook};
+use allotment_landscape::ExternalLandscape;
+use allotment_landscape::webhook::{Authenticator, MUTATE_PATH, Route, SIGN_PATH, Stage, VALIDATE_PATH, Webhook};
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use http::{Method, Request, Response, StatusCode};
@@ -28,6 +29,8 @@ use tracing::error;
 use crate::metrics::Metrics;
 use crate::scrapes::ScrapeAuthorizer;
 
+/// The paths of the webhooks, without their tokens.
+const PATHS: [&str; 3] = [MUTATE_PATH, VALIDATE_PATH, SIGN_PATH];
 /// The largest review: the new and old object at the API server's size limit, plus the envelope.
 const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
 /// The part of each body that needs no permit. Most reviews are smaller, so they never wait for large ones.
@@ -108,6 +111,7 @@ impl Endpoints {
 #[derive(Clone)]
 pub(super) struct Reviews {
     webhook: Webhook,
+    signer: Webhook,
     authenticator: Arc<Authenticator>,
     endpoints: Endpoints,
     budget: Arc<Semaphore>,
@@ -115,16 +119,18 @@ pub(super) struct Reviews {
 }
 
 impl Reviews {
-    pub(super) fn new(webhook: Webhook, authenticator: Arc<Authenticator>, endpoints: Endpoints) -> Self {
+    pub(super) fn new(external: &ExternalLandscape, endpoints: Endpoints) -> Self {
         let (budget, concurrency) =
             (Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)), Arc::new(Semaphore::new(MAX_CONCURRENCY)));
-        Reviews { webhook, authenticator, endpoints, budget, concurrency }
+        let (webhook, signer, authenticator) =
+            (external.webhook(), external.signing_webhook(), external.authenticator());
+        Reviews { webhook, signer, authenticator, endpoints, budget, concurrency }
     }
 
-    async fn review(&self, stage: Stage, request: Request<Incoming>) -> Response<ResponseBody> {
+    async fn review(&self, route: Route, request: Request<Incoming>) -> Response<ResponseBody> {
         let connection = request.extensions().get::<Arc<ConnectionState>>().cloned();
         // A token protects the connection from eviction at once. Without one, that takes a valid review.
-        let has_token = ![MUTATE_PATH, VALIDATE_PATH].contains(&request.uri().path());
+        let has_token = !PATHS.contains(&request.uri().path());
         if let Some(connection) = connection.as_ref().filter(|_| has_token) {
             connection.mark_authenticated();
         }
@@ -137,7 +143,11 @@ impl Reviews {
         let Ok(_slot) = self.concurrency.acquire().await else {
             return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
         };
-        let result = match catch_panic(&self.endpoints.metrics, self.webhook.handle(stage, &body)).await {
+        let (webhook, stage) = match route {
+            Route::Rules(stage) => (&self.webhook, stage),
+            Route::Sign => (&self.signer, Stage::Mutate),
+        };
+        let result = match catch_panic(&self.endpoints.metrics, webhook.handle(stage, &body)).await {
             Ok(result) => result,
             Err(response) => return response,
         };
@@ -160,11 +170,11 @@ impl RequestHandler for Reviews {
         if request.method() == Method::GET {
             return self.endpoints.get(request).await;
         }
-        if request.method() != Method::POST || !(path.starts_with(MUTATE_PATH) || path.starts_with(VALIDATE_PATH)) {
+        if request.method() != Method::POST || !PATHS.iter().any(|base| path.starts_with(base)) {
             return not_found();
         }
         match self.authenticator.authenticate(path) {
-            Some(stage) => self.review(stage, request).await,
+            Some(route) => self.review(route, request).await,
             None => plain(StatusCode::FORBIDDEN, "the path lacks the current token of the webhook configuration"),
         }
     }
