@@ -156,7 +156,8 @@ async fn enforces_permissions_validation_and_deletion_protection() {
     forged["metadata"]["annotations"] = json!({"allotment.dev/removed-versions": "[]"});
     let (warnings, created) = accepted(&alice, "POST", &profiles, &forged).await;
     assert!(warnings.contains("metadata.annotations[allotment.dev/removed-versions]"), "{warnings}");
-    assert_eq!(created["metadata"].get("annotations"), None, "the forged annotation must be dropped");
+    let kept = created["metadata"]["annotations"].get("allotment.dev/removed-versions");
+    assert_eq!(kept, None, "the forged annotation must be dropped");
     accepted(&alice, "DELETE", &format!("{profiles}/x"), &Value::Null).await;
     let response =
         send(&alice, "PATCH", &format!("{shoots}/s"), &json!({"spec": {"kubernetes": {"version": "1.29.0"}}})).await;

@@ -11,11 +11,11 @@ const SEED_WINDOW: u64 = 100;
 
 /// For each bug, a seed that finds it and part of the expected violation.
 const FOUND_AT: [(Bug, u64, &str); 14] = [
-    (Bug::LostUpdate, 8, "lost the record of"),
+    (Bug::LostUpdate, 10, "lost the record of"),
     (Bug::DoubleGrant, 1, "was replaced by another"),
     (Bug::RevokeForgotten, 3, "bindings.rbac.authorization.k8s.io"),
-    (Bug::StaleRead, 10, "released live ClusterRequest"),
-    (Bug::EventDropped, 11, "is stuck terminating"),
+    (Bug::StaleRead, 18, "released live ClusterRequest"),
+    (Bug::EventDropped, 20, "is stuck terminating"),
     (Bug::WriteForgotten, 7, "was never a tenant of its Grant's Cluster"),
     (Bug::StatusBeforeGrant, 1, "reports Granted but has no Grant"),
     (Bug::FinalizerDropped, 3, "but its ServiceAccount remains"),

@@ -74,6 +74,7 @@ impl Server {
                 return Ok(response(403, &status));
             }
             path = format!("{path}/{}", body["metadata"]["name"].as_str().expect("a name"));
+            object["metadata"]["uid"] = json!(format!("uid-{path}"));
         } else {
             object = objects.get(&path).cloned().expect("the object exists");
         }
