@@ -176,3 +176,22 @@ async fn events_are_combined_and_limited_and_expire() {
     wait(62 * 60).await;
     assert_eq!(cluster.names(Kind::Event).await.len(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+#[ignore = "soak(slow): it creates 1,000 Pods"]
+async fn large_rollout_does_not_delay_another_tenant() {
+    let cluster = Cluster::new().await;
+    cluster.0.tenant("pods-other").await;
+    let other = |kind: Kind| format!("/clusters/pods-other{}", kind.path("default", ""));
+    // The fixture's random source yields too few generated names for a ReplicaSet of this size.
+    cluster.create(Kind::StatefulSet, workload(json!({"replicas": 1000, "podManagementPolicy": "Parallel"}))).await;
+    cluster.0.create(&other(Kind::Deployment), workload(json!({}))).await;
+    wait(1).await;
+    let revision = |pod: &Value| pod.text("metadata.resourceVersion").parse::<u64>().expect("a number");
+    let small = revision(&cluster.0.get(&other(Kind::Pod)).await.body.list("items")[0]);
+    let large = cluster.list(Kind::Pod).await;
+    assert_eq!(large.len(), 1000);
+    assert!(large.iter().filter(|pod| revision(pod) < small).count() < 100);
+    cluster.settle().await;
+    assert_eq!(cluster.get(Kind::StatefulSet, "web").await.int("status.availableReplicas"), Some(1000));
+}
