@@ -146,6 +146,10 @@ impl ResponseBody {
         self.guard = Some(guard);
     }
 
+    pub(crate) fn has_guard(&self) -> bool {
+        self.guard.is_some()
+    }
+
     /// Returns whether the body has ended before its document was complete.
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.inner, Inner::Failed)

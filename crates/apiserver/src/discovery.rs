@@ -149,6 +149,18 @@ pub(crate) struct RegistryDocuments {
     plain: Mutex<BTreeMap<String, Weak<EncodedDocument>>>,
 }
 
+impl RegistryDocuments {
+    /// Returns whether the aggregated document for `/api` or `/apis` is cached.
+    pub(crate) fn has_aggregated(&self, core: bool) -> bool {
+        self.aggregated[usize::from(core)].lock().ignore_poison().strong_count() > 0
+    }
+
+    /// Returns the length of the legacy document at `path`, if it is cached.
+    pub(crate) fn plain_len(&self, path: &str) -> Option<usize> {
+        Some(self.plain.lock().ignore_poison().get(path)?.upgrade()?.body.len())
+    }
+}
+
 /// An LRU cache of all tenants' discovery documents. Identical documents are stored once.
 #[derive(Debug)]
 pub(crate) struct DocumentCache(Mutex<LruCache<[u8; 32], Arc<EncodedDocument>>>);
@@ -162,12 +174,12 @@ impl Default for DocumentCache {
 impl DocumentCache {
     /// Returns the aggregated document for the core group (`/api`) or for all other groups (`/apis`).
     pub(crate) fn aggregated(&self, registry: &Registry, core: bool) -> Arc<EncodedDocument> {
-        let slot = &registry.documents().aggregated[usize::from(core)];
-        let mut slot = slot.lock().ignore_poison();
-        let document =
-            slot.upgrade().unwrap_or_else(|| Arc::new(EncodedDocument::from_value(&aggregated(registry, core))));
+        let slot = || registry.documents().aggregated[usize::from(core)].lock().ignore_poison();
+        // Build outside the lock, which would block the threads that serve requests.
+        let known = slot().upgrade();
+        let document = known.unwrap_or_else(|| Arc::new(EncodedDocument::from_value(&aggregated(registry, core))));
         let document = self.intern(document);
-        *slot = Arc::downgrade(&document);
+        *slot() = Arc::downgrade(&document);
         document
     }
 

@@ -104,9 +104,15 @@ impl ApiServer {
 
     /// Renders the metrics in the Prometheus text format. They cover all tenants, so no tenant may see them.
     pub async fn render_metrics(&self) -> String {
+        self.render_metrics_with(true).await
+    }
+
+    /// Like [`ApiServer::render_metrics`]. Only `with_owners` includes the series that name namespaces and users.
+    #[doc(hidden)]
+    pub async fn render_metrics_with(&self, with_owners: bool) -> String {
         let mut current = Registry::with_prefix("apiserver");
         self.observe_store(&mut current).await;
-        self.observe_shares(&mut current);
+        self.observe_shares(&mut current, with_owners);
         self.observe_cpu(&mut current);
         if let Some(log) = self.audit_log() {
             current.register("audit_event", "Audit events generated", ConstCounter::new(log.generated()));

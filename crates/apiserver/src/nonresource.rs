@@ -22,6 +22,9 @@ use crate::service::{errors_accept, plain_not_found, response, status_response, 
 use crate::status::ApiError;
 
 const PLAIN: &str = "text/plain; charset=utf-8";
+/// The work of building a discovery document, for each version of a kind that it lists, and of one that it skips.
+const LISTED_KIND_STEPS: usize = 2000;
+const OTHER_KIND_STEPS: usize = 100;
 
 /// Returns whether a path bypasses flow control. Health and metrics matter most under overload.
 pub(crate) fn bypasses_flow_control(path: &str) -> bool {
@@ -40,6 +43,10 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
         ["usage"] if cx.tenant.tenant.is_platform() => {
             cx.server.usage_report().await.map(|report| response(200, "application/json", ResponseBody::full(report)))
         }
+        ["usage", "self"] if !cx.tenant.tenant.is_platform() => {
+            let usage = cx.share.holder().and_then(|holder| cx.server.own_usage(&cx.tenant.tenant, holder));
+            usage.map(|usage| response(200, "application/json", ResponseBody::full(format!("{usage:#}\n"))))
+        }
         ["backup"] if cx.tenant.tenant.is_platform() => {
             cx.backup().await.unwrap_or_else(|error| Some(status_response(&error, errors_accept(parts))))
         }
@@ -55,11 +62,15 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
     if let Some(response) = handled {
         return read_only(parts, response);
     }
-    let extensions = match segments.as_slice() {
-        ["apis"] | ["apis", _] => cx.metered(Box::pin(proxy::available_versions(cx))).await.flatten(),
-        _ => Ok(Vec::new()),
+    let served = async {
+        let extensions = match segments.as_slice() {
+            ["apis"] | ["apis", _] => proxy::available_versions(cx).await?,
+            _ => Vec::new(),
+        };
+        cx.meter.spend(document_steps(cx, parts, &segments, !extensions.is_empty())).await;
+        document(cx, parts, &segments, &extensions)
     };
-    match extensions.and_then(|extensions| document(cx, parts, &segments, &extensions)) {
+    match cx.metered(Box::pin(served)).await.flatten() {
         Ok(Some(response)) => response,
         Ok(None) => plain_not_found(),
         Err(error) => status_response(&error, errors_accept(parts)),
@@ -83,6 +94,29 @@ fn read_only(parts: &Parts, response: Response<ResponseBody>) -> Response<Respon
     } else {
         status_response(&ApiError::method_not_allowed(), Accept::default())
     }
+}
+
+/// Estimates the work of [`document`], which grows with the tenant's CRDs unless the response is cached.
+fn document_steps(cx: &Context, parts: &Parts, segments: &[&str], has_extensions: bool) -> usize {
+    let (registry, accept) = (cx.tenant.registry(), text(&parts.headers, &header::ACCEPT));
+    let cached = match segments {
+        _ if has_extensions => None,
+        ["api" | "apis"] if discovery::wants_aggregated(accept) => {
+            registry.documents().has_aggregated(segments == ["api"]).then_some(0)
+        }
+        ["apis"] | ["apis", _] | ["apis", _, _] | ["api", _] => {
+            let accept = negotiation::accept(accept, ContentKind::Document).unwrap_or_default();
+            let is_as_cached = accept.media == Media::Json && !accept.pretty;
+            registry.documents().plain_len(&segments.join("/")).map(|len| if is_as_cached { 0 } else { 2 * len })
+        }
+        [""] => None,
+        _ => Some(0),
+    };
+    cached.unwrap_or_else(|| {
+        let is_listed = |group: &str| matches!(segments, [""] | ["apis"]) || segments.get(1) == Some(&group);
+        let steps = |group| if is_listed(group) { LISTED_KIND_STEPS } else { OTHER_KIND_STEPS };
+        registry.custom_kinds().map(|kind| kind.versions.len() * steps(&kind.group)).sum()
+    })
 }
 
 /// Serves a discovery document or the version. Returns `None` for unknown paths. `extensions` are the groups and

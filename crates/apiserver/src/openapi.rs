@@ -22,9 +22,9 @@ mod types;
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
+use http::Response;
 use http::header::{self, HeaderName, HeaderValue};
 use http::request::Parts;
-use http::{Response, StatusCode};
 use jiff::ToSpan;
 
 pub(crate) use cache::DocumentCache;
@@ -34,7 +34,7 @@ use crate::negotiation::clauses;
 use crate::query::Query;
 use crate::registry::Registry;
 use crate::server::Context;
-use crate::service::{GZIP_THRESHOLD, accepts_gzip, response, text};
+use crate::service::{GZIP_THRESHOLD, accepts_gzip, errors_accept, response, status_response, text};
 use cache::CachedDocument;
 use document::{Document, Encoding};
 
@@ -128,7 +128,7 @@ async fn serve_v3(
         return res;
     }
     let mut res = serve_document(cx, parts, document, &digest, PROTOBUF_V3).await;
-    if requested.is_some() && res.status() != StatusCode::NOT_ACCEPTABLE {
+    if requested.is_some() && !res.status().is_client_error() {
         set_header(&mut res, header::CACHE_CONTROL, "public, immutable");
         let expires = cx.server.clock().now().to_zoned(jiff::tz::TimeZone::UTC).checked_add(1.year());
         if let Ok(expires) = expires {
@@ -169,8 +169,10 @@ async fn serve_document(
         res.headers_mut().remove(header::CONTENT_TYPE);
         res
     } else {
-        let cached = cx.server.documents().get(digest, document, encoding, &cx.meter).await;
-        document_response(parts, media, &cached)
+        match cx.server.documents().get(digest, document, encoding, cx).await {
+            Ok(cached) => document_response(parts, media, &cached),
+            Err(error) => return status_response(&error, errors_accept(parts)),
+        }
     };
     set_header(&mut res, header::ETAG, &etag);
     res.headers_mut().append(header::VARY, HeaderValue::from_static("Accept"));

@@ -43,7 +43,7 @@ use crate::query::Query;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, Seat, TenantState};
-use crate::shares::RequestShare;
+use crate::shares::{OWN_USAGE_PATH, RequestShare};
 use crate::status::ApiError;
 
 pub use pods::PodService;
@@ -336,9 +336,10 @@ pub(crate) async fn authenticate_and_authorize(
     }
     let user = auth::impersonate(server, tenant, Arc::clone(&authenticated), parts, info, audit).await?;
     let attributes = Attributes { user: &user, request: info, verb: info.verb };
-    let decision = match parts.extensions.get::<Preauthorized>() {
-        Some(Preauthorized) => Decision::Allow { reason: String::new() },
-        None => auth::authorize(server, tenant, &attributes).await,
+    let is_own_usage = info.path == OWN_USAGE_PATH && !tenant.tenant.is_platform() && user.name != auth::USER_ANONYMOUS;
+    let decision = match is_own_usage || parts.extensions.get::<Preauthorized>().is_some() {
+        true => Decision::Allow { reason: String::new() },
+        false => auth::authorize(server, tenant, &attributes).await,
     };
     audit.authorized(&decision);
     match decision {
@@ -509,6 +510,13 @@ fn should_compress(parts: &Parts, body: &ResponseBody) -> bool {
 /// Adds the common response headers and compresses large bodies.
 fn finish(server: &ApiServer, parts: &Parts, response: Response<ResponseBody>) -> Response<ResponseBody> {
     let (mut head, mut body) = response.into_parts();
+    if !body.has_guard()
+        && parts.version == http::Version::HTTP_2
+        && let Some(unshared) = parts.extensions.get::<Arc<ConnectionState>>().and_then(|it| it.unshared())
+    {
+        let is_compressed = should_compress(parts, &body);
+        unshared.charge(server, &mut head, &mut body, is_compressed);
+    }
     let headers = &mut head.headers;
     if let Some(mut id) = headers.remove(AUDIT_ID).or_else(|| audit_id(server, parts)) {
         // The ID is not secret, but it never repeats. Keep it from evicting useful HPACK table entries (RFC 7541).

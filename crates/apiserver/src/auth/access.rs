@@ -7,6 +7,7 @@ use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::{CaBundle, ServiceAccountKeys, token_digest};
 use allotment_store::Event;
 use rustls_pki_types::CertificateDer;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::authenticate::CredentialCache;
 use super::impersonate::ModeCache;
@@ -14,7 +15,7 @@ use super::rbac::RbacIndex;
 use super::user::{GROUP_AUTHENTICATED, GROUP_MASTERS};
 use super::watchers::Watchers;
 use super::{Action, Attributes, Decision, UserInfo};
-use crate::server::{ApiServer, TenantState};
+use crate::server::{ApiServer, Context, TenantState};
 
 /// A tenant's authentication settings. Contains secrets and must never be logged.
 #[derive(Clone, Default)]
@@ -171,10 +172,40 @@ pub(crate) async fn decide(server: &ApiServer, tenant: &TenantState, user: &User
         return Decision::Allow { reason: String::new() };
     }
     let decision =
-        tenant.access.rbac.with_policy(server.store(), &tenant.tenant, |policy| policy.decide(user, action)).await;
+        tenant.access.rbac.with_policy(server.store(), &tenant.tenant, |policy| policy.try_decide(user, action)).await;
     // An earlier process may have exited after writing roles but before aggregating them.
     if tenant.access.rbac.take_fresh() {
         server.aggregation().enqueue(&tenant.tenant);
     }
+    let decision = match decision {
+        Ok(Some(decision)) => Ok(decision),
+        Ok(None) => Box::pin(decide_metered(server, tenant, user, action)).await,
+        Err(error) => Err(error.to_string()),
+    };
     decision.unwrap_or_else(|error| Decision::NoOpinion { reason: format!("RBAC: {error}") })
+}
+
+/// Decides as expensive work, for a user with many bindings or large roles.
+///
+/// It runs in its own task. A watch whose client has stopped reading is not polled, and would keep its CPU seat.
+async fn decide_metered(
+    server: &ApiServer,
+    tenant: &TenantState,
+    user: &UserInfo,
+    action: &Action<'_>,
+) -> Result<Decision, String> {
+    let tenant = server.known_tenant(&tenant.tenant).ok_or("the cluster is no longer served")?;
+    let (cx, (request, verb)) = (Context::background_for(server.clone(), tenant, user.clone()), action.to_request());
+    let task = server.tasks().spawn(async move {
+        let work = async {
+            cx.meter.spend_all().await;
+            let (rbac, store) = (&cx.tenant.access.rbac, cx.server.store());
+            let grants =
+                rbac.with_policy(store, &cx.tenant.tenant, |policy| policy.grants(&cx.user, &request.namespace));
+            let grants = grants.await.map_err(|error| error.to_string())?;
+            Ok(grants.decide(&cx.user, &Action::from_request(&request, &verb)))
+        };
+        cx.metered(work).await.map_err(|error| error.message)?
+    });
+    AbortOnDropHandle::new(task).await.map_err(|error| error.to_string())?
 }

@@ -40,6 +40,20 @@ impl<'a> Action<'a> {
         Action { namespace: &request.namespace, target }
     }
 
+    /// Returns the arguments from which [`Action::from_request`] builds this action.
+    pub(crate) fn to_request(self) -> (RequestInfo, String) {
+        let request = RequestInfo { namespace: self.namespace.to_owned(), ..RequestInfo::default() };
+        match self.target {
+            ActionTarget::Resource(target) => {
+                let [group, resource, subresource, name, verb] =
+                    [target.api_group, target.resource, target.subresource, target.name, target.verb]
+                        .map(str::to_owned);
+                (RequestInfo { is_resource: true, group, resource, subresource, name, ..request }, verb)
+            }
+            ActionTarget::Path { verb, path } => (RequestInfo { path: path.to_owned(), ..request }, verb.to_owned()),
+        }
+    }
+
     pub(crate) fn is_allowed_by(&self, rule: &PolicyRule) -> bool {
         match &self.target {
             ActionTarget::Resource(request) => rule.allows(request),

@@ -176,7 +176,7 @@ pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner
                 let source = source(stored, version);
                 let rules = version.schema().and_then(|written| rules::shared(written, &own, &source.name));
                 let storage = Arc::clone(if webhook.is_some() { &own } else { &storage });
-                let schema = CustomSchema { own, storage, rules, changed, source };
+                let schema = CustomSchema { own, storage, rules, changed, source, defaults: Default::default() };
                 build_version(crd, version, schema)
             })
             .collect(),

@@ -3,6 +3,7 @@
 //! This module does no I/O. The server stores CRDs, deletes their instances and updates the registry.
 
 mod conversion;
+mod defaults;
 mod kind;
 mod rules;
 mod scale;

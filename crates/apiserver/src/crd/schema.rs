@@ -1,6 +1,6 @@
 //! The [`Schema`] implementation for custom resources.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use allotment_cel::Rules;
 use allotment_machinery::apply::TypeRef;
@@ -11,6 +11,7 @@ use allotment_machinery::schema::{
 };
 use allotment_store::Entry;
 
+use super::defaults::DefaultCost;
 use super::spec;
 use crate::registry::{DecodeError, Decoded, Published, Schema};
 
@@ -26,6 +27,8 @@ pub(super) struct CustomSchema {
     /// Whether stored objects may lack defaults or have fields that this schema prunes.
     pub(super) changed: bool,
     pub(super) source: Source,
+    /// The cost of the defaults of `own` and of `storage`, once an object has needed it.
+    pub(super) defaults: OnceLock<[DefaultCost; 2]>,
 }
 
 /// A reference to the stored CRD. The OpenAPI schema, with its descriptions, is read from there on demand to avoid a
@@ -37,6 +40,12 @@ pub(super) struct Source {
     pub(super) version: Box<str>,
     /// A digest of the version's schema.
     pub(super) name: Box<str>,
+}
+
+impl CustomSchema {
+    fn defaults(&self) -> [DefaultCost; 2] {
+        *self.defaults.get_or_init(|| [DefaultCost::of(&self.own), DefaultCost::of(&self.storage)])
+    }
 }
 
 impl Schema for CustomSchema {
@@ -53,6 +62,17 @@ impl Schema for CustomSchema {
             changed |= convert_integral_floats(value) && !matches!(name, "metadata" | "status");
         }
         changed
+    }
+
+    fn default_cost(&self, cost: u64) -> u64 {
+        let [own, storage] = self.defaults();
+        own.for_object(cost).max(storage.for_object(cost))
+    }
+
+    fn check_defaults(&self, object: &Map) -> Result<(), DecodeError> {
+        let message = "the defaults of the CRD make the object too large; use fewer list items or smaller defaults";
+        let fits = self.defaults()[0].fits(&self.own, object);
+        fits.then_some(()).ok_or_else(|| DecodeError { message: message.to_owned(), at_once: true })
     }
 
     fn default(&self, object: &mut Map) {
@@ -72,7 +92,10 @@ impl Schema for CustomSchema {
     /// writes.
     fn read_stored(&self, object: &mut Map) {
         prune(&self.storage, object);
-        schema::apply_defaults(&self.storage, object);
+        // An object that has outgrown its CRD's defaults must remain readable and deletable.
+        if self.defaults()[1].fits(&self.storage, object) {
+            schema::apply_defaults(&self.storage, object);
+        }
         if !Arc::ptr_eq(&self.own, &self.storage) {
             prune(&self.own, object);
         }
@@ -109,6 +132,10 @@ impl Schema for CustomSchema {
         schema.map_or(Published::Nothing, Published::Structural)
     }
 
+    fn source_len(&self) -> usize {
+        self.source.crd.as_ref().map_or(0, |entry| entry.body_len())
+    }
+
     fn published_name(&self) -> String {
         self.source.name.to_string()
     }
@@ -138,14 +165,26 @@ mod tests {
     fn reads_use_storage_version_defaults() {
         let storage = schema(r#"{"a":{"type":"string"},"s":{"type":"string","default":"stored"}}"#);
         let own = schema(r#"{"a":{"type":"string"},"b":{"type":"string","default":"own"}}"#);
-        let other =
-            CustomSchema { own, storage: Arc::clone(&storage), rules: None, changed: false, source: Source::default() };
+        let other = CustomSchema {
+            own,
+            storage: Arc::clone(&storage),
+            rules: None,
+            changed: false,
+            source: Source::default(),
+            defaults: OnceLock::new(),
+        };
         let mut read = object(r#"{"a":"1","gone":1}"#);
         assert!(other.reads_need_work());
         other.read_stored(&mut read);
         assert_eq!(read, object(r#"{"a":"1"}"#));
-        let stored =
-            CustomSchema { own: Arc::clone(&storage), storage, rules: None, changed: true, source: Source::default() };
+        let stored = CustomSchema {
+            own: Arc::clone(&storage),
+            storage,
+            rules: None,
+            changed: true,
+            source: Source::default(),
+            defaults: OnceLock::new(),
+        };
         let mut read = object(r#"{"a":"1","gone":1}"#);
         stored.read_stored(&mut read);
         assert_eq!(read, object(r#"{"a":"1","s":"stored"}"#));

@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use allotment_machinery::json::Map;
+use allotment_machinery::json::{self, Map};
 use allotment_machinery::object::metadata_str;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Event};
@@ -18,6 +18,7 @@ use crate::auth::origin;
 use crate::builtin::accessors::string;
 use crate::registry::RegisteredResource;
 use crate::server::Context;
+use crate::shares::json_cost;
 use crate::status::ApiError;
 use crate::webhook::{self, CallError};
 
@@ -158,12 +159,26 @@ pub(super) async fn output(cx: &Context, resource: &RegisteredResource, output: 
             Output::Object { code, body: Bytes::from(body) }
         }
         Output::List(mut page) => {
-            cx.share.pin(snapshot::size(&page.entries))?;
-            page.entries = entries(cx, resource, &page.entries).await?;
+            page.entries = pinned_entries(cx, resource, &page.entries).await?;
             Output::List(page)
         }
         other => other,
     })
+}
+
+/// Like [`entries`], and charges the copies to the response.
+pub(super) async fn pinned_entries(
+    cx: &Context,
+    resource: &RegisteredResource,
+    stored: &[Arc<Entry>],
+) -> Result<Vec<Arc<Entry>>, ApiError> {
+    cx.share.pin(snapshot::size(stored))?;
+    let converted = entries(cx, resource, stored).await?;
+    if snapshot::size(&converted) > snapshot::size(stored) {
+        drop(cx.share.take_pinned());
+        cx.share.pin(snapshot::size(&converted))?;
+    }
+    Ok(converted)
 }
 
 /// Returns copies of stored entries that hold their objects in the version of `resource`.
@@ -174,11 +189,15 @@ pub(super) async fn entries(
 ) -> Result<Vec<Arc<Entry>>, ApiError> {
     let (mut entries, api_version) = (stored.to_vec(), resource.api_version());
     let (mut positions, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut added = 0;
     for (position, entry) in stored.iter().enumerate() {
         tokio::task::coop::consume_budget().await;
         let object = store::decode(resource, &entry.body())?;
         if string(&object, "apiVersion") != api_version {
-            bytes += entry.body_len();
+            // Defaults can make the object much larger than its stored form.
+            let text = json::Value::Object(object.clone()).to_vec();
+            cx.share.grow(json_cost(&text))?;
+            bytes += text.len();
             positions.push(position);
             batch.push(object);
         }
@@ -187,7 +206,10 @@ pub(super) async fn entries(
             for (position, object) in positions.drain(..).zip(converted) {
                 let (key, revision) = (stored[position].key(&cx.tenant.tenant), stored[position].revision);
                 entries[position] = Arc::new(Entry::of(key, revision, store::encode(resource, &object)?));
+                added += entries[position].body_len().saturating_sub(stored[position].body_len()) as u64;
             }
+            // Only the encoded copies outlive the batch.
+            cx.share.shrink_growth(added);
             bytes = 0;
         }
     }

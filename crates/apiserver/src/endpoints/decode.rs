@@ -139,6 +139,7 @@ pub(super) fn normalize(
         return Err(cause);
     }
     unknown.extend(decoded?.unknown);
+    resource.version().schema.check_defaults(object)?;
     resource.version().schema.default(object);
     resource.kind.strategy.default(object);
     Ok(collect_strict_errors(resource.kind.custom, duplicates, &unknown))
@@ -148,6 +149,7 @@ pub(super) fn normalize(
 /// allowed.
 pub(super) fn normalize_applied(resource: &RegisteredResource, object: &mut Map) -> Result<(), DecodeError> {
     metadata::decode(object, &mut Vec::new())?;
+    resource.version().schema.check_defaults(object)?;
     resource.version().schema.default_applied(object);
     Ok(())
 }

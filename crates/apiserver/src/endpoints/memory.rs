@@ -9,7 +9,8 @@ use crate::status::ApiError;
 /// The cost of deleting a collection, whose objects are unknown. It parses one at a time.
 const COLLECTION_COST: u64 = 32 * MAX_OBJECT_BYTES as u64;
 
-/// Waits until the request's holder has the memory for its body and for the stored object that it parses.
+/// Waits until the request's holder has the memory for its body, for the stored object that it parses, and for
+/// their defaults.
 ///
 /// # Errors
 /// 413 if the body can never fit, and 429 if the wait times out.
@@ -36,6 +37,9 @@ pub(crate) async fn reserve_memory(call: &Call<'_>) -> Result<Option<Permit>, Ap
         // A patch parses the stored object twice.
         let times = if call.cx.info.verb == "patch" { 2 } else { 1 };
         cost += Box::pin(store::find(call.cx, &key)).await?.map_or(0, |entry| times * json_cost(&entry.body()));
+    }
+    if cost > 0 {
+        cost += call.resource.version().schema.default_cost(cost);
     }
     share.reserve_parsing(cost).await
 }

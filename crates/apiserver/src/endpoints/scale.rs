@@ -155,6 +155,7 @@ fn apply_change(call: &Call<'_>, scale: &Scale, old: &Map, change: &Change) -> R
     check_replicas(call, &desired)?;
     set_replicas(scale, &mut object, &desired)?;
     // Newly created parent fields may have defaults, which no manager owns.
+    resource.version().schema.check_defaults(&object).map_err(|error| ApiError::bad_request(error.message))?;
     resource.version().schema.default(&mut object);
     set_managers(&mut object, &paths.to_object(&managers, scale_managers, &resource.api_version()));
     Ok(object)

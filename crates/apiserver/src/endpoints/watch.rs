@@ -17,7 +17,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 use super::list::{self, Predicate};
 use super::options::ListOptions;
 use super::render::Renderer;
-use super::snapshot::{self, Snapshot};
+use super::snapshot::Snapshot;
 use super::store::{self, LazyObject};
 use super::{Call, Output, conversion};
 use crate::auth::WatchGuard;
@@ -113,11 +113,13 @@ async fn open(
     }
     let converter = conversion::has_webhook(call.resource).then(|| {
         let cx = call.cx;
-        Box::new(Context::new(cx.server.clone(), Arc::clone(&cx.tenant), Arc::clone(&cx.user), cx.info.clone()))
+        let mut converter =
+            Context::new(cx.server.clone(), Arc::clone(&cx.tenant), Arc::clone(&cx.user), cx.info.clone());
+        converter.share = cx.share.for_stream();
+        Box::new(converter)
     });
     if converter.is_some() {
-        call.cx.share.pin(snapshot::size(&initial))?;
-        initial = Box::pin(conversion::entries(call.cx, call.resource, &initial)).await?;
+        initial = Box::pin(conversion::pinned_entries(call.cx, call.resource, &initial)).await?;
     }
     let now = Instant::now();
     let ends_initial = options.send_initial_events == Some(true) && options.bookmarks && start.is_ok();
@@ -284,6 +286,7 @@ impl WatchStream {
             () = self.stopped.as_mut() => Err(ApiError::unavailable("the cluster is stopping")),
             event = conversion::event(cx, &self.resource, event, !self.predicate.is_everything()) => event,
         };
+        cx.share.shrink_growth(0);
         match converted {
             Ok(event) => self.write_event(&event, out),
             Err(error) => {

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::limits::Limits;
 use crate::body::ResponseBody;
-use crate::shares::{CachedHolder, Permit};
+use crate::shares::{CachedHolder, Permit, UnsharedBytes};
 use crate::status::ApiError;
 
 /// Marks a response that is not waiting for the client to read.
@@ -41,6 +41,7 @@ pub struct ConnectionState {
     pub(crate) holder: CachedHolder,
     /// Set when the connection switches to another protocol, which has its own timeouts.
     pub(super) upgraded: Arc<AtomicBool>,
+    unshared: UnsharedBytes,
     state: Mutex<State>,
     /// Counts against the connection limit.
     _permit: OwnedSemaphorePermit,
@@ -102,6 +103,7 @@ impl ConnectionState {
             peer: OnceLock::new(),
             holder: CachedHolder::default(),
             upgraded: Arc::default(),
+            unshared: UnsharedBytes::default(),
             state: Mutex::new(State {
                 authenticated: false,
                 unlimited: false,
@@ -139,6 +141,11 @@ impl ConnectionState {
         let permit = Arc::new(take()?);
         state.share = Arc::downgrade(&permit);
         Ok(permit)
+    }
+
+    /// Returns the count of the responses that hold no share, unless the client has no limits.
+    pub(crate) fn unshared(&self) -> Option<&UnsharedBytes> {
+        (!self.lock().unlimited).then_some(&self.unshared)
     }
 
     pub(crate) fn peer(&self) -> Option<IpAddr> {

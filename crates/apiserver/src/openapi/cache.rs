@@ -12,11 +12,18 @@ use flate2::write::GzEncoder;
 
 use super::document::{Document, Encoding};
 use crate::lru::LruCache;
-use crate::server::Meter;
+use crate::server::Context;
+use crate::shares::{Permit, Resource};
+use crate::status::ApiError;
 
 /// Cache capacity in bytes: about three times the documents of a tenant without CRDs. It limits memory use even if
 /// thousands of tenants have distinct documents.
 const CAPACITY: usize = 4 * 1024 * 1024;
+
+/// The copies of a document that exist while it is encoded and compressed.
+const DOCUMENT_COPIES: u64 = 2;
+/// The most that a CRD grows when it is parsed.
+const PARSED_FACTOR: u64 = 40;
 
 /// A rendered document.
 #[derive(Clone, Debug)]
@@ -70,33 +77,52 @@ pub(crate) struct DocumentCache {
 
 impl DocumentCache {
     /// Returns the document with this digest, rendering it on a cache miss.
+    ///
+    /// # Errors
+    /// 429 if the caller's share has no room for rendering it, and 403 if it never will.
     pub(super) async fn get(
         &self,
         digest: &str,
         document: &Document<'_>,
         encoding: Encoding,
-        meter: &Meter,
-    ) -> CachedDocument {
-        let key = (digest.to_owned(), encoding);
+        cx: &Context,
+    ) -> Result<CachedDocument, ApiError> {
+        let (key, meter) = ((digest.to_owned(), encoding), &cx.meter);
         if let Some(found) = self.lock().documents.get(&key) {
-            return found;
+            return Ok(found);
         }
         // Count the request as expensive before it waits for the lock.
         meter.spend_all().await;
+        // Other tenants can need the same document, so do not wait for memory while holding its lock.
+        let _memory = reserve_memory(cx, document).await?;
         // The lock is per document, so requests for other documents are not blocked.
         let render_lock = self.lock().render_lock(&key);
         let _guard = render_lock.lock().await;
         if let Some(found) = self.lock().documents.get(&key) {
-            return found;
+            return Ok(found);
         }
         let cached = CachedDocument::new(&document.render(encoding, meter).await);
         self.lock().documents.insert(key, cached.clone(), cached.gzip.len());
-        cached
+        Ok(cached)
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, State> {
         self.state.lock().ignore_poison()
     }
+}
+
+async fn reserve_memory(cx: &Context, document: &Document<'_>) -> Result<Option<Permit>, ApiError> {
+    let Some(holder) = cx.share.holder() else { return Ok(None) };
+    let (length, largest_crd) = document.estimate();
+    let (cost, limit) = (DOCUMENT_COPIES * length, holder.max_amount(Resource::Parsing));
+    if cost > limit {
+        let message = format!(
+            "exceeded share: building this OpenAPI document needs about {cost} bytes of memory, and the limit is \
+             {limit}; delete CRDs or their versions, or ask an operator to raise the server's memory limit"
+        );
+        return Err(ApiError::new(403, "Forbidden", message));
+    }
+    cx.share.reserve_parsing(cost + PARSED_FACTOR * largest_crd).await
 }
 
 impl State {

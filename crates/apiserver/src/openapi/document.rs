@@ -18,6 +18,8 @@ use crate::server::Meter;
 /// The version of the rendering code, which is part of every digest. Increment it when the output changes, because
 /// clients cache a document until its digest changes.
 const FORMAT_VERSION: &str = "3";
+/// The typical size of the paths of one version of a kind.
+const KIND_BYTES: usize = 24 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Encoding {
@@ -144,6 +146,13 @@ impl Document<'_> {
             );
         }
         hexadecimal(&token_digest(text.as_bytes()))
+    }
+
+    /// Estimates the length of the document, and returns it with the size of the largest CRD that rendering parses.
+    pub(super) fn estimate(&self) -> (u64, u64) {
+        let sources = self.kinds.iter().map(|(kind, version)| (version.schema.source_len(), kind.versions.len()));
+        let length: usize = sources.clone().map(|(len, versions)| KIND_BYTES + len / versions).sum();
+        (length as u64, sources.map(|(len, _)| len as u64).max().unwrap_or_default())
     }
 
     /// Renders the document.

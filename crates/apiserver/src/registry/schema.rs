@@ -52,6 +52,18 @@ pub trait Schema: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns the most memory that defaults add to an object whose parsed form needs `cost` bytes.
+    #[doc(hidden)]
+    fn default_cost(&self, _cost: u64) -> u64 {
+        0
+    }
+
+    /// Rejects an object that its defaults would make too large. Call it before applying them.
+    #[doc(hidden)]
+    fn check_defaults(&self, _object: &Map) -> Result<(), DecodeError> {
+        Ok(())
+    }
+
     /// Applies the schema's defaults after decoding.
     fn default(&self, _object: &mut Map) {}
 
@@ -107,6 +119,12 @@ pub trait Schema: Debug + Send + Sync + 'static {
     /// Returns the schema to publish in OpenAPI documents.
     fn published(&self) -> Published {
         Published::Nothing
+    }
+
+    /// Returns the size of the stored CRD that [`Schema::published`] parses, if any.
+    #[doc(hidden)]
+    fn source_len(&self) -> usize {
+        0
     }
 
     /// Returns a cache key that changes whenever the result of [`Schema::published`] does.

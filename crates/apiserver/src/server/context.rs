@@ -53,6 +53,11 @@ impl Context {
         Context { meter: Meter::background(inline_steps), ..Context::new(server, tenant, user, RequestInfo::default()) }
     }
 
+    /// Creates the context of a background task that waits for the CPU in the queue of `user`.
+    pub(crate) fn background_for(server: ApiServer, tenant: Arc<TenantState>, user: UserInfo) -> Self {
+        Context { meter: Meter::background(0), ..Context::new(server, tenant, Arc::new(user), RequestInfo::default()) }
+    }
+
     /// Returns the name prefix of the tenant that owns `namespace`, if this is a shared cluster.
     pub(crate) fn tenant_prefix(&self, namespace: &str) -> Option<String> {
         let prefix = &namespace[..=namespace.find('-')?];

@@ -9,6 +9,8 @@ use std::sync::{Arc, Mutex};
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Scope};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::cpu::{INLINE_STEPS, run_blocking};
 use super::{ApiServer, Context, TenantState};
@@ -44,7 +46,19 @@ impl State {
 
 impl TenantState {
     /// Lists the CRDs and builds the kinds that have changed. An interrupted load keeps its progress.
+    ///
+    /// A slice blocks its whole task, and the caller's task may be starting other tenants too. So the load gets its own
+    /// task if the runtime has other threads.
     pub(super) async fn load_crds(self: &Arc<Self>, server: &ApiServer) -> Result<(), ApiError> {
+        if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+            return self.build_kinds(server).await;
+        }
+        let (state, owned) = (Arc::clone(self), server.clone());
+        let task = AbortOnDropHandle::new(server.tasks().spawn(async move { state.build_kinds(&owned).await }));
+        task.await.map_err(|error| ApiError::internal(format!("failed to load the CRDs: {error}")))?
+    }
+
+    async fn build_kinds(self: &Arc<Self>, server: &ApiServer) -> Result<(), ApiError> {
         let CustomKinds { state, loading } = &self.custom_kinds;
         let _loading = loading.lock().await;
         let resource = Resource::new("customresourcedefinitions", "apiextensions.k8s.io");

@@ -122,6 +122,12 @@ impl ApiServer {
         self.shared.quota_policy.get_or_init(|| policy);
     }
 
+    /// Returns the usage and the limit of the quota for objects with this name prefix.
+    pub(crate) fn quota_usage(&self, tenant: &Tenant, prefix: Option<&str>) -> Option<(Usage, Usage)> {
+        let quota = self.shared.quota_policy.get()?.quota(tenant, prefix)?;
+        Some((quota.usage(self.store().as_ref(), tenant), quota.limit))
+    }
+
     /// Returns the policy's usage report, if there is a policy.
     pub async fn usage_report(&self) -> Option<Vec<u8>> {
         let health = self.store().writable().await;

@@ -11,6 +11,8 @@ const ARRAY_BYTES: u64 = 128;
 const ELEMENT_BYTES: u64 = 80;
 /// A handler holds the parsed object and a few compact copies, which together are about as large.
 const TREE_COPIES: u64 = 2;
+/// The least cost of an element of an array or object.
+pub(crate) const MIN_ELEMENT_COST: u64 = TREE_COPIES * ELEMENT_BYTES;
 /// Strings are also copied into the encoded object, the log record and the response.
 const TEXT_COPIES: u64 = 6;
 /// The cost for each byte of protobuf, in which two bytes can be an object.

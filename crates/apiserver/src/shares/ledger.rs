@@ -218,6 +218,15 @@ impl Holder {
         &self.tenant.as_ref().unwrap_or(&self.identity).key.name
     }
 
+    pub(super) fn user(&self) -> &str {
+        &self.identity.key.name
+    }
+
+    /// Returns the holder's accounts, except that of a cluster which it shares with other tenants.
+    pub(super) fn own_accounts(&self) -> impl Iterator<Item = &Arc<Account>> {
+        [&self.identity, self.tenant.as_ref().unwrap_or(&self.cluster)].into_iter().chain(&self.owner)
+    }
+
     pub(super) fn is(&self, cluster: &Tenant, user: &str) -> bool {
         self.identity.key.name == user && self.identity.key.cluster.as_ref() == Some(cluster)
     }
@@ -280,6 +289,19 @@ impl Holder {
         }
     }
 
+    /// Takes more memory for the parsed objects of a running request. Only the owner's limit applies, because the
+    /// request itself may have filled the other shares.
+    ///
+    /// # Errors
+    /// 429 with the limit.
+    pub(super) fn take_more(self: &Arc<Self>, amount: u64, priority: Priority) -> Result<Permit, ApiError> {
+        let resource = Resource::Parsing;
+        let _serial = self.ledger.large_amounts.lock().ignore_poison();
+        let fits = self.check_owner(resource, amount, self.free(resource, priority));
+        fits.map_err(|exceeded| self.reject(resource, &exceeded))?;
+        Ok(self.charge(resource, amount))
+    }
+
     /// Charges memory that is already allocated, whatever the limits.
     pub(crate) fn charge(self: &Arc<Self>, resource: Resource, amount: u64) -> Permit {
         self.counters(resource).for_each(|counter| _ = counter.fetch_add(amount, Relaxed));
@@ -297,8 +319,7 @@ impl Holder {
     /// be processed alone.
     fn check(&self, resource: Resource, amount: u64, priority: Priority) -> Result<(), Exceeded<'_>> {
         let share = |level| priority.extend(self.ledger.share(resource, level));
-        let used = self.ledger.used[resource as usize].load(Relaxed);
-        let free = priority.extend(self.ledger.total(resource)).saturating_sub(used);
+        let free = self.free(resource, priority);
         below(&self.identity, resource, share(Level::Identity))?;
         match &self.tenant {
             // One large object can exceed a cluster's share, and must not block the other tenants.
@@ -310,6 +331,15 @@ impl Holder {
             }
             None => below(&self.cluster, resource, share(Level::Cluster).min(free))?,
         }
+        self.check_owner(resource, amount, free)
+    }
+
+    fn free(&self, resource: Resource, priority: Priority) -> u64 {
+        let used = self.ledger.used[resource as usize].load(Relaxed);
+        priority.extend(self.ledger.total(resource)).saturating_sub(used)
+    }
+
+    fn check_owner(&self, resource: Resource, amount: u64, free: u64) -> Result<(), Exceeded<'_>> {
         let account = self.owner.as_ref().or(self.tenant.as_ref()).unwrap_or(&self.cluster);
         let held = account.held(resource);
         let limit = owner_limit(held, free);
@@ -346,6 +376,15 @@ pub(super) fn owner_limit(held: u64, free: u64) -> u64 {
 }
 
 impl Permit {
+    pub(super) fn amount(&self) -> u64 {
+        self.amount
+    }
+
+    /// Adds a permit of the same holder and resource.
+    pub(super) fn merge(&mut self, mut other: Permit) {
+        self.amount += std::mem::take(&mut other.amount);
+    }
+
     /// Releases everything above `amount`.
     pub(crate) fn shrink_to(&mut self, amount: u64) {
         let released = self.amount.saturating_sub(amount);
@@ -361,8 +400,8 @@ impl Permit {
     /// 429 with the limit.
     pub(crate) fn grow_to(&mut self, amount: u64, priority: Priority) -> Result<(), ApiError> {
         if amount > self.amount {
-            let mut more = self.holder.take(self.resource, amount - self.amount, priority)?;
-            self.amount += std::mem::take(&mut more.amount);
+            let more = self.holder.take(self.resource, amount - self.amount, priority)?;
+            self.merge(more);
         }
         Ok(())
     }
@@ -388,7 +427,7 @@ mod tests {
     fn holder(ledger: &Arc<Ledger>, path: &str) -> Arc<Holder> {
         let names: Vec<&str> = path.split('/').collect();
         let name = |index: usize| Some(names[index].to_owned()).filter(|name| !name.is_empty());
-        ledger.holder(&Tenant::logical(names[1]), names[3], Party { owner: name(0), tenant: name(2) })
+        ledger.holder(&Tenant::logical(names[1]), names[3], Party { owner: name(0), tenant: name(2), prefix: None })
     }
 
     /// Takes all watches that 50 holders can get. `#` in the path is the holder's number.

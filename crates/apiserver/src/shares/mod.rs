@@ -14,11 +14,14 @@ mod policy;
 mod report;
 mod request;
 mod storage;
+mod unshared;
 
-pub(crate) use estimate::{body_cost, json_cost, may_have_aliases};
+pub(crate) use estimate::{MIN_ELEMENT_COST, body_cost, json_cost, may_have_aliases};
 pub(crate) use holder::CachedHolder;
 pub(crate) use ledger::{Holder, Ledger, Permit, Priority, Resource};
 pub use limits::ShareLimits;
-pub use policy::{Party, PlatformScope, SharePolicy};
+pub use policy::{OwnedPart, Party, PlatformScope, SharePolicy};
+pub(crate) use report::OWN_USAGE_PATH;
 pub(crate) use request::{RequestShare, metered};
 pub(crate) use storage::Storage;
+pub(crate) use unshared::UnsharedBytes;

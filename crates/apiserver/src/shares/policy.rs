@@ -14,9 +14,11 @@ pub trait SharePolicy: Debug + Send + Sync + 'static {
     /// Returns the party of a user of the platform or of a logical cluster.
     fn party(&self, cluster: &Tenant, user: &str) -> Party;
 
-    /// Returns the name prefixes of a logical cluster's tenants, each with its owner. The empty prefix stands for all
-    /// other objects.
-    fn owners(&self, cluster: &Tenant) -> Vec<(String, String)>;
+    /// Returns the parts of a logical cluster that have an owner.
+    fn owners(&self, cluster: &Tenant) -> Vec<OwnedPart>;
+
+    /// Returns how an owner deletes the parts that it has released, for error messages.
+    fn released_remedy(&self) -> String;
 
     /// Returns the storage limit that covers a namespace of the platform, if any.
     async fn platform_scope(&self, store: &dyn Store, namespace: &str) -> Result<Option<PlatformScope>, StoreError>;
@@ -30,6 +32,19 @@ pub struct Party {
     pub tenant: Option<String>,
     /// The owner of that tenant or of the cluster, who may have many.
     pub owner: Option<String>,
+    /// The name prefix of the user's tenant in a logical cluster.
+    pub prefix: Option<String>,
+}
+
+/// The objects of a logical cluster that count toward one owner.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OwnedPart {
+    /// Their name prefix. The empty prefix stands for the objects of no other part.
+    pub prefix: String,
+    pub owner: String,
+    /// Whether the owner has given up its access to them.
+    pub is_released: bool,
 }
 
 /// Namespaces of the platform that share one storage limit.

@@ -1,4 +1,4 @@
-//! Reports who uses which share, for `/usage` and the metrics.
+//! Reports who uses which share, for `/usage`, `/usage/self` and the metrics.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -11,11 +11,13 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
 
-use super::ledger::{Level, owner_limit};
+use super::ledger::{Account, Level, owner_limit};
 use super::limits::UNLIMITED;
-use super::{PlatformScope, Resource};
+use super::{Holder, PlatformScope, Resource};
 use crate::server::ApiServer;
 
+/// The path at which each user of a logical cluster can read its own usage.
+pub(crate) const OWN_USAGE_PATH: &str = "/usage/self";
 /// Maximum holders in a report, for each resource and level.
 const MAX_HOLDERS: usize = 5;
 /// Maximum characters of a holder's name in a report.
@@ -37,26 +39,45 @@ impl ApiServer {
     /// Returns the totals and the largest holders of each resource, as a JSON array.
     #[doc(hidden)]
     pub fn share_report(&self) -> Value {
-        let encode = |row: Row| {
-            let level = match row.level {
-                None => "server",
-                Some(Level::Owner) => "owner",
-                Some(Level::Cluster) => "cluster",
-                Some(Level::Tenant) => "tenant",
-                Some(Level::Identity) => "identity",
-            };
-            let cluster = row.cluster.map(|id| self.tenant_name(&id).unwrap_or_else(|| id.as_str().to_owned()));
-            json!({
-                "resource": row.resource, "level": level, "cluster": cluster, "used": row.used,
-                "name": Some(row.name).filter(|name| !name.is_empty()),
-                "limit": Some(row.limit).filter(|limit| *limit < UNLIMITED / 8),
-            })
-        };
-        self.share_rows().into_iter().map(encode).collect()
+        self.share_rows().into_iter().map(|row| self.encode_row(row)).collect()
     }
 
-    /// Registers the totals, and the largest owners. The number of series is bounded.
-    pub(crate) fn observe_shares(&self, registry: &mut Registry) {
+    /// Returns the quota, the owner's storage and the shares of a user of a logical cluster. It names no other holder.
+    pub(crate) fn own_usage(&self, cluster: &Tenant, holder: &Holder) -> Option<Value> {
+        let party = self.storage().policy.get()?.party(cluster, holder.user());
+        let quota = self.quota_usage(cluster, party.prefix.as_deref()).map(|(used, limit)| {
+            json!({"objects": used.objects, "maxObjects": limit.objects, "bytes": used.bytes, "maxBytes": limit.bytes})
+        });
+        let storage = party.owner.map(|owner| {
+            let stored = self.stored();
+            let usage = self.owner_usage(&owner, stored);
+            let limit = owner_limit(usage.total, self.share_limits().storage().saturating_sub(stored));
+            json!({"owner": owner, "used": usage.total, "released": usage.released, "limit": finite(limit)})
+        });
+        let rows = Resource::ALL.into_iter().flat_map(|resource| {
+            holder.own_accounts().map(move |account| Row { cluster: None, ..self.account_row(account, resource) })
+        });
+        let shares: Value = rows.map(|row| self.encode_row(row)).collect();
+        Some(json!({"quota": quota, "storage": storage, "shares": shares}))
+    }
+
+    fn encode_row(&self, row: Row) -> Value {
+        let level = match row.level {
+            None => "server",
+            Some(Level::Owner) => "owner",
+            Some(Level::Cluster) => "cluster",
+            Some(Level::Tenant) => "tenant",
+            Some(Level::Identity) => "identity",
+        };
+        let cluster = row.cluster.map(|id| self.tenant_name(&id).unwrap_or_else(|| id.as_str().to_owned()));
+        json!({
+            "resource": row.resource, "level": level, "cluster": cluster, "used": row.used,
+            "name": Some(row.name).filter(|name| !name.is_empty()), "limit": finite(row.limit),
+        })
+    }
+
+    /// Registers the totals, and optionally the largest owners. The number of series is bounded.
+    pub(crate) fn observe_shares(&self, registry: &mut Registry, with_owners: bool) {
         let [used, limit] = [(); 2].map(|()| Family::<[(&str, &str); 1], Gauge>::default());
         let owners = Family::<[(&str, String); 2], Gauge>::default();
         for row in self.share_rows() {
@@ -79,7 +100,9 @@ impl ApiServer {
         }
         registry.register("share_used", "Amount of each shared resource that is in use", used);
         registry.register("share_limit", "Total of each shared resource that has one", limit);
-        registry.register("share_owner_used", "Amount that each of the five largest owners uses", owners);
+        if with_owners {
+            registry.register("share_owner_used", "Amount that each of the five largest owners uses", owners);
+        }
         registry.register("share_rejections", "Requests rejected for exceeding a share", rejections);
     }
 
@@ -92,30 +115,39 @@ impl ApiServer {
         let mut owners = self.count_owners();
         if self.storage().policy.get().is_some() {
             for (namespace, used) in self.store().namespace_footprints() {
-                *owners.entry(PlatformScope::namespace_owner(&namespace)).or_default() += used;
+                owners.entry(PlatformScope::namespace_owner(&namespace)).or_default().total += used;
             }
         }
-        let owners = owners.into_iter().map(|(name, used)| Row {
+        let owners = owners.into_iter().map(|(name, footprint)| Row {
             level: Some(Level::Owner),
             name,
-            ..total(STORAGE, used, owner_limit(0, limit))
+            ..total(STORAGE, footprint.total, owner_limit(0, limit))
         });
         rows.extend(largest(owners));
         let accounts = ledger.accounts();
         for resource in Resource::ALL {
             rows.push(total(resource.name(), ledger.used[resource as usize].load(Relaxed), ledger.total(resource)));
-            let holders = accounts.iter().filter(|account| account.held(resource) > 0).map(|account| Row {
-                resource: resource.name(),
-                level: Some(account.key.level),
-                cluster: account.key.cluster.clone(),
-                name: account.key.name.chars().take(MAX_NAME_CHARS).collect(),
-                used: account.held(resource),
-                limit: ledger.share(resource, account.key.level),
-            });
-            rows.extend(largest(holders));
+            let holders = accounts.iter().filter(|account| account.held(resource) > 0);
+            rows.extend(largest(holders.map(|account| self.account_row(account, resource))));
         }
         rows
     }
+
+    fn account_row(&self, account: &Account, resource: Resource) -> Row {
+        Row {
+            resource: resource.name(),
+            level: Some(account.key.level),
+            cluster: account.key.cluster.clone(),
+            name: account.key.name.chars().take(MAX_NAME_CHARS).collect(),
+            used: account.held(resource),
+            limit: self.ledger().share(resource, account.key.level),
+        }
+    }
+}
+
+/// Returns `None` for a limit that derives from an unlimited total.
+fn finite(limit: u64) -> Option<u64> {
+    (limit < UNLIMITED / 8).then_some(limit)
 }
 
 /// Keeps the largest rows of each level.

@@ -1,6 +1,7 @@
 //! The permits of one request, from its admission until its response has been sent.
 
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, ready};
 use std::time::Duration;
@@ -28,6 +29,8 @@ const RESPONSE_BYTES: u64 = 2 << 10;
 const GZIP_BYTES: u64 = 512 << 10;
 /// The size of a converted list that is never rejected.
 const MIN_PINNED_BYTES: u64 = 256 << 10;
+/// The growth of a running request that is never rejected. It covers the responses of ordinary webhooks.
+const MIN_GROWTH_BYTES: u64 = 256 << 10;
 /// How long a request waits for memory. It equals the timeout of the flow control queue.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -38,6 +41,8 @@ pub(crate) struct RequestShare {
     priority: Priority,
     /// The cost of the headers, which a watch keeps.
     head: u64,
+    /// The cost of the parsed objects that the request reserved before it ran.
+    reserved: AtomicU64,
     permits: Mutex<Permits>,
 }
 
@@ -48,6 +53,8 @@ struct Permits {
     response: Option<Permit>,
     /// The state of a streamed list.
     stream: Option<Permit>,
+    /// The parsed objects that the request could not reserve before it ran.
+    growth: Option<Permit>,
 }
 
 impl RequestShare {
@@ -69,7 +76,12 @@ impl RequestShare {
         let head = (headers + 2 * info.path.len()) as u64 + QUERY_FACTOR * query;
         let request = Some(holder.take(Resource::Requests, REQUEST_BYTES + head, priority)?);
         let permits = Mutex::new(Permits { _connection: connection, request, ..Permits::default() });
-        Ok(RequestShare { holder: Some(holder), priority, head, permits })
+        Ok(RequestShare { holder: Some(holder), priority, head, permits, reserved: AtomicU64::new(0) })
+    }
+
+    /// Returns a share without permits, for work that the holder's request does after its response has started.
+    pub(crate) fn for_stream(&self) -> Self {
+        RequestShare { holder: self.holder.clone(), ..RequestShare::default() }
     }
 
     pub(crate) fn holder(&self) -> Option<&Arc<Holder>> {
@@ -91,8 +103,38 @@ impl RequestShare {
     /// holder can get takes all of that.
     pub(crate) async fn reserve_parsing(&self, cost: u64) -> Result<Option<Permit>, ApiError> {
         let Some(holder) = &self.holder else { return Ok(None) };
+        self.reserved.store(cost, Ordering::Relaxed);
         let cost = cost.min(holder.max_amount(Resource::Parsing));
         holder.wait_for_parsing(cost, self.priority, WAIT_TIMEOUT).await
+    }
+
+    /// Charges `cost` more bytes for parsed objects, until the response starts. It does not wait, because two requests
+    /// could wait for each other's memory.
+    ///
+    /// # Errors
+    /// 429 with the limit.
+    pub(crate) fn grow(&self, cost: u64) -> Result<(), ApiError> {
+        let Some(holder) = self.holder.as_ref().filter(|_| cost > 0) else { return Ok(()) };
+        let mut permits = self.permits.lock().ignore_poison();
+        let growth = permits.growth.get_or_insert_with(|| holder.charge(Resource::Parsing, 0));
+        let more = match growth.amount() + cost <= MIN_GROWTH_BYTES {
+            true => holder.charge(Resource::Parsing, cost),
+            false => holder.take_more(cost, self.priority)?,
+        };
+        growth.merge(more);
+        Ok(())
+    }
+
+    /// Like [`RequestShare::grow`], for an object that replaces what the request has parsed so far. Charges only the
+    /// part of `cost` that exceeds its earlier charges.
+    pub(crate) fn grow_to(&self, cost: u64) -> Result<(), ApiError> {
+        let grown = self.permits.lock().ignore_poison().growth.as_ref().map_or(0, Permit::amount);
+        self.grow(cost.saturating_sub(grown + self.reserved.load(Ordering::Relaxed)))
+    }
+
+    /// Releases all but `bytes` of what [`RequestShare::grow`] has charged.
+    pub(crate) fn shrink_growth(&self, bytes: u64) {
+        self.permits.lock().ignore_poison().growth.iter_mut().for_each(|permit| permit.shrink_to(bytes));
     }
 
     /// Returns the most that a response may keep in memory: half of the unused share. The other half keeps the holder's
@@ -149,16 +191,21 @@ impl RequestShare {
     pub(crate) fn respond(&self, body: &mut ResponseBody, is_compressed: bool) {
         let Some(holder) = &self.holder else { return };
         let mut permits = std::mem::take(&mut *self.permits.lock().ignore_poison());
+        permits.growth = None;
         match body.len() {
             Some(length) => {
-                let cost = RESPONSE_BYTES + length as u64 + if is_compressed { GZIP_BYTES } else { 0 };
                 permits.request = None;
-                permits.response = Some(holder.charge(Resource::Responses, cost));
+                permits.response = Some(holder.charge(Resource::Responses, response_cost(length, is_compressed)));
             }
             None => permits.request.iter_mut().for_each(|permit| permit.shrink_to(self.head)),
         }
         body.set_guard(Arc::new(permits));
     }
+}
+
+/// Returns the memory of an unsent response whose body has `length` bytes.
+pub(super) fn response_cost(length: usize, is_compressed: bool) -> u64 {
+    RESPONSE_BYTES + length as u64 + if is_compressed { GZIP_BYTES } else { 0 }
 }
 
 /// Charges each frame of a watch to `holder` until it has been sent, and produces none while the holder has no room.

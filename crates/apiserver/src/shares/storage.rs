@@ -13,7 +13,7 @@ use allotment_store::{Key, Part, Template, Tenant, Usage};
 use tokio::time::Instant;
 
 use super::ledger::owner_limit;
-use super::{PlatformScope, SharePolicy};
+use super::{OwnedPart, PlatformScope, SharePolicy};
 use crate::server::ApiServer;
 use crate::status::{ApiError, ErrorSubject};
 
@@ -43,7 +43,15 @@ pub(crate) struct Storage {
 struct Census {
     taken: Instant,
     used: u64,
-    by_owner: BTreeMap<String, u64>,
+    by_owner: BTreeMap<String, OwnerFootprint>,
+}
+
+/// The footprint of one owner's logical clusters and tenants.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct OwnerFootprint {
+    pub(super) total: u64,
+    /// The part of the total that the owner has released.
+    pub(super) released: u64,
 }
 
 impl Storage {
@@ -72,15 +80,24 @@ impl ApiServer {
         let growth = growth.footprint(&key.resource);
         let Some((used, free)) = self.scarce_storage(growth, pending) else { return Ok(()) };
         let owners = self.storage().policy.get().map(|policy| policy.owners(&key.tenant)).unwrap_or_default();
-        let find = |prefix: &str| owners.iter().find(|(candidate, _)| candidate == prefix);
+        let find = |prefix: &str| owners.iter().find(|part| part.prefix == prefix);
         let part = key.prefix().and_then(find).or_else(|| find(""));
-        let prefix = part.map_or("", |(prefix, _)| prefix);
+        let prefix = part.map_or("", |part| &part.prefix);
         let held = self.part_footprint(&key.tenant, prefix, &owners);
         let subject = if prefix.is_empty() { "this cluster" } else { "this tenant" };
-        self.check_total(key, subject, held, growth, (held + free) / 2)?;
-        let Some((_, owner)) = part else { return Ok(()) };
-        let held = self.owner_footprint(owner, used) + self.platform_footprint(owner);
-        self.check_total(key, owner, held, growth, owner_limit(held, free))
+        let fits = self.check_total(key, subject, held, growth, (held + free) / 2);
+        let Some(OwnedPart { owner, .. }) = part else { return fits };
+        let OwnerFootprint { total, released } = self.owner_usage(owner, used);
+        fits.and_then(|()| self.check_total(key, owner, total, growth, owner_limit(total, free))).map_err(
+            |mut error| {
+                if let Some(policy) = self.storage().policy.get().filter(|_| released > 0) {
+                    let remedy = policy.released_remedy();
+                    error.message +=
+                        &format!(". Clusters that {owner} has released still store {released} bytes; {remedy}");
+                }
+                error
+            },
+        )
     }
 
     /// Returns the storage limit that covers an object of the platform, if any.
@@ -123,7 +140,11 @@ impl ApiServer {
             self.check_total(key, &scope.name, held, growth, (held + free) / 2)?;
             let held = match scope.common_prefix {
                 Some(prefix) => self.store().footprint(Part::Prefix(&key.tenant, prefix)),
-                None => held + self.owner_footprint(&scope.name, used),
+                // Released data must not block the write that asks for its deletion.
+                None => {
+                    let clusters = self.owner_footprint(&scope.name, used);
+                    held + clusters.total - clusters.released
+                }
             };
             self.check_total(key, &scope.name, held, growth, owner_limit(held, free))?;
         }
@@ -152,7 +173,7 @@ impl ApiServer {
         self.storage().rejections.fetch_add(1, Relaxed);
         let (resource, group) = key.resource.as_str().split_once('.').unwrap_or((key.resource.as_str(), ""));
         let scope = match PlatformScope::namespace_of(subject).filter(|_| setting == MEMORY_SETTING) {
-            Some(_) => ". This includes its clusters, and those that it has released until they are deleted",
+            Some(_) => ". This includes its clusters",
             None => "",
         };
         let detail = format!(
@@ -163,22 +184,24 @@ impl ApiServer {
     }
 
     /// Returns the footprint of one of a cluster's `owners`' parts.
-    fn part_footprint(&self, cluster: &Tenant, prefix: &str, owners: &[(String, String)]) -> u64 {
+    fn part_footprint(&self, cluster: &Tenant, prefix: &str, owners: &[OwnedPart]) -> u64 {
         let of_prefix = |prefix: &str| self.store().footprint(Part::Prefix(cluster, prefix));
         if !prefix.is_empty() {
             return of_prefix(prefix);
         }
-        let others: u64 = owners.iter().map(|(prefix, _)| of_prefix(prefix)).sum();
+        let others: u64 = owners.iter().map(|part| of_prefix(&part.prefix)).sum();
         self.store().footprint(Part::Tenant(cluster)).saturating_sub(others + self.storage().template.load(Relaxed))
     }
 
-    /// Returns the footprint of the platform namespace that is `owner`, if it is one.
-    fn platform_footprint(&self, owner: &str) -> u64 {
+    /// Returns the footprint of an owner's clusters, and of the platform namespace that is `owner`, if it is one.
+    pub(super) fn owner_usage(&self, owner: &str, used: u64) -> OwnerFootprint {
         let namespace = PlatformScope::namespace_of(owner);
-        namespace.map_or(0, |namespace| self.store().footprint(Part::PlatformNamespace(namespace)))
+        let platform = namespace.map_or(0, |namespace| self.store().footprint(Part::PlatformNamespace(namespace)));
+        let clusters = self.owner_footprint(owner, used);
+        OwnerFootprint { total: clusters.total + platform, ..clusters }
     }
 
-    fn owner_footprint(&self, owner: &str, used: u64) -> u64 {
+    fn owner_footprint(&self, owner: &str, used: u64) -> OwnerFootprint {
         let tolerance = self.share_limits().storage() / CENSUS_PRECISION;
         let mut census = self.storage().census.lock().ignore_poison();
         census.take_if(|census| census.taken.elapsed() > CENSUS_LIFETIME || census.used.abs_diff(used) > tolerance);
@@ -188,13 +211,16 @@ impl ApiServer {
     }
 
     /// Returns the footprint of each owner's logical clusters and tenants.
-    pub(super) fn count_owners(&self) -> BTreeMap<String, u64> {
-        let mut by_owner = BTreeMap::new();
+    pub(super) fn count_owners(&self) -> BTreeMap<String, OwnerFootprint> {
+        let mut by_owner = BTreeMap::<_, OwnerFootprint>::new();
         let Some(policy) = self.storage().policy.get() else { return by_owner };
         for state in self.tenants() {
             let owners = policy.owners(&state.tenant);
-            for (prefix, owner) in &owners {
-                *by_owner.entry(owner.clone()).or_default() += self.part_footprint(&state.tenant, prefix, &owners);
+            for part in &owners {
+                let bytes = self.part_footprint(&state.tenant, &part.prefix, &owners);
+                let footprint = by_owner.entry(part.owner.clone()).or_default();
+                footprint.total += bytes;
+                footprint.released += if part.is_released { bytes } else { 0 };
             }
         }
         by_owner

@@ -5,7 +5,7 @@ use std::time::Duration;
 use allotment_machinery::json::{self, Value};
 use bytes::Bytes;
 use http::{Request, Response, Uri, header};
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::ServerName;
@@ -17,6 +17,7 @@ use super::address::{self, BlockedAddress};
 use super::limits::{CONNECTION_LIFETIME, Connection};
 use super::target::{Peer, Target, host};
 use crate::server::{ByteStream, Context};
+use crate::shares::json_cost;
 use crate::status::ApiError;
 
 /// Maximum size of a response. It fits a patch that replaces the largest object, in base64.
@@ -35,8 +36,8 @@ pub(crate) enum CallError {
     /// The webhook is unreachable or too slow, or its response is not JSON.
     #[error("Post {url:?}: {cause}")]
     Failed { url: String, cause: String },
-    /// The tenant has too many calls, or the server is stopping. The request must fail whatever the webhook's
-    /// `failurePolicy` is.
+    /// The tenant has too many calls, the response exceeds the caller's share, or the server is stopping. The request
+    /// must fail whatever the webhook's `failurePolicy` is.
     #[error("{0}")]
     Aborted(ApiError),
 }
@@ -175,14 +176,18 @@ impl Call<'_> {
         if !response.status().is_success() {
             return Err(self.failed(format!("the webhook responded with {}", response.status())));
         }
-        let body = match Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await {
-            Ok(body) => body.to_bytes(),
-            Err(error) if error.is::<LengthLimitError>() => {
+        let charge = |cost| self.cx.share.grow(cost).map_err(CallError::Aborted);
+        let (mut frames, mut body) = (response.into_body(), Vec::new());
+        while let Some(frame) = frames.frame().await {
+            let data = frame.map_err(|error| self.failed(error))?.into_data().unwrap_or_default();
+            if body.len() + data.len() > MAX_RESPONSE_BYTES {
                 return Err(self.failed(format!("the response is larger than {MAX_RESPONSE_BYTES} bytes")));
             }
-            Err(error) => return Err(self.failed(error)),
-        };
+            charge(data.len() as u64)?;
+            body.extend_from_slice(&data);
+        }
         self.cx.tenant.webhook_calls().keep_idle(connection);
+        charge(json_cost(&body))?;
         json::parse(&body).map_err(|_| self.failed("the response is not JSON"))
     }
 }

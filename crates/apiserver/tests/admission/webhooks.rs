@@ -1,5 +1,6 @@
 //! Validating and mutating admission webhooks.
 
+use allotment_apiserver::shares::ShareLimits;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::Encoded;
@@ -23,6 +24,8 @@ fn review(path: &str, request: &Value) -> Value {
         "/wrong-uid" => json!({"allowed": true, "uid": "other"}),
         "/rename" => set("/metadata/name", json!("renamed")),
         "/move" => set("/metadata/namespace", json!("kube-system")),
+        "/dense" => json!({"allowed": true, "padding": (vec![json!({"a": 1}); 30_000])}),
+        "/dense-patch" => set("/padding", vec![json!({"a": 1}); 30_000].into()),
         "/seven" => set("/spec/replicas", json!(7)),
         letter => set("/data/log", format!("{log}{}", &letter[1..]).into()),
     }
@@ -259,4 +262,23 @@ async fn a_service_resolves_through_its_endpoint_slices() {
     let body = slice.as_object().and_then(Encoded::of).expect("an object");
     fixture.store.commit(Write::Put { key, expect: Expect::Absent, body }).await.expect("stored");
     assert_fails(&fixture.client("POST", CONFIG_MAPS, &object).await, 403, "denied the request: no");
+}
+
+#[tokio::test]
+async fn a_response_counts_toward_the_callers_share() {
+    let (fixture, server) = start().await;
+    let mut limits = ShareLimits::default();
+    limits.memory = Some(64 << 20);
+    fixture.server.set_share_limits(limits);
+    fixture.tenant("a").await;
+    let configurations = format!("/clusters/a{GROUP}/mutatingwebhookconfigurations");
+    for (path, code) in [("/dense", 429), ("/dense-patch", 429), ("/x", 201)] {
+        let webhook = json!({"name": "hook.example.com", "clientConfig": (server.client_config(path)),
+            "rules": [(rule("configmaps"))], "sideEffects": "None", "admissionReviewVersions": ["v1"],
+            "failurePolicy": "Ignore"});
+        fixture.delete(&configurations).await;
+        fixture.create(&configurations, json!({"metadata": {"name": "c"}, "webhooks": [webhook]})).await;
+        let response = fixture.client("POST", &format!("/clusters/a{CONFIG_MAPS}"), &config_map("m")).await;
+        assert_eq!(response.code, code, "{path}: {}", response.body);
+    }
 }

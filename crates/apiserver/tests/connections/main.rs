@@ -48,6 +48,7 @@ static SERIAL: Mutex<()> = Mutex::const_new(());
 /// A server on a loopback port. Only one exists at a time.
 struct TestServer {
     address: SocketAddr,
+    api: ApiServer,
     gate: Arc<Gate>,
     stop: CancellationToken,
     /// The number of tasks before any client connected.
@@ -139,7 +140,7 @@ impl TestServer {
         let stop = CancellationToken::new();
         let serving = listener::serve(socket, tls, ApiService::new(api.clone()), limits, stop.clone());
         api.tasks().spawn(async move { serving.await.expect("serves") });
-        TestServer { address, gate, stop, tasks: 0, _guard: guard }
+        TestServer { address, api, gate, stop, tasks: 0, _guard: guard }
     }
 
     /// Returns the current number of tasks.

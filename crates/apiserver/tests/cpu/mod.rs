@@ -85,6 +85,56 @@ async fn only_expensive_requests_leave_the_serving_threads() {
     }
 }
 
+#[tokio::test]
+async fn authorization_with_large_roles_is_expensive_work() {
+    const RBAC: &str = "/clusters/a/apis/rbac.authorization.k8s.io/v1";
+    let fixture = Fixture::new().await;
+    fixture.tenant("a").await;
+    let names: Vec<Value> = (0..10_000).map(|n| format!("name-{n:05}").into()).collect();
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"], "resourceNames": names});
+    fixture.create(&format!("{RBAC}/clusterroles"), json!({"metadata": {"name": "large"}, "rules": [rule]})).await;
+    for n in 0..40 {
+        let binding = json!({"metadata": {"name": (format!("b{n}"))}, "subjects": [{"kind": "User", "name": "bound"}],
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "large"}});
+        fixture.create(&format!("{RBAC}/namespaces/default/rolebindings"), binding).await;
+    }
+    fixture
+        .create(
+            &format!("{RBAC}/namespaces/default/rolebindings"),
+            json!({"metadata": {"name": "last"},
+        "subjects": [{"kind": "User", "name": "bound"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"}}),
+        )
+        .await;
+    let seconds = async || metric(&fixture, "apiserver_expensive_work_seconds_total").await;
+    for (user, resource, code, is_expensive) in
+        [("bound", "secrets", 403, true), ("bound", "configmaps", 200, true), ("other", "configmaps", 403, false)]
+    {
+        let before = seconds().await;
+        let mut request =
+            fixture.request("GET", &format!("/clusters/a/api/v1/namespaces/default/{resource}"), &Value::Null);
+        request.extensions_mut().insert(UserInfo { name: user.to_owned(), ..UserInfo::default() });
+        assert_eq!((fixture.execute(request).await.code, seconds().await > before), (code, is_expensive), "{user}");
+    }
+}
+
+#[tokio::test]
+async fn large_discovery_document_is_expensive_until_it_is_cached() {
+    let fixture = Fixture::new().await;
+    fixture.tenant("a").await;
+    let version = |n: usize| json!({"name": (format!("v{n}")), "served": true, "storage": (n == 1), "schema": {"openAPIV3Schema": {"type": "object"}}});
+    let spec = json!({"group": "example.com", "scope": "Cluster", "names": {"plural": "things", "kind": "Thing"},
+        "versions": ((1..=150).map(version).collect::<Vec<_>>())});
+    let crd = json!({"metadata": {"name": "things.example.com"}, "spec": spec});
+    fixture.create("/clusters/a/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd).await;
+    let seconds = async || metric(&fixture, "apiserver_expensive_work_seconds_total").await;
+    for (path, is_expensive) in [("/apis", true), ("/apis", false), ("/apis/apps/v1", false)] {
+        let before = seconds().await;
+        let response = send(&fixture, "n/x", "GET", &format!("/clusters/a{path}"), &Value::Null).await;
+        assert_eq!((response.code, seconds().await > before), (200, is_expensive), "{path}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn tenant_with_too_many_expensive_requests_gets_429_and_others_are_served() {
     // No request that this policy matches ends during the test.

@@ -1,12 +1,14 @@
 //! The shares of watches, memory and storage, and streamed lists, as clients see them.
 
+mod growth;
+
 use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
-use allotment_apiserver::shares::{Party, PlatformScope, ShareLimits, SharePolicy};
+use allotment_apiserver::shares::{OwnedPart, Party, PlatformScope, ShareLimits, SharePolicy};
 use allotment_machinery::json::{Value, parse};
 use allotment_machinery::{json, yaml};
 use allotment_store::{HistoryLimits, Memory, Part, Store, StoreError, Tenant};
@@ -17,18 +19,23 @@ use http_body_util::{BodyExt as _, Full};
 use crate::fixture::{Fixture, JsonResponse};
 use crate::{CONFIG_MAPS, config_map, names};
 
-/// A policy in which a cluster belongs to the first letter of its name.
+/// A policy in which a cluster belongs to the first letter of its name, and is released if that ends with `-old`.
 #[derive(Debug)]
 struct ByLetter;
 
 #[async_trait::async_trait]
 impl SharePolicy for ByLetter {
     fn party(&self, cluster: &Tenant, _: &str) -> Party {
-        Party { tenant: None, owner: Some(cluster.as_str()[..1].to_owned()) }
+        Party { owner: Some(cluster.as_str()[..1].to_owned()), ..Party::default() }
     }
 
-    fn owners(&self, cluster: &Tenant) -> Vec<(String, String)> {
-        if cluster.is_platform() { Vec::new() } else { vec![(String::new(), cluster.as_str()[..1].to_owned())] }
+    fn owners(&self, cluster: &Tenant) -> Vec<OwnedPart> {
+        let (owner, is_released) = (cluster.as_str()[..1].to_owned(), cluster.as_str().ends_with("-old"));
+        Vec::from_iter((!cluster.is_platform()).then(|| OwnedPart { prefix: String::new(), owner, is_released }))
+    }
+
+    fn released_remedy(&self) -> String {
+        "delete them".to_owned()
     }
 
     async fn platform_scope(&self, _: &dyn Store, name: &str) -> Result<Option<PlatformScope>, StoreError> {
@@ -115,6 +122,7 @@ async fn impersonation_adds_no_watches_and_only_platform_administrators_are_exem
     for line in [r#"share_owner_used{resource="watches",owner="a"} 2"#, r#"rejections_total{resource="watches"} 1"#] {
         assert!(metrics.contains(line), "{metrics}");
     }
+    assert!(!fixture.server.render_metrics_with(false).await.contains("share_owner_used"));
 }
 
 #[tokio::test]
@@ -136,6 +144,35 @@ async fn one_owners_clusters_leave_storage_for_a_neighbor() {
     assert!((100_000..101_000).contains(&(before - stored())));
     fixture.server.remove_tenant(&Tenant::logical("a1")).await.expect("the cluster is removed");
     assert!(fill(&fixture, "u", &maps("a3")).await.0 > 10);
+}
+
+#[tokio::test]
+async fn released_data_counts_and_is_reported_but_blocks_no_platform_write() {
+    let fixture = start(32, &["a1-old", "a2-old", "a3", "b"]).await;
+    fixture.create("/api/v1/namespaces", json!({"metadata": {"name": "a"}})).await;
+    bind(&fixture, "u", "edit").await;
+    for cluster in ["a1-old", "a2-old"] {
+        fill(&fixture, "u", &maps(cluster)).await;
+    }
+    let (count, message) = fill(&fixture, "u", &maps("a3")).await;
+    assert!(count == 0 && message.contains("a has released still store 27"), "{message}");
+    assert!(message.ends_with("bytes; delete them"), "{message}");
+    let map = config_map("m", &"x".repeat(100_000));
+    assert_eq!(send(&fixture, "u", "POST", "/api/v1/namespaces/a/configmaps", &map).await.code, 201);
+
+    // A user without any permission sees only its own owner.
+    let usage = async |cluster: &str| {
+        let mut request = fixture.request("GET", &format!("/clusters/{cluster}/usage/self"), &Value::Null);
+        request.extensions_mut().insert(UserInfo { name: "reader".to_owned(), ..UserInfo::default() });
+        serde_json::from_slice::<serde_json::Value>(&read(fixture.raw(request).await).await).expect("JSON")
+    };
+    let (own, other) = (usage("a3").await, usage("b").await);
+    assert!(own["storage"]["owner"] == "a" && own["storage"]["released"].as_u64() > Some(2_700_000), "{own}");
+    assert!(other["storage"]["owner"] == "b" && other["storage"]["released"] == 0, "{other}");
+    let watches = serde_json::json!({"resource": "watches", "level": "identity", "cluster": null, "name": "reader",
+        "used": 0, "limit": 2});
+    assert!(own["shares"].as_array().is_some_and(|rows| rows.contains(&watches)), "{own}");
+    assert_eq!(send(&fixture, "v", "GET", "/usage/self", &Value::Null).await.code, 403);
 }
 
 #[tokio::test]

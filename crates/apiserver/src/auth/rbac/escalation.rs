@@ -59,12 +59,13 @@ async fn check_binding(cx: &Context, resource: &str, object: &Map, old: Option<&
         return Ok(());
     }
     let namespace = cx.info.namespace.as_str();
-    let granted = with_policy(cx, |policy| policy.role_rules(&role, namespace).ok()).await?;
+    let granted = with_policy(cx, |policy| policy.role(&role, namespace).ok()).await?;
     let Some(granted) = granted else {
         // kube-apiserver names the request's resource here, not the role's.
         return Err(ApiError::not_found(ErrorSubject { group: RBAC_GROUP, resource, name: &role.name }));
     };
-    confirm_no_escalation(cx, &granted)
+    cx.meter.spend(granted.bytes()).await;
+    confirm_no_escalation(cx, granted.rules())
         .await?
         .map_err(|message| ApiError::forbidden(subject(resource, object), &message))
 }
@@ -86,7 +87,15 @@ async fn with_policy<T>(cx: &Context, query: impl FnOnce(&Policy) -> T + Send) -
 
 /// Checks that the user's rules cover `requested`. The inner error lists the missing permissions.
 async fn confirm_no_escalation(cx: &Context, requested: &[PolicyRule]) -> Result<Result<(), String>, ApiError> {
-    let (own, errors) = with_policy(cx, |policy| policy.rules_for(&cx.user, &cx.info.namespace)).await?;
+    let grants = with_policy(cx, |policy| policy.grants(&cx.user, &cx.info.namespace)).await?;
+    cx.meter.spend(grants.bytes()).await;
+    let (own, errors) = grants.rules();
+    // At worst, each requested permission is compared with each of the user's rules.
+    let permissions = requested.iter().map(|rule| {
+        let lists = [&rule.verbs, &rule.api_groups, &rule.resources, &rule.resource_names, &rule.non_resource_urls];
+        lists.iter().fold(1, |count: usize, list| count.saturating_mul(list.len().max(1)))
+    });
+    cx.meter.spend(permissions.fold(0, usize::saturating_add).saturating_mul(own.len().max(1))).await;
     let missing = rbac::uncovered(&own, requested);
     if missing.is_empty() {
         return Ok(Ok(()));

@@ -9,6 +9,15 @@ use allotment_store::{Entry, Revision};
 
 use super::binding::{Binding, RoleRef, group_key, user_key};
 use crate::auth::{Action, Decision, UserInfo};
+use crate::server::INLINE_STEPS;
+
+/// The work of finding a binding, and of matching one of its subjects.
+const BINDING_STEPS: usize = 200;
+const SUBJECT_STEPS: usize = 20;
+/// The bytes of a parsed role that one step matches against an action.
+const BYTES_PER_STEP: usize = 16;
+/// The total size of a user's roles above which a role that is bound several times counts once. Kubernetes repeats it.
+const MAX_REPEATED_BYTES: usize = 1 << 20;
 
 /// Namespace (empty for cluster-scoped objects) and name.
 pub(super) type Name = (Arc<str>, Arc<str>);
@@ -17,23 +26,24 @@ pub(super) type Name = (Arc<str>, Arc<str>);
 /// tenants cost no extra memory.
 #[derive(Debug, Default)]
 pub(crate) struct Policy {
-    roles: BTreeMap<Name, Role>,
-    bindings: BTreeMap<Name, Binding>,
+    roles: BTreeMap<Name, Arc<Role>>,
+    bindings: BTreeMap<Name, Arc<Binding>>,
     /// Names of bindings by namespace and subject.
     by_subject: BTreeMap<String, BTreeSet<Arc<str>>>,
     /// The revision at which each collection was read.
     pub(super) read_at: [Revision; 4],
 }
 
+/// A Role or ClusterRole.
 #[derive(Debug)]
-struct Role {
+pub(crate) struct Role {
     entry: Arc<Entry>,
-    rules: OnceLock<Arc<[PolicyRule]>>,
+    rules: OnceLock<Box<[PolicyRule]>>,
 }
 
 impl Policy {
     pub(super) fn put_role(&mut self, name: Name, entry: Arc<Entry>) {
-        self.roles.insert(name, Role { entry, rules: OnceLock::new() });
+        self.roles.insert(name, Arc::new(Role { entry, rules: OnceLock::new() }));
     }
 
     pub(super) fn remove_role(&mut self, name: &Name) {
@@ -45,7 +55,7 @@ impl Policy {
         for subject in &binding.subjects {
             self.by_subject.entry(subject.key(&name.0)).or_default().insert(Arc::clone(&name.1));
         }
-        self.bindings.insert(name, binding);
+        self.bindings.insert(name, Arc::new(binding));
     }
 
     pub(super) fn remove_binding(&mut self, name: &Name) {
@@ -61,80 +71,138 @@ impl Policy {
         }
     }
 
-    /// Decides whether any rule allows `user` to perform `action`.
-    pub(crate) fn decide(&self, user: &UserInfo, action: &Action<'_>) -> Decision {
-        let mut errors = Vec::new();
-        for source in self.sources(user, action.namespace) {
-            match self.role_rules(&source.role, source.namespace) {
-                Ok(rules) if rules.iter().any(|rule| action.is_allowed_by(rule)) => {
-                    return Decision::Allow { reason: format!("RBAC: allowed by {}", source.description()) };
+    /// Decides like [`Grants::decide`], unless that is too expensive to do inline.
+    pub(crate) fn try_decide(&self, user: &UserInfo, action: &Action<'_>) -> Option<Decision> {
+        let (mut steps, mut errors) = (INLINE_STEPS, Vec::new());
+        for scope in scopes(action.namespace) {
+            let names = self.binding_names(user, scope);
+            steps = steps.checked_sub(names.iter().map(|names| names.len() * BINDING_STEPS).sum())?;
+            for grant in self.grants_in(scope, &names) {
+                steps = steps.checked_sub(grant.steps())?;
+                if let Some(decision) = grant.allow(user, action, &mut errors) {
+                    return Some(decision);
                 }
-                Ok(_) => {}
-                Err(error) => errors.push(error),
             }
         }
-        let reason = if errors.is_empty() { String::new() } else { format!("RBAC: {}", format_aggregate(&errors)) };
-        Decision::NoOpinion { reason }
+        Some(no_opinion(&errors))
     }
 
-    /// Returns the rules that apply to `user` in `namespace` (cluster-wide if empty), and any resolution errors.
-    pub(crate) fn rules_for(&self, user: &UserInfo, namespace: &str) -> (Vec<PolicyRule>, Vec<String>) {
-        let (mut rules, mut errors) = (Vec::new(), Vec::new());
-        for source in self.sources(user, namespace) {
-            match self.role_rules(&source.role, source.namespace) {
-                Ok(found) => rules.extend(found.iter().cloned()),
-                Err(error) => errors.push(error),
-            }
+    /// Returns the bindings that apply to `user` in `namespace`, or cluster-wide if it is empty.
+    pub(crate) fn grants(&self, user: &UserInfo, namespace: &str) -> Grants {
+        let mut grants = Grants(Vec::new());
+        for scope in scopes(namespace) {
+            grants.0.extend(self.grants_in(scope, &self.binding_names(user, scope)));
         }
-        (rules, errors)
+        if grants.bytes() > MAX_REPEATED_BYTES {
+            let mut seen = BTreeSet::new();
+            grants.0.retain(|grant| grant.role.as_ref().ok().is_none_or(|role| seen.insert(Arc::as_ptr(role))));
+        }
+        grants
     }
 
-    /// Returns the rules of the role that a binding in `namespace` refers to. Fails if the role does not exist.
-    pub(crate) fn role_rules(&self, role: &RoleRef, namespace: &str) -> Result<Arc<[PolicyRule]>, String> {
+    /// Returns the role that a binding in `namespace` refers to. Fails if it does not exist.
+    pub(crate) fn role(&self, role: &RoleRef, namespace: &str) -> Result<Arc<Role>, String> {
         let role_namespace = if role.cluster { "" } else { namespace };
-        let found = self.roles.get(&(Arc::from(role_namespace), Arc::from(role.name.as_str())));
-        let found = found.ok_or_else(|| {
+        self.roles.get(&(Arc::from(role_namespace), Arc::from(role.name.as_str()))).cloned().ok_or_else(|| {
             let kind = if role.cluster { "clusterrole" } else { "role" };
             format!("{kind}.{} {} not found", super::RBAC_GROUP, allotment_machinery::gotext::go_quote(&role.name))
-        })?;
-        Ok(Arc::clone(found.rules.get_or_init(|| parse_rules(&found.entry))))
+        })
     }
 
-    /// Returns the bindings that apply to `user` in `namespace`: ClusterRoleBindings, then RoleBindings, each sorted by
-    /// name.
-    fn sources<'a>(&'a self, user: &'a UserInfo, namespace: &'a str) -> impl Iterator<Item = Source<'a>> {
-        let scopes = if namespace.is_empty() { vec![""] } else { vec!["", namespace] };
-        scopes.into_iter().flat_map(move |scope| {
-            let groups = user.groups.iter().map(|group| group_key(scope, group));
-            let keys = std::iter::once(user_key(scope, &user.name)).chain(groups);
-            let names: BTreeSet<&'a Arc<str>> = keys.filter_map(|key| self.by_subject.get(&key)).flatten().collect();
-            names.into_iter().filter_map(move |name| {
-                let binding = self.bindings.get(&(Arc::from(scope), Arc::clone(name)))?;
-                Some(Source { namespace: scope, name, binding, role: binding.role.clone()?, user })
-            })
+    /// Returns the names of the bindings in `scope`, for the user and for each of its groups.
+    fn binding_names(&self, user: &UserInfo, scope: &str) -> Vec<&BTreeSet<Arc<str>>> {
+        let groups = user.groups.iter().map(|group| group_key(scope, group));
+        std::iter::once(user_key(scope, &user.name)).chain(groups).filter_map(|key| self.by_subject.get(&key)).collect()
+    }
+
+    /// Resolves the bindings with these names, in the order of their names.
+    fn grants_in(&self, scope: &str, names: &[&BTreeSet<Arc<str>>]) -> impl Iterator<Item = Grant> {
+        let (names, scope) = (names.iter().copied().flatten().collect::<BTreeSet<_>>(), Arc::<str>::from(scope));
+        names.into_iter().filter_map(move |name| {
+            let name = (Arc::clone(&scope), Arc::clone(name));
+            let binding = Arc::clone(self.bindings.get(&name)?);
+            let role = self.role(binding.role.as_ref()?, &scope);
+            Some(Grant { name, binding, role })
         })
     }
 }
 
-/// A binding that applies to a user.
-struct Source<'a> {
-    namespace: &'a str,
-    name: &'a str,
-    binding: &'a Binding,
-    role: RoleRef,
-    user: &'a UserInfo,
+/// Returns the scopes whose bindings apply in `namespace`, the cluster's first.
+fn scopes(namespace: &str) -> impl Iterator<Item = &str> {
+    std::iter::once("").chain(Some(namespace).filter(|namespace| !namespace.is_empty()))
 }
 
-impl Source<'_> {
-    fn description(&self) -> String {
-        let subject = self.binding.subjects.iter().find(|subject| subject.matches(self.user));
-        subject.map(|subject| self.binding.describe(self.namespace, self.name, &self.role, subject)).unwrap_or_default()
+/// The bindings that apply to a user. Evaluating them needs no lock, so it does not delay changes of the policy.
+pub(crate) struct Grants(Vec<Grant>);
+
+/// A binding with its role.
+struct Grant {
+    name: Name,
+    binding: Arc<Binding>,
+    role: Result<Arc<Role>, String>,
+}
+
+impl Grants {
+    /// Decides whether any rule allows `user` to perform `action`.
+    pub(crate) fn decide(&self, user: &UserInfo, action: &Action<'_>) -> Decision {
+        let mut errors = Vec::new();
+        self.0.iter().find_map(|grant| grant.allow(user, action, &mut errors)).unwrap_or_else(|| no_opinion(&errors))
+    }
+
+    /// Returns the size of the roles.
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.iter().map(|grant| grant.role.as_ref().map_or(BINDING_STEPS, |role| role.bytes())).sum()
+    }
+
+    /// Returns all rules, and any resolution errors.
+    pub(crate) fn rules(&self) -> (Vec<PolicyRule>, Vec<String>) {
+        let (mut rules, mut errors) = (Vec::new(), Vec::new());
+        for grant in &self.0 {
+            match &grant.role {
+                Ok(role) => rules.extend_from_slice(role.rules()),
+                Err(error) => errors.push(error.clone()),
+            }
+        }
+        (rules, errors)
     }
 }
 
-fn parse_rules(entry: &Entry) -> Arc<[PolicyRule]> {
-    let role = json::parse(&entry.body()).unwrap_or_default();
-    PolicyRule::list_from_json(role.get("rules")).into()
+impl Grant {
+    /// Returns the work of [`Grant::allow`].
+    fn steps(&self) -> usize {
+        let of_role = |role: &Arc<Role>| role.bytes() / if role.rules.get().is_some() { BYTES_PER_STEP } else { 1 };
+        self.binding.subjects.len() * SUBJECT_STEPS + self.role.as_ref().map_or(0, of_role)
+    }
+
+    /// Returns the decision if the role allows the action. Adds to `errors` if the role does not exist.
+    fn allow(&self, user: &UserInfo, action: &Action<'_>, errors: &mut Vec<String>) -> Option<Decision> {
+        let role = self.role.as_ref().inspect_err(|error| errors.push((*error).clone())).ok()?;
+        role.rules().iter().find(|rule| action.is_allowed_by(rule))?;
+        let (binding, (namespace, name)) = (&self.binding, &self.name);
+        let subject = binding.subjects.iter().find(|subject| subject.matches(user));
+        let description =
+            binding.role.as_ref().zip(subject).map(|(role, subject)| binding.describe(namespace, name, role, subject));
+        Some(Decision::Allow { reason: format!("RBAC: allowed by {}", description.unwrap_or_default()) })
+    }
+}
+
+impl Role {
+    /// Returns the size of the stored role.
+    pub(crate) fn bytes(&self) -> usize {
+        self.entry.body_len()
+    }
+
+    pub(crate) fn rules(&self) -> &[PolicyRule] {
+        self.rules.get_or_init(|| {
+            let role = json::parse(&self.entry.body()).unwrap_or_default();
+            PolicyRule::list_from_json(role.get("rules")).into()
+        })
+    }
+}
+
+fn no_opinion(errors: &[String]) -> Decision {
+    let reason = if errors.is_empty() { String::new() } else { format!("RBAC: {}", format_aggregate(errors)) };
+    Decision::NoOpinion { reason }
 }
 
 /// Formats errors like a Kubernetes aggregate error: deduplicated, and in brackets if there are several.

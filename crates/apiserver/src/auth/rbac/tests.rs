@@ -74,8 +74,15 @@ fn action(text: &str) -> Action<'_> {
     }
 }
 
+/// Decides in both ways, which must agree.
+fn decide(policy: &Policy, requester: &UserInfo, action: &Action<'_>) -> Decision {
+    let decision = policy.grants(requester, action.namespace).decide(requester, action);
+    assert_eq!(policy.try_decide(requester, action).as_ref(), Some(&decision));
+    decision
+}
+
 fn allowed(policy: &Policy, requester: &UserInfo, request: &str) -> bool {
-    matches!(policy.decide(requester, &action(request)), Decision::Allow { .. })
+    matches!(decide(policy, requester, &action(request)), Decision::Allow { .. })
 }
 
 fn policy_for_bob(rules: Value) -> Policy {
@@ -185,12 +192,12 @@ fn reason_names_the_binding_or_missing_role() {
     let account = UserInfo::service_account("home", "s", "u");
     let allow = |reason: &str| Decision::Allow { reason: reason.to_owned() };
     assert_eq!(
-        policy.decide(&account, &action("get core/pods a @ns")),
+        decide(&policy, &account, &action("get core/pods a @ns")),
         allow("RBAC: allowed by ClusterRoleBinding \"crb\" of ClusterRole \"r\" to ServiceAccount \"s/home\"")
     );
     policy.remove_binding(&("".into(), "crb".into()));
     assert_eq!(
-        policy.decide(&account, &action("get core/pods a @ns")),
+        decide(&policy, &account, &action("get core/pods a @ns")),
         allow("RBAC: allowed by RoleBinding \"rb/ns\" of ClusterRole \"r\" to ServiceAccount \"s/home\"")
     );
     let bob = json!([{"kind": "User", "name": "bob"}]);
@@ -198,18 +205,18 @@ fn reason_names_the_binding_or_missing_role() {
     let none = |reason: &str| Decision::NoOpinion { reason: reason.to_owned() };
     let bob_user = user("bob", &[]);
     assert_eq!(
-        policy.decide(&bob_user, &action("get core/pods a @ns")),
+        decide(&policy, &bob_user, &action("get core/pods a @ns")),
         none("RBAC: role.rbac.authorization.k8s.io \"gone\" not found")
     );
     add(&mut policy, "rolebindings", &binding("ns", "y", "ClusterRole", "lost", bob));
     assert_eq!(
-        policy.decide(&bob_user, &action("get core/pods a @ns")),
+        decide(&policy, &bob_user, &action("get core/pods a @ns")),
         none(
             "RBAC: [role.rbac.authorization.k8s.io \"gone\" not found, \
              clusterrole.rbac.authorization.k8s.io \"lost\" not found]"
         )
     );
-    assert_eq!(policy.decide(&bob_user, &action("get core/pods a @other")), none(""));
+    assert_eq!(decide(&policy, &bob_user, &action("get core/pods a @other")), none(""));
 }
 
 #[test]
@@ -466,7 +473,7 @@ proptest! {
         // Overwriting objects one by one must give the same index as loading the final state.
         let written = Model { roles, bindings };
         for policy in [model.policy(), written.policy()] {
-            let decided = matches!(policy.decide(&requester, &request), Decision::Allow { .. });
+            let decided = matches!(decide(&policy, &requester, &request), Decision::Allow { .. });
             prop_assert_eq!(decided, model.allows(&requester, &request));
         }
         // Removing all bindings must revoke everything.
@@ -474,6 +481,6 @@ proptest! {
         for binding in &model.bindings {
             emptied.remove_binding(&(namespace_of(binding).into(), name_of(binding).into()));
         }
-        prop_assert_eq!(emptied.decide(&requester, &request), Decision::NoOpinion { reason: String::new() });
+        prop_assert_eq!(decide(&emptied, &requester, &request), Decision::NoOpinion { reason: String::new() });
     }
 }

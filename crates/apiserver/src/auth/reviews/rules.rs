@@ -25,8 +25,10 @@ impl Connect for SelfSubjectRulesReview {
             .tenant
             .access
             .rbac
-            .with_policy(cx.server.store(), &cx.tenant.tenant, |policy| policy.rules_for(&cx.user, namespace));
-        let (rules, errors) = lookup.await.map_err(|error| ApiError::internal(error.to_string()))?;
+            .with_policy(cx.server.store(), &cx.tenant.tenant, |policy| policy.grants(&cx.user, namespace));
+        let grants = lookup.await.map_err(|error| ApiError::internal(error.to_string()))?;
+        cx.meter.spend(2 * grants.bytes()).await;
+        let (rules, errors) = grants.rules();
         let mut status = Map::new();
         let on_resources = |rule: &&PolicyRule| !rule.resources.is_empty();
         let on_paths = |rule: &&PolicyRule| !rule.non_resource_urls.is_empty();

@@ -16,6 +16,7 @@ use crate::endpoints::options::DeleteOptions;
 use crate::endpoints::{conversion, decode, store};
 use crate::registry::RegisteredResource;
 use crate::server::{AdmissionOperation, Context};
+use crate::shares::json_cost;
 use crate::status::{ApiError, ErrorSubject};
 
 /// Maximum size of a mutated object. It equals that of a request body.
@@ -159,6 +160,9 @@ impl<'a> Request<'a> {
         if bytes.len() > MAX_MUTATED_BYTES {
             return Err(ApiError::too_large(format_args!("the mutated object exceeds {MAX_MUTATED_BYTES} bytes")));
         }
+        // A small patch can copy large values, or add list items that get defaults.
+        let cost = json_cost(&bytes);
+        self.cx.share.grow_to(cost + self.resource.version().schema.default_cost(cost))?;
         // Parsing enforces the depth limit, without which the stored object could not be read.
         let mut object = into_map(json::parse(&bytes).map_err(|error| ApiError::internal(error.to_string()))?)?;
         let (api_version, kind) = self.type_in(from);

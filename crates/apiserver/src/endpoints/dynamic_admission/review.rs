@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::request::{View, text};
 use crate::builtin::accessors::{flag, int, is_set, items, object, string, strings};
+use crate::shares::json_cost;
 use crate::status::{ApiError, Cause, Details};
 
 const V1: &str = "admission.k8s.io/v1";
@@ -75,6 +76,11 @@ impl Response {
             message: format!("admission webhook {} denied the request{explanation}", go_quote(webhook)),
             details: object(status, "details").map(|fields| Box::new(details(fields))),
         })
+    }
+
+    /// Returns the memory for parsing and applying the patch.
+    pub(super) fn patch_cost(&self) -> u64 {
+        json_cost(&STANDARD.decode(string(&self.0, "patch")).unwrap_or_default())
     }
 
     /// Returns the patch, unless it is absent or empty.

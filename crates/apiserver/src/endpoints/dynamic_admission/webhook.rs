@@ -153,7 +153,10 @@ impl Webhook {
         response.warnings().for_each(|warning| cx.warn(warning));
         match response.denial(&self.name) {
             Some(denial) => Err(denial),
-            None if is_mutating => response.patch().or_else(|error| self.failed(&error)),
+            None if is_mutating => {
+                cx.share.grow(response.patch_cost())?;
+                response.patch().or_else(|error| self.failed(&error))
+            }
             None => Ok(None),
         }
     }
