@@ -26,6 +26,9 @@ apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: Purpose
 metadata:
   name: team-workload
+  annotations:
+    # Otherwise one tenant could take all node ports.
+    allotment.dev/deny-node-ports: "true"
 spec:
   dedicated: false
   maxTenants: 20

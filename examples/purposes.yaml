@@ -5,6 +5,7 @@ metadata:
   name: platform
   annotations:
     allotment.dev/max-requests-per-namespace: "20"
+    allotment.dev/deny-node-ports: "true"
     allotment.dev/operator-created-clusters: "true"
 spec:
   dedicated: false
@@ -36,6 +37,7 @@ metadata:
   name: onboarding
   annotations:
     allotment.dev/max-requests-per-namespace: "20"
+    allotment.dev/deny-node-ports: "true"
     allotment.dev/operator-created-clusters: "true"
 spec:
   dedicated: false
@@ -67,6 +69,7 @@ metadata:
   name: workload
   annotations:
     allotment.dev/max-requests-per-namespace: "20"
+    allotment.dev/deny-node-ports: "true"
 spec:
   dedicated: false
   maxTenants: 20

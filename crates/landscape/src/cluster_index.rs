@@ -19,6 +19,8 @@ struct Maps {
     nested: BTreeMap<String, NestedOwner>,
     /// The ID of the API server that stores the NestedControlPlane.
     hosts: BTreeMap<String, String>,
+    /// The Shoot whose control plane the logical cluster is.
+    shoots: BTreeMap<String, ObjectKey>,
 }
 
 /// The NestedControlPlane that owns a logical cluster, and its byte limit.
@@ -45,6 +47,14 @@ impl ClusterIndex {
         self.0.write().ignore_poison().hosts.insert(id.to_owned(), host.to_owned());
     }
 
+    pub(crate) fn set_shoot(&self, id: &str, shoot: ObjectKey) {
+        self.0.write().ignore_poison().shoots.insert(id.to_owned(), shoot);
+    }
+
+    pub(crate) fn shoot(&self, id: &str) -> Option<ObjectKey> {
+        self.read().shoots.get(id).cloned()
+    }
+
     /// Returns the ID and the key of each control plane that `host` stores.
     pub(crate) fn hosted_by(&self, host: &str) -> Vec<(String, ObjectKey)> {
         let maps = self.read();
@@ -56,6 +66,7 @@ impl ClusterIndex {
         let mut maps = self.0.write().ignore_poison();
         maps.nested.remove(id);
         maps.hosts.remove(id);
+        maps.shoots.remove(id);
         if let Some((cluster, _)) = maps.by_id.remove(id) {
             maps.by_key.remove(&(cluster, id.to_owned()));
         }

@@ -1,6 +1,7 @@
 //! Tells the API server to whom identities and objects belong, so that more of them do not multiply a share.
 //!
-//! The owner of a cluster or tenant is the namespace of its ClusterRequest.
+//! The owner of a cluster or tenant is the namespace of its ClusterRequest. A Shoot without one belongs to its project's
+//! namespace.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -8,11 +9,12 @@ use std::sync::{Arc, Mutex};
 use allotment_api::catalog::GROUP;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::GARDEN_NAMESPACE;
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{self, Cluster, DeletionPolicy};
 use allotment_api::tenancy::names::GROUP_NAMESPACE_PREFIX;
-use allotment_apiserver::shares::{Party, PlatformScope, SharePolicy};
+use allotment_apiserver::shares::{OwnedPart, Party, PlatformScope, SharePolicy};
 use allotment_core::access::{NamesAllowed, names_allowed};
 use allotment_core::quota::tenants_with_quota;
+use allotment_core::requests::DELETE_RELEASED;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
@@ -45,6 +47,11 @@ struct Group {
 impl Owners {
     pub(crate) fn new(quotas: Arc<Quotas>) -> Self {
         Owners { quotas, groups: Mutex::default() }
+    }
+
+    /// Returns the owner of a Shoot's control plane that no request accounts for.
+    fn project(&self, cluster: &Tenant) -> Option<String> {
+        self.quotas.shoot(cluster.as_str()).map(|shoot| PlatformScope::namespace_owner(&shoot.namespace))
     }
 
     /// Returns the scope of a group's namespace: those of all groups with the same creator.
@@ -88,28 +95,36 @@ impl SharePolicy for Owners {
     fn party(&self, cluster: &Tenant, user: &str) -> Party {
         if cluster.is_platform() {
             let name = platform_party(user);
-            return Party { tenant: Some(name.clone()), owner: Some(name) };
+            return Party { tenant: Some(name.clone()), owner: Some(name), prefix: None };
         }
         let party = self.quotas.with_served_cluster(cluster.as_str(), |snapshot, key, cluster| {
             match names_allowed(snapshot, key, cluster.metadata.uid.as_deref().unwrap_or_default(), user) {
                 NamesAllowed::Prefix { prefix, request } => Party {
                     tenant: Some(format!("tenant {prefix}")),
                     owner: Some(PlatformScope::namespace_owner(&request.namespace)),
+                    prefix: Some(prefix),
                 },
-                NamesAllowed::Any | NamesAllowed::Unknown => Party { tenant: None, owner: sole_owner(cluster) },
+                NamesAllowed::Any | NamesAllowed::Unknown => {
+                    Party { owner: sole_part(cluster).map(|part| part.owner), ..Party::default() }
+                }
             }
         });
-        party.unwrap_or_default()
+        let party = party.unwrap_or_default();
+        Party { owner: party.owner.or_else(|| self.project(cluster)), ..party }
     }
 
-    fn owners(&self, cluster: &Tenant) -> Vec<(String, String)> {
-        let owners = self.quotas.with_served_cluster(cluster.as_str(), |_, _, cluster| match sole_owner(cluster) {
-            Some(owner) => vec![(String::new(), owner)],
-            None => tenants_with_quota(cluster)
-                .map(|tenant| (tenant.prefix.clone(), PlatformScope::namespace_owner(&tenant.namespace)))
-                .collect(),
+    fn owners(&self, cluster: &Tenant) -> Vec<OwnedPart> {
+        let parts = self.quotas.with_served_cluster(cluster.as_str(), |_, _, cluster| match sole_part(cluster) {
+            Some(part) => vec![part],
+            // The objects with an unverified prefix existed before the tenant, who cannot have them deleted.
+            None => tenants_with_quota(cluster).filter(|tenant| !tenant.unseen).map(part_of).collect(),
         });
-        owners.unwrap_or_default()
+        let of_project = || self.project(cluster).map(|owner| OwnedPart { owner, ..OwnedPart::default() });
+        parts.filter(|parts| !parts.is_empty()).unwrap_or_else(|| Vec::from_iter(of_project()))
+    }
+
+    fn released_remedy(&self) -> String {
+        format!("to delete them, annotate any ClusterRequest of the namespace with {DELETE_RELEASED}=true")
     }
 
     async fn platform_scope(&self, store: &dyn Store, namespace: &str) -> Result<Option<PlatformScope>, StoreError> {
@@ -127,10 +142,17 @@ impl SharePolicy for Owners {
     }
 }
 
-/// Returns the owner of a dedicated Cluster.
-fn sole_owner(cluster: &Cluster) -> Option<String> {
+fn part_of(tenant: &requests::Tenant) -> OwnedPart {
+    let owner = PlatformScope::namespace_owner(&tenant.namespace);
+    OwnedPart { prefix: tenant.prefix.clone(), owner, is_released: tenant.released }
+}
+
+/// Returns the only part of a dedicated Cluster. A retained one never counts as released, because only an operator can
+/// delete it.
+fn sole_part(cluster: &Cluster) -> Option<OwnedPart> {
     let tenant = cluster.spec.tenants.last().filter(|_| cluster.spec.dedicated != Some(false))?;
-    Some(PlatformScope::namespace_owner(&tenant.namespace))
+    let is_released = tenant.released && cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle);
+    Some(OwnedPart { prefix: String::new(), is_released, ..part_of(tenant) })
 }
 
 /// Returns the party of a user of the platform. Each provider's ServiceAccount is one of its own.

@@ -91,14 +91,24 @@ impl Quotas {
         })?
     }
 
-    /// Calls `read` with the cached Cluster that a logical cluster serves, also through a nested control plane.
+    /// Calls `read` with the cached Cluster that a logical cluster serves, also through a nested control plane or a
+    /// Shoot.
     pub(crate) fn with_served_cluster<T>(
         &self,
         id: &str,
         read: impl FnOnce(&Snapshot, &ObjectKey, &Cluster) -> T,
     ) -> Option<T> {
-        let key = self.index.get(id).map(|(key, _)| key).or_else(|| self.index.nested(id)?.cluster)?;
-        self.synced_controllers()?.try_with_snapshot(|snapshot| Some(read(snapshot, &key, snapshot.cluster(&key)?)))?
+        let own = self.index.get(id).map(|(key, _)| key).or_else(|| self.index.nested(id)?.cluster);
+        let shoot = self.shoot(id);
+        self.synced_controllers()?.try_with_snapshot(|snapshot| {
+            let key = own.as_ref().or_else(|| snapshot.cluster_of_shoot(shoot.as_ref()?))?;
+            Some(read(snapshot, key, snapshot.cluster(key)?))
+        })?
+    }
+
+    /// Returns the Shoot whose control plane a logical cluster is.
+    pub(crate) fn shoot(&self, id: &str) -> Option<ObjectKey> {
+        self.index.shoot(id)
     }
 
     /// Returns the usage of each quota of a logical cluster, or `None` if its owner is unknown.

@@ -187,6 +187,10 @@ impl NestedTenants for LogicalTenants {
         self.index.set_nested(id, NestedOwner { key: owner, cluster, max_bytes });
     }
 
+    fn set_shoot(&self, id: &str, shoot: ObjectKey) {
+        self.index.set_shoot(id, shoot);
+    }
+
     fn set_host(&self, id: &str, host: &str) {
         self.index.set_host(id, host);
     }

@@ -97,9 +97,7 @@ pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_
     if !unchanged {
         validate::check(request, object, snapshot, &mut report);
     }
-    if request.kind == "Purpose" {
-        validate::purpose_annotations(request, &mut report);
-    }
+    validate::annotations(request, &mut report);
     if !report.errors.is_empty() {
         return Err(Denial::Invalid(report.errors));
     }

@@ -7,9 +7,11 @@ use allotment_api::requests::{
     AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
     ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
-use allotment_core::access::exceeded_ceiling;
+use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
-use allotment_core::requests::{Forecast, Snapshot, Version, forecast, forecast_with_all_findings, is_well_formed};
+use allotment_core::requests::{
+    DELETE_RELEASED, Forecast, Snapshot, Version, forecast, forecast_with_all_findings, is_well_formed,
+};
 use allotment_machinery::duration::Duration;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names;
@@ -62,8 +64,9 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
     }
 }
 
-/// Validates the changed annotations that configure a Purpose. An invalid value would silently lift its limit.
-pub(crate) fn purpose_annotations(request: &Request<'_>, report: &mut Report) {
+/// Validates the changed annotations that configure a Purpose or a ClusterRequest. An invalid value would silently have
+/// no effect.
+pub(crate) fn annotations(request: &Request<'_>, report: &mut Report) {
     let mut check = |key: &str, is_valid: fn(&str) -> bool, detail: &str| {
         let [new, old] = [request.object, request.old_object].map(|it| it["metadata"]["annotations"][key].as_str());
         if let Some(value) = new.filter(|value| new != old && !is_valid(value)) {
@@ -72,8 +75,17 @@ pub(crate) fn purpose_annotations(request: &Request<'_>, report: &mut Report) {
         }
     };
     let is_limit = |value: &str| value == UNLIMITED || value.parse::<usize>().is_ok();
-    check(MAX_REQUESTS_PER_NAMESPACE, is_limit, "must be a whole number, or \"unlimited\"");
-    check(OPERATOR_CREATED, |value| matches!(value, "true" | "false"), "must be \"true\" or \"false\"");
+    let flags: &[&str] = match request.kind {
+        "Purpose" => {
+            check(MAX_REQUESTS_PER_NAMESPACE, is_limit, "must be a whole number, or \"unlimited\"");
+            &[OPERATOR_CREATED, DENY_NODE_PORTS]
+        }
+        "ClusterRequest" => &[DELETE_RELEASED],
+        _ => &[],
+    };
+    for flag in flags {
+        check(flag, |value| matches!(value, "true" | "false"), "must be \"true\" or \"false\"");
+    }
 }
 
 fn provider(provider: &ClusterProviderSpec, published: &[Profile], report: &mut Report) {

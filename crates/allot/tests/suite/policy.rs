@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
 use allotment_core::access::prefix_policy::{Policy, enforced_stamp, probe, table};
-use allotment_core::access::{NamesAllowed, names_allowed};
+use allotment_core::access::{DENY_NODE_PORTS, NamesAllowed, names_allowed};
 use allotment_core::requests::{Object, Snapshot, owns};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
-use k8s_openapi::api::core::v1::Namespace;
-use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
+use k8s_openapi::api::core::v1::{Namespace, Service};
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
@@ -20,7 +20,8 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate, retry_forbidden,
+    wait_for, wait_for_deletion,
 };
 
 /// One user for each class of caller that the policy distinguishes.
@@ -63,10 +64,13 @@ fn snapshot() -> Snapshot {
     let version = "cluster.openmcp.cloud/v1alpha1";
     snapshot.apply(Object::Cluster(decode::<Cluster>(
         json!({"apiVersion": version, "kind": "Cluster", "metadata": {"name": "c", "namespace": "n", "uid": "here"},
-        "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {}, "purposes": [], "dedicated": false,
+        "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {}, "purposes": ["w"], "dedicated": false,
             "tenants": [tenant("a", "foo-", false), tenant("b", "baz-", false), tenant("gone", "bar-", true),
                 tenant("r", "kube-", false),
                 {"requestUID": "u-r-new", "namespace": "team", "name": "new", "prefix": "cert-", "unseen": true}]}}),
+    )));
+    snapshot.apply(Object::Purpose(decode(
+        json!({"metadata": {"name": "w", "annotations": {DENY_NODE_PORTS: "true"}}, "spec": {}}),
     )));
     for name in ["a", "b", "new"] {
         snapshot.apply(Object::Request(decode::<ClusterRequest>(json!({"apiVersion": version, "kind": "ClusterRequest",
@@ -393,4 +397,61 @@ async fn kube_apiserver_enforces_the_same_prefix_policy() {
         .expect_err("the request is rejected");
     let message = rejected.to_string();
     assert!(message.contains("have to begin with \"foo-\", the prefix of ClusterRequest team/a"), "{message}");
+}
+
+#[tokio::test]
+async fn policy_gives_tenants_no_node_ports() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let (tenant, controller) = (CALLERS[0], CALLERS[9]);
+    for namespace in ["foo-app", "other"] {
+        create_namespace(&admin, namespace).await;
+        let subjects = [tenant, controller, "alice"].map(|name| json!({"kind": "User", "name": name}));
+        let binding = json!({"metadata": {"name": "all"}, "subjects": subjects,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}});
+        create(&Api::<RoleBinding>::namespaced(admin.clone(), namespace), binding).await;
+    }
+    let table = table(&snapshot(), &ObjectKey::new("n", "c"), "here").table().expect("the Cluster is shared");
+    for object in (Policy { table: &table, stamp: "first", holder: "test" }).objects() {
+        assert_eq!(apply(&admin, &object).await.data["spec"], object["spec"], "the server defaulted a field");
+    }
+    wait_for_enforcement(&admin, "first").await;
+
+    let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
+    let ports =
+        |count: u16| json!(Vec::from_iter((1..=count).map(|port| json!({"name": format!("p{port}"), "port": port}))));
+    let balancer = |allocates: bool, policy: &str, ports: Value| json!({"type": "LoadBalancer", "allocateLoadBalancerNodePorts": allocates, "externalTrafficPolicy": policy, "ports": ports});
+    let node_port = json!({"type": "NodePort", "ports": ports(1)});
+    for (user, namespace, spec, expected) in [
+        (tenant, "foo-app", json!({"ports": ports(1)}), 200),
+        (tenant, "foo-app", json!({"type": "ExternalName", "externalName": "example.com"}), 200),
+        (tenant, "foo-app", balancer(false, "Cluster", ports(1)), 200),
+        (tenant, "foo-app", balancer(false, "Cluster", json!([{"port": 1, "nodePort": 30001}])), 403),
+        (tenant, "foo-app", balancer(false, "Local", ports(1)), 403),
+        (tenant, "foo-app", json!({"type": "LoadBalancer", "ports": ports(1)}), 403),
+        (tenant, "foo-app", node_port.clone(), 403),
+        (tenant, "other", node_port.clone(), 403),
+        ("alice", "foo-app", node_port.clone(), 403),
+        ("alice", "other", node_port.clone(), 200),
+        (controller, "other", node_port.clone(), 200),
+    ] {
+        let services = Api::<Service>::namespaced(impersonate(&kubeconfig, user).await, namespace);
+        retry_forbidden(|| services.get_opt("none")).await;
+        let service = decode::<Service>(json!({"metadata": {"generateName": "s-"}, "spec": spec}));
+        match services.create(&PostParams::default(), &service).await {
+            Err(error) if expected == 403 => {
+                assert!(error.to_string().contains("get no node ports"), "{spec}: {error}")
+            }
+            result => assert_eq!(code(result), expected, "{user} in {namespace}: {spec}"),
+        }
+    }
+    // An administrator can give a tenant a node port, which the tenant keeps.
+    create(&Api::<Service>::namespaced(admin, "foo-app"), json!({"metadata": {"name": "given"}, "spec": node_port}))
+        .await;
+    let services = Api::<Service>::namespaced(impersonate(&kubeconfig, tenant).await, "foo-app");
+    for (spec, expected) in [(json!({"selector": {"a": "b"}}), 200), (json!({"ports": ports(2)}), 403)] {
+        let patch = Patch::Merge(json!({"spec": spec}));
+        assert_eq!(code(services.patch("given", &PatchParams::default(), &patch).await), expected, "{spec}");
+    }
 }

@@ -2,18 +2,23 @@
 
 use std::path::Path;
 
-use allotment_api::requests::AccessRequest;
+use allotment_api::catalog::Shoot;
+use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_api::tenancy::ProjectGroup;
-use k8s_openapi::api::core::v1::{ConfigMap, ResourceQuota, Secret};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, ResourceQuota, Secret};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
+use kube::api::Patch;
 use kube::config::Kubeconfig;
-use kube::{Api, Client, Config};
+use kube::{Api, Client, Config, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::agent::fixture::Garden;
 use crate::commands::check;
+use crate::existing::request_cluster;
 use crate::harness::{
-    Server, TestEnv, client, code, create, create_namespace, embedded_only, eventually, impersonate, is_external,
-    retry_forbidden, run,
+    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, eventually, impersonate,
+    is_external, retry_forbidden, run, wait_for,
 };
 use crate::permissions::restricted_kubeconfig;
 use crate::prefixes::{grant_rule, request_shared};
@@ -138,4 +143,90 @@ async fn create_cluster_works_without_a_watch() {
     let arguments =
         ["create", "cluster", "a", "-p", "mcp", "-n", "team", "--timeout", "30s", "--kubeconfig", &kubeconfig];
     check(&run(&env, &arguments), 0, &[]);
+}
+
+/// Returns the caller's own usage in a logical cluster.
+async fn own_usage(client: &Client) -> Value {
+    client.request(http::Request::get("/usage/self").body(Vec::new()).expect("a request")).await.expect("the usage")
+}
+
+#[tokio::test]
+async fn team_sees_and_deletes_what_it_has_released() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let cluster = request_shared(&admin, "old", "old-").await.spec.cluster_ref;
+    request_shared(&admin, "new", "new-").await;
+    let all = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]});
+    let clusters = Api::<Cluster>::namespaced(admin.clone(), &cluster.namespace);
+    let no_ceiling = Patch::Merge(json!({"spec": {"permissionCeiling": null}}));
+    Api::<Purpose>::all(admin.clone()).patch("workload", &Default::default(), &no_ceiling).await.expect("a Purpose");
+    let mut tenants = Vec::new();
+    for name in ["old", "new"] {
+        let tenant = grant_rule(&admin, "team", name, &json!({"requestRef": {"name": name}}), &all).await;
+        let held = json!({"name": format!("{name}-app"), "finalizers": ["example.com/hold"]});
+        let spec = json!({"finalizers": ["example.com/hold"]});
+        create(&Api::<Namespace>::all(tenant.clone()), json!({"metadata": held, "spec": spec})).await;
+        create(&Api::<ClusterRole>::all(tenant.clone()), json!({"metadata": held})).await;
+        let map = json!({"metadata": held, "data": {"text": "x".repeat(100_000)}});
+        create(&Api::<ConfigMap>::namespaced(tenant.clone(), &format!("{name}-app")), map).await;
+        tenants.push(tenant);
+    }
+    let (new, requests) = (&tenants[1], Api::<ClusterRequest>::namespaced(admin, "team"));
+    requests.delete("old", &Default::default()).await.expect("a deletion");
+    let usage = eventually(async || {
+        let usage = own_usage(new).await;
+        if usage["storage"]["released"].as_u64() > Some(100_000) { Ok(usage) } else { Err(usage) }
+    })
+    .await;
+    assert_eq!(usage["storage"]["owner"], "namespace team");
+    assert!(usage["quota"]["bytes"].as_u64().is_some_and(|bytes| (100_000..150_000).contains(&bytes)), "{usage}");
+
+    let annotate = async |value: &str| {
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {"allotment.dev/delete-released": value}}}));
+        code(requests.patch("new", &Default::default(), &patch).await)
+    };
+    assert_eq!((annotate("yes").await, annotate("true").await), (422, 200));
+    // The prefix leaves its quarantine only when no object has it.
+    wait_for(&clusters, &cluster.name, |cluster| cluster.spec.tenants.len() == 1).await;
+    let maps = Api::<ConfigMap>::all(new.clone()).list(&Default::default()).await.expect("a list");
+    assert_eq!(
+        Vec::from_iter(maps.iter().map(ResourceExt::name_any).filter(|name| name.ends_with("-app"))),
+        ["new-app"]
+    );
+}
+
+#[tokio::test]
+async fn shoots_count_toward_their_project_or_their_request() {
+    embedded_only!("it reads /usage");
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let garden = Garden::create(&env).await;
+    garden.add_provider().await;
+    let admin = &garden.admin;
+    let spec = json!({"cloudProfile": {"name": "sandbox"}, "region": "lab", "kubernetes": {"version": "1.35.4"},
+        "provider": {"type": "sandbox"}});
+    let shoots = Api::<Shoot>::namespaced(admin.clone(), "garden-ledger");
+    create(&shoots, json!({"metadata": {"name": "web"}, "spec": spec})).await;
+    let kubeconfig = eventually(async || {
+        let request = json!({"spec": {"expirationSeconds": 600}});
+        let response: Value =
+            shoots.create_subresource("adminkubeconfig", "web", &Default::default(), &request).await?;
+        serde_json::from_value::<ByteString>(response["status"]["kubeconfig"].clone()).map_err(kube::Error::SerdeError)
+    })
+    .await;
+    let direct = client_from(&String::from_utf8_lossy(&kubeconfig.0)).await;
+    assert_eq!(own_usage(&direct).await["storage"]["owner"], "namespace garden-ledger");
+
+    // The provider creates its Shoots in the same project.
+    create_namespace(admin, "team").await;
+    let restriction = json!({"profiles": ["ledger-workerless"], "allowedNamespaces": {}});
+    let patch = Patch::Merge(json!({"spec": {"restrictions": [restriction]}}));
+    Api::<ClusterProvider>::all(admin.clone()).patch("gardener", &Default::default(), &patch).await.expect("a patch");
+    request_cluster(admin, "r", json!({"purposes": ["mcp"], "traits": [{"trait": "infrastructure/vendor/sandbox"}]}))
+        .await;
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]});
+    let requested = grant_rule(admin, "team", "r", &json!({"requestRef": {"name": "r"}}), &rule).await;
+    assert_eq!(own_usage(&requested).await["storage"]["owner"], "namespace team");
 }

@@ -24,5 +24,3 @@ pub(crate) use setup::{register, shared_cache};
 const FIELD_MANAGER: &str = "allot-seed-agent";
 /// Label with the Shoot's UID, on its record and its objects on the Seed.
 const SHOOT_UID_LABEL: &str = "agent.allotment.dev/shoot-uid";
-/// Annotation with the Shoot's `namespace/name`, on the same objects.
-const SHOOT_ANNOTATION: &str = "agent.allotment.dev/shoot";

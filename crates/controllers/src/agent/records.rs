@@ -9,9 +9,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, ObjectMeta};
 use kube::{Api, Client};
 
+use super::SHOOT_UID_LABEL;
 use super::shoots::ShootController;
-use super::{SHOOT_ANNOTATION, SHOOT_UID_LABEL};
-use crate::contract::records;
+pub(super) use crate::contract::records::shoot_of;
+use crate::contract::records::{self, SHOOT_ANNOTATION};
 use crate::framework::{ObjectKey, Operation, is_not_found, with_timeout};
 
 /// A record, and the version of the Secret that it was read from.
@@ -73,11 +74,6 @@ pub(super) fn metadata(object: ObjectKey, shoot: &ObjectKey, record: &Record) ->
         annotations: Some([(SHOOT_ANNOTATION.to_owned(), shoot.to_string())].into()),
         ..ObjectMeta::default()
     }
-}
-
-/// Returns the Shoot that an object belongs to.
-pub(super) fn shoot_of(metadata: &ObjectMeta) -> Option<ObjectKey> {
-    ObjectKey::parse(metadata.annotations.as_ref()?.get(SHOOT_ANNOTATION)?)
 }
 
 pub(super) fn decode(secret: &Secret) -> Option<(ObjectKey, Record)> {

@@ -1,5 +1,5 @@
 //! The cleanup controller for target clusters. It removes identities that outlived their AccessRequests or tenants,
-//! releases the quarantined prefixes of former tenants, and keeps the name prefix policy in place.
+//! deletes released data on request, ends the quarantine of unused prefixes, and keeps the name prefix policy in place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,7 +24,7 @@ use crate::moved::{awaiting_reissue, cluster_id};
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
-use crate::remote::{rbac, released};
+use crate::remote::{rbac, released, released_data};
 use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-insides";
@@ -61,6 +61,8 @@ struct History {
     revoked: BTreeMap<String, BTreeMap<String, Timestamp>>,
     /// The prefixes that the last scan found in use, and its time.
     scans: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
+    /// The prefixes for which the last pass found nothing more to delete.
+    deleted: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// The pending cleanup of one cluster.
@@ -68,6 +70,8 @@ struct Work {
     sweep: bool,
     /// Quarantined prefixes to scan for now.
     prefixes: BTreeSet<String>,
+    /// The quarantined prefixes whose objects their team has asked to delete.
+    to_delete: BTreeSet<String>,
     /// Delay until the next scan, if none is due now.
     next_scan: Option<Duration>,
 }
@@ -103,25 +107,37 @@ impl CleanupController {
         history.swept.remove(uid);
         history.revoked.remove(uid);
         history.scans.remove(uid);
+        history.deleted.remove(uid);
         drop(history);
         self.prefix_policies.forget(uid);
     }
 
-    fn pending_work(&self, cluster: &Cluster, uid: &str) -> Work {
+    fn pending_work(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Work {
+        let mut to_delete = self.cache.read().snapshot.prefixes_to_delete(cluster);
+        // The platform did not create such a cluster, and does not store its data.
+        if !to_delete.is_empty() && self.providers.may_be_proxied(&self.cache, key) {
+            to_delete.clear();
+        }
         let has_leftovers = cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
         let older = cluster.meta().creation_timestamp.as_ref().is_some_and(|created| created.0 < self.started);
         let marked = self.cache.take_sweep_mark(uid);
         let history = self.history();
         // Remove leftover identities before scanning, because they could still create objects.
         let mut prefixes = if has_leftovers { BTreeSet::new() } else { quarantined(cluster) };
-        let last_scan = history.scans.get(uid).filter(|(scanned, _)| prefixes.is_subset(scanned));
+        let is_deleted = to_delete.is_subset(history.deleted.get(uid).unwrap_or(&BTreeSet::new()));
+        let last_scan = history.scans.get(uid).filter(|(scanned, _)| is_deleted && prefixes.is_subset(scanned));
         let due = last_scan.and_then(|(_, at)| at.saturating_add(PREFIX_SCAN_INTERVAL).ok());
         let next_scan = due.filter(|due| !prefixes.is_empty() && self.env.now() < *due);
         if next_scan.is_some() {
             prefixes.clear();
         }
         let next_scan = next_scan.map(|due| self.env.until(due));
-        Work { sweep: has_leftovers || marked || (older && !history.swept.contains(uid)), prefixes, next_scan }
+        Work {
+            sweep: has_leftovers || marked || (older && !history.swept.contains(uid)),
+            prefixes,
+            to_delete,
+            next_scan,
+        }
     }
 
     /// Deletes the objects of AccessRequests that are no longer active in the cluster. Returns whether a listed
@@ -188,9 +204,7 @@ impl CleanupController {
         for _ in 0..MAX_REVOCATION_PASSES {
             let (accounts, bindings) = released::read(&admin.client).await?;
             let Some(plan) = decide_revocation(prefixes, pending, &accounts, &bindings) else { return Ok(true) };
-            // A stale cache could show a prefix as released that already has a new tenant.
-            let live = Api::<Cluster>::namespaced(self.client.clone(), &key.namespace).get(&key.name).await?;
-            if live.uid() != cluster.uid() || !prefixes.is_subset(&released_prefixes(&live)) {
+            if !self.are_released(key, cluster, prefixes).await? {
                 break;
             }
             released::apply(&admin.client, &plan).await?;
@@ -201,6 +215,41 @@ impl CleanupController {
             }
         }
         Ok(false)
+    }
+
+    /// Confirms with a live read that the prefixes are released. A stale cache could miss their new tenant.
+    async fn are_released(
+        &self,
+        key: &ObjectKey,
+        cluster: &Cluster,
+        prefixes: &BTreeSet<String>,
+    ) -> Result<bool, ReconcileError> {
+        let live = Api::<Cluster>::namespaced(self.client.clone(), &key.namespace).get(&key.name).await?;
+        Ok(live.uid() == cluster.uid() && prefixes.is_subset(&released_prefixes(&live)))
+    }
+
+    /// Deletes objects with these released prefixes. Returns whether nothing was left to do.
+    async fn delete_released(
+        &self,
+        key: &ObjectKey,
+        cluster: &Cluster,
+        admin: &AdminAccess,
+        prefixes: &BTreeSet<String>,
+    ) -> Result<bool, ReconcileError> {
+        if prefixes.is_empty() {
+            return Ok(true);
+        }
+        let is_logical = self.providers.keeps_prefixes(&self.cache, cluster);
+        let objects = released_data::find(&admin.client, prefixes, is_logical).await?;
+        if !self.are_released(key, cluster, prefixes).await? {
+            return Ok(false);
+        }
+        if released_data::delete(&admin.client, objects).await? {
+            info!(cluster = %key, ?prefixes, "deleting the objects of former tenants, as their namespace has asked");
+            return Ok(false);
+        }
+        self.history().deleted.insert(cluster.uid().unwrap_or_default(), prefixes.clone());
+        Ok(true)
     }
 
     /// Deletes the ServiceAccounts that the former tenant of a dedicated Cluster could have tokens for.
@@ -332,7 +381,7 @@ impl CleanupController {
 
     /// Runs the sweep and the prefix scan if they are due.
     async fn clean_up(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Result<Next, ReconcileError> {
-        let work = self.pending_work(cluster, uid);
+        let work = self.pending_work(key, cluster, uid);
         if !work.sweep && work.prefixes.is_empty() {
             return Ok(work.next_scan.map_or(Next::Change, Next::After));
         }
@@ -341,7 +390,9 @@ impl CleanupController {
             let admin = self.providers.admin_access(&self.cache, cluster).await?;
             let still_active = work.sweep && self.sweep(cluster, uid, &admin).await?;
             if !work.prefixes.is_empty() {
-                if !self.revoke_released(key, cluster, &admin).await? {
+                if !self.revoke_released(key, cluster, &admin).await?
+                    || !self.delete_released(key, cluster, &admin, &work.to_delete).await?
+                {
                     return Ok(true);
                 }
                 self.scan_prefixes(key, cluster, &admin, work.prefixes.clone()).await?;

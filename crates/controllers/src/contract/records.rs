@@ -12,10 +12,12 @@ use serde::de::DeserializeOwned;
 
 use super::ClusterContext;
 use crate::error::ProviderError;
-use crate::framework::is_not_found;
+use crate::framework::{ObjectKey, is_not_found};
 
 /// Annotation with the `namespace/name` of the Cluster.
 pub(crate) const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
+/// Annotation with the `namespace/name` of the Shoot, on its record and its objects on the Seed.
+pub(crate) const SHOOT_ANNOTATION: &str = "agent.allotment.dev/shoot";
 const JSON_KEY: &str = "record";
 
 /// Returns the first 16 hexadecimal digits of the SHA-256 of a Cluster's UID.
@@ -75,4 +77,9 @@ pub(crate) async fn delete(secrets: &Api<Secret>, secret: &Secret) -> Result<(),
         Err(error) if !is_not_found(&error) => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+/// Returns the Shoot that an object belongs to.
+pub(crate) fn shoot_of(metadata: &ObjectMeta) -> Option<ObjectKey> {
+    ObjectKey::parse(metadata.annotations.as_ref()?.get(SHOOT_ANNOTATION)?)
 }

@@ -64,6 +64,6 @@ pub use watch::error_chain;
 pub(crate) use watch::redacted_error;
 pub use watch::{Synced, error_hint, log_failure, run_watch, run_watch_paged};
 pub(crate) use watch_set::WatchOptions;
-pub(crate) use worker::MAX_CONCURRENCY;
+pub(crate) use worker::{MAX_CONCURRENCY, without_worker};
 pub use worker::{Next, Reconcile, run_controller};
 pub use write::{Writer, Written, execute, is_conflict, is_not_found};

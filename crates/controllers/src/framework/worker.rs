@@ -2,12 +2,15 @@
 
 use std::fmt::Debug;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::sync::Notify;
 use tracing::{debug, error, warn};
 
 use super::concurrency::{ConcurrencyKey, ConcurrencyLimiter};
@@ -28,6 +31,50 @@ pub enum Next {
 /// Maximum concurrent reconciles per controller. Concurrent writes share store commits, but more than this would crowd
 /// out other API clients.
 pub(crate) const MAX_CONCURRENCY: usize = 16;
+
+/// How long a reconcile keeps its worker in [`without_worker`]. Work that ends sooner stays within the controller's limit.
+const WORKER_TIMEOUT: Duration = Duration::from_millis(250);
+
+tokio::task_local! {
+    /// The waiting reconciles of the current controller. Unset for a reconcile that has a [`ConcurrencyKey`].
+    static WAITING: Arc<Waiting>;
+}
+
+/// The reconciles of one controller that have given up their worker.
+#[derive(Debug, Default)]
+struct Waiting {
+    count: AtomicUsize,
+    increased: Notify,
+}
+
+/// One count of [`Waiting`], until it is dropped.
+struct WaitingGuard(Arc<Waiting>);
+
+impl WaitingGuard {
+    fn new(waiting: &Arc<Waiting>) -> Self {
+        waiting.count.fetch_add(1, Ordering::Relaxed);
+        waiting.increased.notify_one();
+        WaitingGuard(Arc::clone(waiting))
+    }
+}
+
+impl Drop for WaitingGuard {
+    fn drop(&mut self) {
+        self.0.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Awaits `work`, and lets the controller start another reconcile if it is slow.
+///
+/// Use it for work whose duration a tenant controls and that has a fair queue of its own, such as loading a cluster.
+pub(crate) async fn without_worker<T>(work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    if let Ok(output) = tokio::time::timeout(WORKER_TIMEOUT, work.as_mut()).await {
+        return output;
+    }
+    let _waiting = WAITING.try_with(WaitingGuard::new).ok();
+    work.await
+}
 
 impl ReconcileError {
     /// Returns whether the error is a lost race that the next reconcile will probably resolve.
@@ -122,8 +169,9 @@ where
 {
     let mut running = FuturesUnordered::new();
     let (mut limiter, throttle) = (ConcurrencyLimiter::default(), LogThrottle::default());
+    let waiting = Arc::<Waiting>::default();
     loop {
-        let free = running.len() - limiter.running() < concurrency;
+        let free = running.len() - limiter.running() - waiting.count.load(Ordering::Relaxed) < concurrency;
         let (target, key) = tokio::select! {
             biased;
             Some(target) = running.next(), if !running.is_empty() => {
@@ -139,9 +187,13 @@ where
                 },
                 None => (None, key),
             },
+            () = waiting.increased.notified(), if !free => continue,
         };
         let reconcile = process_key(controller.clone(), queue.clone(), key, throttle.clone());
-        running.push(reconcile.map(|()| target).boxed());
+        running.push(match target {
+            Some(_) => reconcile.map(|()| target).boxed(),
+            None => WAITING.scope(Arc::clone(&waiting), reconcile).map(|()| None).boxed(),
+        });
     }
 }
 
@@ -244,6 +296,35 @@ mod tests {
         tokio::time::timeout(Duration::from_secs(1), run_controller(controller.clone(), queue, 1)).await.unwrap_err();
         // At 0, 1, 3, 7, ... and 511 milliseconds.
         assert_eq!(*controller.0.lock().unwrap(), 10);
+    }
+
+    /// A controller that never finishes a key in the namespace `slow`, and counts the other keys.
+    #[derive(Default)]
+    struct Loading(AtomicUsize);
+
+    #[async_trait]
+    impl Reconcile for Loading {
+        fn name(&self) -> &'static str {
+            "loading"
+        }
+
+        async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+            let delay = if key.namespace == "slow" { Duration::from_secs(3600) } else { WORKER_TIMEOUT / 2 };
+            without_worker(tokio::time::sleep(delay)).await;
+            self.0.fetch_add(1, Ordering::Relaxed);
+            Ok(Next::Change)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_loads_give_up_their_workers_and_fast_ones_do_not() {
+        let (controller, queue) = (Arc::new(Loading::default()), Arc::new(Queue::<ObjectKey>::default()));
+        (0..4).for_each(|index| queue.add(ObjectKey::new("slow", index.to_string())));
+        (0..100).for_each(|index| queue.add(ObjectKey::new("team", index.to_string())));
+        // Two workers pass the slow keys in two timeouts, and then finish two keys in each half of one.
+        let time = 4 * WORKER_TIMEOUT + WORKER_TIMEOUT / 4;
+        tokio::time::timeout(time, run_controller(controller.clone(), queue, 2)).await.unwrap_err();
+        assert_eq!(controller.0.load(Ordering::Relaxed), 8);
     }
 
     #[test]

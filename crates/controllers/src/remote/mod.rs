@@ -5,6 +5,7 @@ pub(crate) mod prefix_policy;
 pub(crate) mod prefix_scan;
 pub(crate) mod rbac;
 pub(crate) mod released;
+pub(crate) mod released_data;
 
 #[cfg(test)]
 pub(crate) use prefix_policy::PolicyError;

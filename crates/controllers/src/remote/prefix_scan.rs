@@ -25,10 +25,10 @@ const AUTOMANAGED: &str = "kube-aggregator.kubernetes.io/automanaged";
 const CLUSTER_SCOPE: &str = "Cluster";
 
 /// A cluster-scoped object.
-struct ScannedObject<'a> {
-    kind: &'a str,
-    name: &'a str,
-    labels: &'a BTreeMap<String, String>,
+pub(super) struct ScannedObject<'a> {
+    pub(super) resource: &'a ApiResource,
+    pub(super) name: &'a str,
+    pub(super) object: &'a PartialObjectMeta<DynamicObject>,
 }
 
 /// An object whose name uses a tenant's prefix.
@@ -46,9 +46,9 @@ pub(crate) async fn find_prefix_conflict(
 ) -> Result<Option<PrefixConflict>, kube::Error> {
     let mut found = None;
     scan(cluster, |object| {
-        let own = object.labels.get(TENANT).is_some_and(|uid| uid == tenant);
+        let own = object.object.labels().get(TENANT).is_some_and(|uid| uid == tenant);
         if object.name.starts_with(prefix) && !own {
-            found = Some(PrefixConflict { kind: object.kind.to_owned(), name: object.name.to_owned() });
+            found = Some(PrefixConflict { kind: object.resource.kind.clone(), name: object.name.to_owned() });
         }
         found.is_none()
     })
@@ -71,9 +71,12 @@ pub(crate) async fn unused_prefixes(
 }
 
 /// Visits every cluster-scoped object until `visit` returns false.
-async fn scan(cluster: &Client, mut visit: impl FnMut(&ScannedObject<'_>) -> bool) -> Result<(), kube::Error> {
+pub(super) async fn scan(
+    cluster: &Client,
+    mut visit: impl FnMut(&ScannedObject<'_>) -> bool,
+) -> Result<(), kube::Error> {
     let aggregated = aggregated_apis(cluster).await?;
-    for resource in resources(cluster).await? {
+    for resource in resources(cluster, CLUSTER_SCOPE).await? {
         let objects = Api::<DynamicObject>::all_with(cluster.clone(), &resource);
         let mut pages = std::pin::pin!(pages(&objects));
         loop {
@@ -94,7 +97,7 @@ async fn scan(cluster: &Client, mut visit: impl FnMut(&ScannedObject<'_>) -> boo
                 if resource.group == REGISTRATION && labels.contains_key(AUTOMANAGED) {
                     continue;
                 }
-                if !visit(&ScannedObject { kind: &resource.kind, name: &name, labels }) {
+                if !visit(&ScannedObject { resource: &resource, name: &name, object }) {
                     return Ok(());
                 }
             }
@@ -103,9 +106,9 @@ async fn scan(cluster: &Client, mut visit: impl FnMut(&ScannedObject<'_>) -> boo
     Ok(())
 }
 
-/// Discovers each listable cluster-scoped resource once. All versions of a group are searched, because the newest can
+/// Discovers each listable resource of a scope once. All versions of a group are searched, because the newest can
 /// lack some resources.
-async fn resources(cluster: &Client) -> Result<Vec<ApiResource>, kube::Error> {
+pub(super) async fn resources(cluster: &Client, scope: &str) -> Result<Vec<ApiResource>, kube::Error> {
     let (core, named) =
         futures::future::try_join(cluster.list_core_api_versions_aggregated(), cluster.list_api_groups_aggregated())
             .await?;
@@ -117,7 +120,7 @@ async fn resources(cluster: &Client) -> Result<Vec<ApiResource>, kube::Error> {
             for resource in version.resources {
                 let listable = resource.verbs.iter().any(|verb| verb == "list");
                 let (Some(plural), Some(kind)) = (resource.resource, resource.response_kind) else { continue };
-                if !listable || resource.scope.as_deref() != Some(CLUSTER_SCOPE) {
+                if !listable || resource.scope.as_deref() != Some(scope) {
                     continue;
                 }
                 found.entry((name.clone(), plural.clone())).or_insert_with(|| ApiResource {
@@ -167,10 +170,10 @@ async fn aggregated_apis(cluster: &Client) -> Result<BTreeSet<String>, kube::Err
     }
 }
 
-type Page = Vec<PartialObjectMeta<DynamicObject>>;
+pub(super) type Page = Vec<PartialObjectMeta<DynamicObject>>;
 
 /// Streams the metadata of all objects, one page at a time.
-fn pages(objects: &Api<DynamicObject>) -> impl futures::Stream<Item = Result<Page, kube::Error>> + '_ {
+pub(super) fn pages(objects: &Api<DynamicObject>) -> impl futures::Stream<Item = Result<Page, kube::Error>> + '_ {
     futures::stream::try_unfold(Some(String::new()), move |token| async move {
         let Some(token) = token else { return Ok(None) };
         let mut params = ListParams::default().limit(PAGE_SIZE);

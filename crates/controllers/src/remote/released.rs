@@ -52,7 +52,7 @@ pub(crate) async fn remove_finalizers(cluster: &Client, plan: &Revocation<'_>) -
     Ok(())
 }
 
-fn skip_stale<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
+pub(super) fn skip_stale<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(error) if !is_not_found(&error) && !is_conflict(&error) => Err(error),
         _ => Ok(()),

@@ -17,6 +17,7 @@ mod interception;
 mod leftovers;
 mod method;
 mod names;
+mod node_ports;
 mod plan;
 pub mod prefix_policy;
 mod prefix_table;
@@ -37,6 +38,7 @@ pub(crate) use leftovers::provider_leftovers;
 pub use leftovers::{active_uids, owner_uids, prune_leftovers, removal_of_leftovers};
 pub use method::is_accessed_by_provider;
 pub use names::{NamesAllowed, enforced_prefixes, names_allowed};
+pub use node_ports::DENY_NODE_PORTS;
 pub use plan::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, LeftoverObjects, ObservedSecret, PrefixScan,
     RemoteObservation, RemoteState, TargetCluster,

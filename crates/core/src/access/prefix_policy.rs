@@ -6,7 +6,8 @@
 //! number of tenants, and the policy needs no parameter objects (ADR 17).
 //!
 //! # Guarantees
-//! - Only ServiceAccounts are restricted. Nodes, certificate users and administrators are not tenants.
+//! - Only ServiceAccounts are restricted to a prefix. Nodes, certificate users and administrators are not tenants.
+//!   The optional rule for node ports covers all callers (see `node_ports`).
 //! - An AccessRequest identity that is missing from the table cannot write cluster-scoped objects.
 //! - The policy rejects a [`probe`] with its [`Policy::stamp`]. Permissions are granted only after the probed server
 //!   enforces the latest table. Other replicas may enforce an older table, which is safe because they reject unknown
@@ -32,7 +33,7 @@ use serde_json::{Value, json};
 pub use super::deprecated::in_prefix_policy::*;
 use super::prefix_table::ANY;
 pub use super::prefix_table::{CapacityError, Isolation, MAX_IDENTITIES_PER_TENANT, Table, table};
-use super::{crd_names, rbac_isolation};
+use super::{crd_names, node_ports, rbac_isolation};
 
 /// The name of the policy, its binding and the dry-run Namespace of the [`probe`].
 pub const POLICY_NAME: &str = "allotment-prefixes";
@@ -69,17 +70,33 @@ impl Policy<'_> {
 
     fn spec(&self) -> Value {
         let rule = |groups: &[&str], operations: &[&str], scope: &str| json!({"apiGroups": groups, "apiVersions": ["*"], "operations": operations, "resources": ["*/*"], "scope": scope});
+        let mut rules = vec![rule(&["*"], &["CREATE", "UPDATE", "DELETE"], "Cluster")];
+        let mut condition = format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe());
+        let (mut variables, mut validations) = (self.variables(), validations(self.stamp));
+        if self.table.denies_node_ports {
+            let is_service = node_ports::IS_SERVICE;
+            rules.push(node_ports::resource_rule());
+            condition += &format!(" || ({is_service})");
+            let prefix = "request.namespace.substring(0, request.namespace.indexOf('-') + 1)";
+            variables.push(json!({"name": "namespacePrefix", "expression": prefix}));
+            // The other validations are for cluster-scoped objects.
+            for expression in validations.iter_mut().map(|validation| &mut validation["expression"]) {
+                *expression = format!("({is_service}) || ({})", expression.as_str().unwrap_or_default()).into();
+            }
+            let tenant = look_up("tenants", maps(&self.table.tenants).len(), "variables.namespacePrefix");
+            validations.push(node_ports::validation(&tenant));
+        }
         json!({
             "failurePolicy": "Fail",
             "matchConstraints": {
                 "matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {},
-                "resourceRules": [rule(&["*"], &["CREATE", "UPDATE", "DELETE"], "Cluster")],
+                "resourceRules": rules,
                 // Reviews are never stored.
                 "excludeResourceRules": [rule(&["authentication.k8s.io", "authorization.k8s.io"], &["*"], "*")],
             },
-            "matchConditions": [{"name": "asked-of", "expression": format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe())}],
-            "variables": self.variables(),
-            "validations": validations(self.stamp),
+            "matchConditions": [{"name": "asked-of", "expression": condition}],
+            "variables": variables,
+            "validations": validations,
         })
     }
 
@@ -202,7 +219,7 @@ fn quoted(text: &str) -> String {
     quoted
 }
 
-fn validations(stamp: &str) -> Value {
+fn validations(stamp: &str) -> Vec<Value> {
     let unknown = "this cluster is shared, and no prefix is known of this identity; try again";
     let requirement = "this cluster is shared: names of objects outside namespaces have to begin with";
     let exempt = format!("variables.prefix in ['', '{ANY}']");
@@ -223,7 +240,7 @@ fn validations(stamp: &str) -> Value {
             validation
         },
     ));
-    validations.into()
+    validations
 }
 
 fn labels() -> Value {

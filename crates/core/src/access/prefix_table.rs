@@ -13,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::decide::is_granted;
 use super::names::{NamesAllowed, is_enforced, names_for_access_request};
+use super::node_ports;
 use super::prefix_policy::{MAX_TABLE_BYTES, entry, maps};
 use super::remote_objects::object_name;
 use crate::requests::Snapshot;
@@ -54,6 +55,8 @@ pub struct Table {
     pub(super) tenants: BTreeMap<String, String>,
     /// The prefix, or [`ANY`], of each AccessRequest's ServiceAccount.
     pub(super) accounts: BTreeMap<String, String>,
+    /// Whether the policy also keeps tenants from taking node ports.
+    pub(super) denies_node_ports: bool,
     /// The ServiceAccounts that did not fit.
     omitted: BTreeMap<String, CapacityError>,
 }
@@ -93,7 +96,9 @@ impl Table {
 
     /// Returns whether both tables produce the same policy. Omitted identities are ignored.
     pub fn has_same_entries(&self, other: &Table) -> bool {
-        self.tenants == other.tenants && self.accounts == other.accounts
+        self.tenants == other.tenants
+            && self.accounts == other.accounts
+            && self.denies_node_ports == other.denies_node_ports
     }
 
     /// Checks that the AccessRequest's identity can be granted permissions once the table is enforced.
@@ -156,7 +161,8 @@ pub fn table(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str) -> Isolati
 fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Table {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| is_enforced(tenant));
     let tenants = tenants.map(|tenant| (tenant.prefix.clone(), format!("{}/{}", tenant.namespace, tenant.name)));
-    let mut table = Table { tenants: tenants.collect(), ..Table::default() };
+    let denies_node_ports = node_ports::are_denied(snapshot, cluster);
+    let mut table = Table { tenants: tenants.collect(), denies_node_ports, ..Table::default() };
     let active: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
     let active = active.into_iter().filter_map(|key| snapshot.access.get(key));
     let identities = active.filter_map(|access| identity(snapshot, cluster, access));
@@ -187,7 +193,7 @@ impl Table {
         Table {
             tenants: (0..tenants).map(|index| (prefix(index), format!("{name}/{name}{index}"))).collect(),
             accounts: (0..3 * tenants).map(|index| (object_name(&format!("{index:036}")), prefix(index / 3))).collect(),
-            omitted: BTreeMap::new(),
+            ..Table::default()
         }
     }
 }

@@ -124,7 +124,7 @@ pub(super) fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     snapshot.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
 
-fn stores_landscape(cluster: &Cluster) -> bool {
+pub(super) fn stores_landscape(cluster: &Cluster) -> bool {
     annotation(&cluster.metadata, STORES_LANDSCAPE).is_some()
 }
 
@@ -287,7 +287,7 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
     let grace = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE).parse::<Duration>();
     let grace = grace.unwrap_or(Duration::from_secs(300)).as_nanos().max(0);
     let deadline = since.saturating_add(SignedDuration::from_nanos(grace)).unwrap_or(Timestamp::MAX);
-    if now < deadline {
+    if now < deadline && !snapshot.skips_idle_grace(cluster) {
         return ClusterPlan::Done { again: Some(deadline) };
     }
     if annotation(metadata, names::DRAINING).is_none() {

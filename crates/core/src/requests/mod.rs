@@ -25,6 +25,7 @@ mod new_cluster;
 mod plan;
 mod prefixes;
 mod queue;
+mod released;
 mod request;
 mod select;
 mod snapshot;
@@ -48,6 +49,7 @@ pub use limits::NamespaceUsage;
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
 pub use prefixes::{is_canonical, is_well_formed, owns};
 pub use queue::{QueueOrder, Rank};
+pub use released::{DELETE_RELEASED, asks_to_delete_released};
 pub use request::{decide_request, tenant_of};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{

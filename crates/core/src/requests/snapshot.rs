@@ -99,6 +99,8 @@ pub struct Snapshot {
     pub(crate) requests: KeyMap<ObjectKey, Arc<ClusterRequest>>,
     /// The keys of `requests`, in order.
     pub(crate) request_keys: BTreeSet<ObjectKey>,
+    /// The requests that ask for the deletion of their namespace's released data.
+    pub(super) deleting_released: BTreeSet<ObjectKey>,
     pub(crate) grants: KeyMap<ObjectKey, Arc<ClusterRequestGrant>>,
     pub(crate) access: BTreeMap<ObjectKey, Arc<AccessRequest>>,
     pub(crate) policies: BTreeMap<ObjectKey, Arc<AccessPolicy>>,
@@ -177,6 +179,7 @@ impl Snapshot {
             clusters: KeyMap::new(),
             requests: KeyMap::new(),
             request_keys: BTreeSet::new(),
+            deleting_released: BTreeSet::new(),
             grants: KeyMap::new(),
             access: BTreeMap::new(),
             policies: BTreeMap::new(),

@@ -1,6 +1,8 @@
 //! Tests for what a Purpose allows tenants, and for what a refusal tells them.
 
 use allotment_api::names::{MAX_REQUESTS_PER_NAMESPACE, OPERATOR_CREATED, REQUESTED_BY_TENANT};
+use allotment_api::requests::{Cluster, Tenant};
+use allotment_core::requests::DELETE_RELEASED;
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
@@ -130,4 +132,53 @@ fn usage_counts_edited_requests_and_released_clusters() {
     let usage = fixture.scheduler.snapshot.namespace_usage("team", "mcp").expect("a limit");
     assert_eq!((usage.limit, usage.idle_clusters), (3, 1));
     assert_eq!(Vec::from_iter(usage.requests), ["edited", "kept"]);
+}
+
+#[test]
+fn annotated_request_deletes_only_what_its_namespace_has_released() {
+    let mut fixture = Fixture::new();
+    for (namespace, name) in [("team", "old"), ("team", "kept"), ("team-b", "other")] {
+        fixture.create(request(namespace, name, json!({"purposes": ["workload"], "prefix": format!("{name}-")})));
+        fixture.create(request(namespace, &format!("{name}-own"), json!({"purposes": ["mcp"]})));
+    }
+    for (namespace, name) in [("team", "old"), ("team", "old-own"), ("team-b", "other"), ("team-b", "other-own")] {
+        fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new(namespace, name)));
+    }
+    fixture.converge();
+    let dedicated = |fixture: &Fixture| {
+        let clusters = fixture.store.all("Cluster").map(|(_, cluster)| &cluster["spec"]);
+        let names =
+            clusters.filter(|spec| spec["dedicated"] == true).map(|spec| spec["tenants"][0]["name"].to_string());
+        names.collect::<std::collections::BTreeSet<_>>()
+    };
+    let prefixes = |fixture: &Fixture, is_verified: bool| {
+        let tenant = |namespace: &str, prefix: &str, released: bool| Tenant {
+            namespace: namespace.to_owned(),
+            prefix: prefix.to_owned(),
+            released,
+            unseen: !is_verified,
+            ..Tenant::default()
+        };
+        let mut shared = Cluster::new("c", Default::default());
+        shared.spec.dedicated = Some(false);
+        shared.spec.tenants =
+            vec![tenant("team", "old-", true), tenant("team", "kept-", false), tenant("team-b", "other-", true)];
+        Vec::from_iter(fixture.scheduler.snapshot.prefixes_to_delete(&shared))
+    };
+    assert_eq!((dedicated(&fixture).len(), prefixes(&fixture, true).len()), (3, 0));
+
+    fixture.store.edit(
+        "ClusterRequest",
+        "team",
+        "kept",
+        &json!({"metadata": {"annotations": {DELETE_RELEASED: "true"}}}),
+    );
+    fixture.converge();
+    assert_eq!(Vec::from_iter(dedicated(&fixture)), ["\"kept-own\"", "\"other-own\""]);
+    assert_eq!(prefixes(&fixture, true), ["old-"]);
+    assert!(prefixes(&fixture, false).is_empty(), "the objects of an unverified prefix may be another user's");
+
+    fixture.store.edit("ClusterRequest", "team", "kept", &json!({"metadata": {"annotations": null}}));
+    fixture.converge();
+    assert!(prefixes(&fixture, true).is_empty());
 }

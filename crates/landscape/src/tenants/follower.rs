@@ -121,6 +121,9 @@ impl Follower {
                 local.register(id, parse(key)?, cluster.as_deref().map(parse).transpose()?, *max_bytes);
             }
         }
+        if let Some(shoot) = &record.shoot {
+            local.set_shoot(id, parse(shoot)?);
+        }
         if let Some(host) = &record.host {
             local.set_host(id, host);
         }

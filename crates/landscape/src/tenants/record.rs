@@ -27,6 +27,8 @@ pub(super) struct Record {
     pub(super) owner: Owner,
     /// The ID of the API server that stores the owning control plane.
     pub(super) host: Option<String>,
+    /// The Shoot of the owning control plane, as `NAMESPACE/NAME`.
+    pub(super) shoot: Option<String>,
     pub(super) api: Api,
     /// The serving certificate and its key, as PEM.
     pub(super) certificate: Option<(String, String)>,
@@ -77,6 +79,7 @@ pub(super) struct Server {
 pub(super) struct Patch {
     pub(super) owner: Option<Owner>,
     pub(super) host: Option<String>,
+    pub(super) shoot: Option<String>,
     pub(super) api: Option<Api>,
     pub(super) certificate: Option<(String, String)>,
     pub(super) controllers_paused: Option<bool>,
@@ -106,6 +109,7 @@ impl Record {
         Record {
             owner: patch.owner.unwrap_or(record.owner),
             host: patch.host.or(record.host),
+            shoot: patch.shoot.or(record.shoot),
             api: patch.api.unwrap_or(record.api),
             certificate: patch.certificate.or(record.certificate),
             controllers_paused: patch.controllers_paused.unwrap_or(record.controllers_paused),

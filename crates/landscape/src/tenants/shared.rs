@@ -275,6 +275,10 @@ impl NestedTenants for SharedTenants {
         self.stage(id, |patch| patch.owner = Some(Owner::ControlPlane { key, cluster, max_bytes }));
     }
 
+    fn set_shoot(&self, id: &str, shoot: ObjectKey) {
+        self.stage(id, |patch| patch.shoot = Some(shoot.to_string()));
+    }
+
     fn set_host(&self, id: &str, host: &str) {
         self.stage(id, |patch| patch.host = Some(host.to_owned()));
     }

@@ -10,7 +10,7 @@ use allotment_api::requests::{
     KindConfig, ProviderConfig, Purpose, TraitEquivalence,
 };
 use allotment_core::decisions::{access_decision, request_decision};
-use allotment_core::requests::{Object, ObjectKind, same_for_provider};
+use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -36,9 +36,17 @@ impl Cached<State> for ClusterRequest {
         update_snapshot(state, change, ObjectKind::Request, Object::Request);
     }
 
-    fn enqueue(state: &State, _queues: &Queues, change: &Change<Self>) {
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         if let Some(log) = &state.decisions {
             log.observe(change, request_decision);
+        }
+        let asks = |side: &Option<Arc<Self>>| side.as_deref().is_some_and(asks_to_delete_released);
+        if asks(&change.after) && !asks(&change.before) {
+            state
+                .snapshot
+                .clusters_released_by(&change.key.namespace)
+                .into_iter()
+                .for_each(|key| queues.cleanup.add(key));
         }
     }
 }

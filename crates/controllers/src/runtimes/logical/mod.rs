@@ -34,7 +34,7 @@ use kube::{Api, Client, ResourceExt};
 
 use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, ObjectKey, Writer, is_conflict, with_timeout};
+use crate::framework::{Env, ObjectKey, Writer, is_conflict, with_timeout, without_worker};
 
 pub use nested::NestedLogicalRuntime;
 pub use record::PLANES_NAMESPACE;
@@ -100,7 +100,7 @@ impl LogicalRuntime {
                 (tenant, false)
             }
         };
-        self.tenants.ensure(&tenant).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
+        without_worker(self.tenants.ensure(&tenant)).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
         if !is_marked && !self.tenants.stores_records() {
             let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
             let mark = serde_json::json!({"metadata": {"annotations": {record::HAS_DATA: "true"}}});

@@ -22,7 +22,7 @@ use k8s_openapi::api::core::v1::Service;
 use super::tenants::{NestedServer, NestedTenants};
 use crate::contract::records;
 use crate::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
-use crate::framework::ObjectKey;
+use crate::framework::{ObjectKey, without_worker};
 use crate::providers::kubeconfig::UntrustedKubeconfig;
 
 /// How often the runtime checks the store's health and the usage of each control plane.
@@ -135,7 +135,7 @@ impl NestedLogicalRuntime {
         if serve {
             let has_controllers = self.running(plane, ComponentKind::ControllerManager).is_some();
             self.tenants.set_controllers_running(&plane.uid, has_controllers);
-            self.tenants.serve(&plane.uid, server).await.map_err(RuntimeError::other)?;
+            without_worker(self.tenants.serve(&plane.uid, server)).await.map_err(RuntimeError::other)?;
         } else {
             self.tenants.suspend(&plane.uid).await;
         }
@@ -225,6 +225,9 @@ impl Runtime for NestedLogicalRuntime {
         match kind {
             ComponentKind::Etcd if self.ensure_storage(plane).await? => {
                 self.tenants.register(&plane.uid, plane.key(), requested_cluster(desired), settings.max_bytes);
+                if let Some(shoot) = records::shoot_of(&desired.component.metadata) {
+                    self.tenants.set_shoot(&plane.uid, shoot);
+                }
                 if let Some(host) = &self.host {
                     self.tenants.set_host(&plane.uid, host);
                 }

@@ -106,6 +106,10 @@ pub trait NestedTenants: Tenants {
     /// Records the tenant's NestedControlPlane, the Cluster whose Purposes limit it, and its own byte limit.
     fn register(&self, id: &str, owner: ObjectKey, cluster: Option<ObjectKey>, max_bytes: Option<u64>);
 
+    /// Records the Shoot whose control plane the tenant is.
+    #[doc(hidden)]
+    fn set_shoot(&self, _id: &str, _shoot: ObjectKey) {}
+
     /// Records the ID of the API server that stores the tenant's NestedControlPlane.
     fn set_host(&self, _id: &str, _host: &str) {}
 

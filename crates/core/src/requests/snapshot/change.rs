@@ -15,6 +15,7 @@ use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
 use crate::metadata::annotation;
 use crate::requests::expressions::Equivalences;
 use crate::requests::limits::is_operator_created;
+use crate::requests::released::asks_to_delete_released;
 use crate::requests::versions::SupportedVersions;
 use crate::requests::virtual_clusters::has_trait;
 use crate::write::ObjectKey;
@@ -142,6 +143,15 @@ impl Snapshot {
             true => self.dirty_requests.insert(key.clone()),
             false => self.dirty_requests.remove(&key),
         };
+        if request.as_deref().is_some_and(asks_to_delete_released) {
+            if !self.deletes_released(&key.namespace) {
+                let released = self.clusters_released_by(&key.namespace);
+                self.dirty_clusters.extend(released);
+            }
+            self.deleting_released.insert(key.clone());
+        } else {
+            self.deleting_released.remove(&key);
+        }
         let exists = request.is_some();
         let old = self.requests.put(key.clone(), request);
         match (old.is_some(), exists) {

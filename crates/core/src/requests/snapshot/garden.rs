@@ -122,6 +122,15 @@ impl Snapshot {
         Vec::from_iter(tenants.map(|tenant| tenant.namespace.clone()).collect::<BTreeSet<_>>())
     }
 
+    /// Returns the Cluster for which the provider created a Shoot. A Shoot that imitates the name in another project
+    /// has none.
+    #[doc(hidden)]
+    pub fn cluster_of_shoot(&self, shoot: &ObjectKey) -> Option<&ObjectKey> {
+        let key = self.garden.clusters.get(&shoot.name)?;
+        let config = self.profile_of(self.cluster(key)?)?.gardener_config.as_ref()?;
+        (*self.garden.templates.get(config)? == shoot.namespace).then_some(key)
+    }
+
     /// Returns the reservations whose Seeds a new Cluster of the profile may get.
     pub(crate) fn profile_reservations(&self, profile: &ProfileEntry) -> Vec<Reservation> {
         let namespace = profile.gardener_config.as_ref().and_then(|config| self.garden.templates.get(config));

@@ -1,0 +1,56 @@
+//! Selects the released data that a team has asked to delete (ADR 54).
+//!
+//! Released data counts toward its namespace's share of the storage for as long as it exists. The team has no access to
+//! it any more, so it asks the platform to delete it, with an annotation on any of its ClusterRequests.
+
+use std::collections::BTreeSet;
+
+use allotment_api::requests::{Cluster, ClusterRequest};
+
+use super::cluster::stores_landscape;
+use super::snapshot::{Snapshot, in_namespace, once_dedicated};
+use crate::access::released::released_prefixes;
+use crate::metadata::annotation;
+use crate::write::ObjectKey;
+
+/// The annotation with which a ClusterRequest asks for the deletion of everything that its namespace has released.
+#[doc(hidden)]
+pub const DELETE_RELEASED: &str = "allotment.dev/delete-released";
+
+/// Returns whether a request asks for the deletion of released data. A terminating one does not, because the fate of
+/// its own data would depend on timing.
+#[doc(hidden)]
+pub fn asks_to_delete_released(request: &ClusterRequest) -> bool {
+    annotation(&request.metadata, DELETE_RELEASED) == Some("true") && request.metadata.deletion_timestamp.is_none()
+}
+
+impl Snapshot {
+    /// Returns the Clusters that have a released tenant from this namespace. It scans all Clusters.
+    #[doc(hidden)]
+    pub fn clusters_released_by(&self, namespace: &str) -> Vec<ObjectKey> {
+        let has_tenant = |cluster: &Cluster| {
+            cluster.spec.tenants.iter().any(|tenant| tenant.released && tenant.namespace == namespace)
+        };
+        self.by_provider.values().flatten().filter(|key| self.cluster(key).is_some_and(has_tenant)).cloned().collect()
+    }
+
+    /// Returns the prefixes whose objects must be deleted from a shared Cluster.
+    #[doc(hidden)]
+    pub fn prefixes_to_delete(&self, cluster: &Cluster) -> BTreeSet<String> {
+        if self.deleting_released.is_empty() || stores_landscape(cluster) {
+            return BTreeSet::new();
+        }
+        let asked =
+            cluster.spec.tenants.iter().filter(|tenant| tenant.released && self.deletes_released(&tenant.namespace));
+        &asked.map(|tenant| tenant.prefix.clone()).collect() & &released_prefixes(cluster)
+    }
+
+    /// Returns whether the former tenant of an unused dedicated Cluster has waived its `idleGrace`.
+    pub(super) fn skips_idle_grace(&self, cluster: &Cluster) -> bool {
+        once_dedicated(cluster) && cluster.spec.tenants.iter().all(|tenant| self.deletes_released(&tenant.namespace))
+    }
+
+    pub(super) fn deletes_released(&self, namespace: &str) -> bool {
+        in_namespace(&self.deleting_released, namespace).next().is_some()
+    }
+}
