@@ -6,7 +6,8 @@ use allotment_api::names::{self, SYSTEM_NAMESPACE};
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::quota::{USAGE_CONFIG_MAP, USAGE_KEY, UsageReport};
 use allotment_views::overview::{
-    ClusterCounts, ClusterSummary, NamespaceLabels, Overview, ProviderSummary, PurposeSummary, RequestSummary, Requests,
+    ClusterCounts, ClusterSummary, NamespaceLabels, Overview, ProviderSummary, PurposeSummary, RequestSummary,
+    Requests, ShareUsage,
 };
 use anyhow::{Context as _, anyhow};
 use futures::future::LocalBoxFuture;
@@ -20,28 +21,26 @@ use crate::{errors, hosts};
 
 /// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
 pub fn read_storage(client: &Client) -> LocalBoxFuture<'_, anyhow::Result<Option<UsageReport>>> {
-    Box::pin(async move { read_usage(client).await?.as_deref().map(decode_storage).transpose() })
+    Box::pin(async move { Ok(read_usage(client).await?.map(|(storage, _)| storage)) })
 }
 
-async fn read_usage(client: &Client) -> anyhow::Result<Option<String>> {
+/// Reads the quotas and the shares. An older server reports no shares.
+async fn read_usage(client: &Client) -> anyhow::Result<Option<(UsageReport, Vec<ShareUsage>)>> {
+    let decode = |text: String| {
+        let mut report: serde_json::Map<_, _> = serde_json::from_str(&text)?;
+        let shares = report.remove("shares").map(serde_json::from_value).transpose()?;
+        Ok::<_, serde_json::Error>((serde_json::from_value(report.into())?, shares.unwrap_or_default()))
+    };
+    read_report(client).await?.map(decode).transpose().context("cannot decode the storage usage")
+}
+
+async fn read_report(client: &Client) -> anyhow::Result<Option<String>> {
     let text = optional(client.request_text(http::Request::get("/usage").body(Vec::new())?).await)?;
     if text.is_some() {
         return Ok(text);
     }
     let config_maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
     Ok(optional(config_maps.get(USAGE_CONFIG_MAP).await)?.and_then(|map| map.data?.remove(USAGE_KEY)))
-}
-
-fn decode_storage(report: &str) -> anyhow::Result<UsageReport> {
-    serde_json::from_str(report).context("cannot decode the storage usage")
-}
-
-/// Decodes the shares in a report. An older server reports none.
-fn decode_shares(report: &str) -> anyhow::Result<Vec<allotment_views::overview::ShareUsage>> {
-    let shares = serde_json::from_str(report).and_then(|mut report: serde_json::Map<_, _>| {
-        report.remove("shares").map_or_else(|| Ok(Vec::new()), serde_json::from_value)
-    });
-    shares.context("cannot decode the usage of shares")
 }
 
 fn optional<T>(response: kube::Result<T>) -> anyhow::Result<Option<T>> {
@@ -171,7 +170,7 @@ pub fn read_overview<'a>(
                 host.count(rows.iter().map(|(_, cluster)| (cluster.provider.as_str(), cluster.profile.as_str())));
             }
         }
-        let usage = read_usage(&platform.client).await?;
+        let (storage, shares) = read_usage(&platform.client).await?.unzip();
         Ok(Overview {
             partial: partial || namespace.is_some(),
             clusters: clusters.map(|(rows, _)| {
@@ -184,8 +183,8 @@ pub fn read_overview<'a>(
             }),
             providers: providers.map(|(rows, _)| rows),
             hosts,
-            storage: usage.as_deref().map(decode_storage).transpose()?,
-            shares: usage.as_deref().map(decode_shares).transpose()?,
+            storage,
+            shares,
             access,
             clusters_by_provider: counted.map(|counted| counted.clusters_by_provider),
             omissions: lister.omissions,

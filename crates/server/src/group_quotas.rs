@@ -2,17 +2,18 @@
 //!
 //! Every user can create a group, and that server has no shares. The group's roles cannot change a ResourceQuota.
 
-use std::time::Duration;
+use std::sync::Arc;
 
 use allotment_api::tenancy::names::ROLE_LABEL;
-use allotment_controllers::framework::watch_events;
-use futures::StreamExt as _;
+use allotment_controllers::framework::{
+    Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, is_not_found, run_controller, run_watch,
+};
+use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Namespace, ResourceQuota};
 use kube::api::{ListParams, PostParams};
-use kube::runtime::{WatchStreamExt as _, watcher};
-use kube::{Api, Client, ResourceExt as _};
+use kube::runtime::watcher::Event;
+use kube::{Api, Client};
 use serde_json::{Map, Value, json};
-use tracing::warn;
 
 /// The name of the ResourceQuota. An operator can edit it, because it is only created.
 const NAME: &str = "allot-storage";
@@ -22,42 +23,44 @@ const NAME: &str = "allot-storage";
 /// controller has discovered it.
 const MAX_OBJECTS: [(&str, &str); 3] =
     [("count/configmaps", "10"), ("count/secrets", "20"), ("count/serviceaccounts", "10")];
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_CONCURRENCY: usize = 4;
+
+/// The controller whose keys are the namespaces of groups.
+struct GroupQuotas(Client);
 
 /// Creates the quota of each group's namespace. Runs until it is dropped.
 pub(crate) async fn run(client: Client) {
-    let config = watcher::Config::default().labels(&format!("{ROLE_LABEL}=projectgroup"));
-    loop {
-        let events = watch_events(Api::<Namespace>::all(client.clone()), config.clone());
-        let mut namespaces = events.default_backoff().applied_objects().boxed();
-        // After a failure, the other namespaces are still served until the watch starts again.
-        let mut retry_at = None;
-        loop {
-            let next = match retry_at {
-                Some(time) => tokio::time::timeout_at(time, namespaces.next()).await.unwrap_or_default(),
-                None => namespaces.next().await,
-            };
-            let Some(namespace) = next else { break };
-            let Some(namespace) = namespace.ok().filter(|it| it.metadata.deletion_timestamp.is_none()) else {
-                continue;
-            };
-            if let Err(error) = ensure(&client, &namespace.name_any()).await
-                && retry_at.is_none()
-            {
-                warn!(%error, namespace = namespace.name_any(), "failed to create a ProjectGroup's ResourceQuota, retrying");
-                retry_at = Some(tokio::time::Instant::now() + RETRY_INTERVAL);
-            }
+    let (queue, labels) = (Arc::new(Queue::<ObjectKey>::default()), format!("{ROLE_LABEL}=projectgroup"));
+    let controller = run_controller(Arc::new(GroupQuotas(client.clone())), Arc::clone(&queue), MAX_CONCURRENCY);
+    let watch = run_watch(Api::<Namespace>::all(client), &labels, Synced::default(), move |event| {
+        if let Event::Apply(namespace) | Event::InitApply(namespace) = event
+            && namespace.metadata.deletion_timestamp.is_none()
+        {
+            queue.add(ObjectKey::of(&namespace.metadata));
         }
-    }
+    });
+    futures::future::join(controller, watch).await;
 }
 
-async fn ensure(client: &Client, namespace: &str) -> anyhow::Result<()> {
-    let quotas = Api::<ResourceQuota>::namespaced(client.clone(), namespace);
-    if quotas.list_metadata(&ListParams::default().fields(&format!("metadata.name={NAME}"))).await?.items.is_empty() {
+#[async_trait]
+impl Reconcile for GroupQuotas {
+    fn name(&self) -> &'static str {
+        "group-quotas"
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let quotas = Api::<ResourceQuota>::namespaced(self.0.clone(), &key.name);
+        let existing = quotas.list_metadata(&ListParams::default().fields(&format!("metadata.name={NAME}"))).await?;
+        if !existing.items.is_empty() {
+            return Ok(Next::Change);
+        }
         let hard: Map<String, Value> =
             MAX_OBJECTS.iter().map(|(name, count)| ((*name).to_owned(), json!(count))).collect();
-        let quota = serde_json::from_value(json!({"metadata": {"name": NAME}, "spec": {"hard": hard}}))?;
-        quotas.create(&PostParams::default(), &quota).await?;
+        let quota = serde_json::from_value(json!({"metadata": {"name": NAME}, "spec": {"hard": hard}}));
+        match quotas.create(&PostParams::default(), &quota.map_err(ReconcileError::other)?).await {
+            // Not found means that the namespace was deleted meanwhile.
+            Err(error) if !is_not_found(&error) => Err(error.into()),
+            _ => Ok(Next::Change),
+        }
     }
-    Ok(())
 }

@@ -120,10 +120,9 @@ pub struct Requests {
 }
 
 impl Overview {
-    /// Returns whether every section is forbidden. All users can read Purposes, so they count only if selected.
-    pub fn is_all_forbidden(&self, is_purposes_only: bool) -> bool {
-        let shows_purposes = self.purposes.is_some() && is_purposes_only;
-        let none = self.clusters.is_none() && !shows_purposes && self.requests.is_none();
+    /// Returns whether every section is forbidden. All users can read Purposes, so they do not count.
+    pub fn is_all_forbidden(&self) -> bool {
+        let none = self.clusters.is_none() && self.requests.is_none();
         none && self.providers.is_none() && !self.omissions.is_empty()
     }
 }

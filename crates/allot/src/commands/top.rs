@@ -27,11 +27,16 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
         return watch::run(&platform, &arguments, interval).await;
     }
     let mut snapshot = overview::read_overview(&platform, arguments.namespace.as_deref()).await?;
-    if matches!(arguments.section, Some(Section::Storage | Section::Shares)) && snapshot.storage.is_some() {
-        // These tables need no permission to list objects.
-        snapshot.omissions.clear();
-    }
-    if snapshot.is_all_forbidden(arguments.section == Some(Section::Purposes)) {
+    let is_readable = match arguments.section {
+        Some(Section::Storage | Section::Shares) if snapshot.storage.is_some() => {
+            // These tables need no permission to list objects.
+            snapshot.omissions.clear();
+            true
+        }
+        Some(Section::Purposes) if snapshot.purposes.is_some() => true,
+        _ => !snapshot.is_all_forbidden(),
+    };
+    if !is_readable {
         // Print valid JSON for scripts, but still fail so that an empty result does not look healthy.
         if arguments.output == TopFormat::Json {
             output::data(&render(&snapshot, &arguments, system_env().now())?)?;

@@ -95,12 +95,8 @@ impl Endpoints {
                 if is_strict && let Err(denial) = self.scrapes.authorize(&request.headers).await {
                     return denial.into_response();
                 }
-                let text = self.metrics.render().await;
-                response(
-                    StatusCode::OK,
-                    "text/plain; version=0.0.4",
-                    if is_strict { text } else { without_owners(&text) },
-                )
+                // The owners of shares are namespaces and users, so only an authenticated caller sees them.
+                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render(is_strict).await)
             }
             _ => not_found(),
         }
@@ -196,11 +192,6 @@ impl BodyError {
             BodyError::Read(_) => StatusCode::BAD_REQUEST,
         }
     }
-}
-
-/// Removes the series that name namespaces and users, for a caller that is not authenticated.
-fn without_owners(metrics: &str) -> String {
-    metrics.split_inclusive('\n').filter(|line| !line.contains("apiserver_share_owner_used")).collect()
 }
 
 /// Turns a panic in `handler` into a 500 response, so that other reviews on the connection are unaffected.
@@ -302,12 +293,6 @@ mod tests {
         assert_eq!(budget.available_permits(), 100 * 1024);
     }
 
-    #[test]
-    fn unauthenticated_metrics_name_no_owner() {
-        let owner = "apiserver_share_owner_used{resource=\"watches\",owner=\"namespace a\"} 1\n";
-        assert_eq!(without_owners(&format!("a 1\n{owner}b 2\n")), "a 1\nb 2\n");
-    }
-
     #[tokio::test]
     async fn panic_returns_500_and_is_counted() {
         let metrics = Metrics::default();
@@ -315,7 +300,7 @@ mod tests {
         let panicked =
             catch_panic::<u8>(&metrics, async { panic!("injected failure") }).await.expect_err("an error response");
         assert_eq!(panicked.status(), StatusCode::INTERNAL_SERVER_ERROR);
-        assert!(metrics.render().await.contains("allot_review_panics_total 1"));
+        assert!(metrics.render(false).await.contains("allot_review_panics_total 1"));
     }
 
     #[tokio::test]
