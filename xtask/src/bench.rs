@@ -33,6 +33,7 @@ const END_TO_END: &[&str] = &[
     "create",
     "process",
     "pods",
+    "virtual",
     "spare",
     "logical",
     "steady",
@@ -82,8 +83,8 @@ pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
             return run(Command::new(&bench).arg(name).args(*arguments).current_dir(root()));
         }
         let line: [OsString; 3] = [bench.clone().into(), name.into(), binary.clone().into()];
-        if name == "pods" {
-            return node::exec(&line);
+        if ["pods", "virtual"].contains(&name) {
+            return run(node::command()?.args(&line));
         }
         let mut command = Command::new(&line[0]);
         command.args(&line[1..]).current_dir(root()).env("KUBECTL", &kubectl).env("KUBELOAD", release.join("kubeload"));

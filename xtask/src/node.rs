@@ -17,8 +17,7 @@ const SCRIPTS: &str = "tests/node";
 
 /// Replaces this process with a cluster that runs `command`, or that stays up if `command` is empty.
 pub(crate) fn exec(command: &[OsString]) -> Result<()> {
-    check_machine().context("this machine cannot run the test node")?;
-    Err(node()?.args(command).exec()).context("cannot start the test node")
+    Err(self::command()?.args(command).exec()).context("cannot start the test node")
 }
 
 /// Installs ShellCheck, and the node's programs if this machine can run them.
@@ -41,7 +40,8 @@ fn shellcheck() -> Result<PathBuf> {
 }
 
 /// Installs the programs, and returns a command that runs its arguments in a new cluster.
-fn node() -> Result<Command> {
+pub(crate) fn command() -> Result<Command> {
+    check_machine().context("this machine cannot run the test node")?;
     let logs = target_dir().join("node-logs");
     if logs.exists() {
         fs::remove_dir_all(&logs).with_context(|| format!("cannot remove {}", logs.display()))?;

@@ -23,6 +23,7 @@ mod requests;
 mod sizing;
 mod spare;
 mod steady;
+mod virtual_clusters;
 mod watches;
 
 use std::path::{Path, PathBuf};
@@ -81,6 +82,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "payload" => payload::run(binary),
         "placement" => placement::run(binary).await,
         "pods" => pods::run(binary).await,
+        "virtual" => virtual_clusters::run(binary).await,
         "memory" => memory(binary).await,
         "definitions" => crds(binary).await,
         "process" => process::run(binary).await,

@@ -47,10 +47,14 @@ fn import_images() -> Result<()> {
     for kind in ComponentKind::ALL {
         let version = Channels::embedded().head(kind, "stable")?;
         let tag = if kind == ComponentKind::Etcd { format!("{version}-0") } else { format!("v{version}") };
-        let mut import = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/node/image.sh"));
-        output(import.arg(format!("registry.k8s.io/{}:{tag}", kind.program())).arg(programs.join(kind.program())))?;
+        import_image(&format!("registry.k8s.io/{}:{tag}", kind.program()), &programs.join(kind.program()))?;
     }
     Ok(())
+}
+
+pub(super) fn import_image(name: &str, program: &Path) -> Result<()> {
+    let mut import = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/node/image.sh"));
+    output(import.arg(name).arg(program)).map(drop)
 }
 
 fn request() -> Result<Duration> {
@@ -102,7 +106,7 @@ fn kubectl(arguments: &str) -> Result<Vec<u8>> {
     output(Command::new("kubectl").args(arguments.split(' ')))
 }
 
-fn output(command: &mut Command) -> Result<Vec<u8>> {
+pub(super) fn output(command: &mut Command) -> Result<Vec<u8>> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
     ensure!(output.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
     Ok(output.stdout)
