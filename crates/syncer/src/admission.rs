@@ -15,12 +15,20 @@ use crate::host_namespace::HostNamespace;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::policy::{Findings, Policy};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
+use crate::settings::{Settings, quantity};
 use crate::translate::dns;
 use crate::translate::namespace::API_SERVICE;
 use crate::translate::objects::{self, HEADLESS};
 
 /// The kinds of which a tenant sees copies.
 const MIRRORED: [Kind; 4] = [Kind::Node, Kind::PersistentVolume, Kind::StorageClass, Kind::IngressClass];
+/// The kinds that are copied one to one, with their entries in the quota.
+const COUNTED: [(Kind, &str); 4] = [
+    (Kind::Pod, "count/pods"),
+    (Kind::Service, "services"),
+    (Kind::PersistentVolumeClaim, "persistentvolumeclaims"),
+    (Kind::Ingress, "count/ingresses.networking.k8s.io"),
+];
 
 #[async_impl]
 impl InProcessAdmission for VirtualClusters {
@@ -92,9 +100,32 @@ impl InProcessAdmission for VirtualClusters {
 }
 
 impl VirtualClusters {
+    /// Rejects an object that the host's quota would never admit. This also bounds the syncer's work for one cluster.
+    async fn check_count(
+        &self,
+        kind: Kind,
+        request: &AdmissionRequest<'_>,
+        settings: &Settings,
+    ) -> Result<(), ApiError> {
+        let Some((_, entry)) = COUNTED.iter().find(|(counted, _)| *counted == kind) else { return Ok(()) };
+        let limit = settings.quota.get(entry).and_then(|limit| quantity(limit.as_str()?));
+        let Some(limit) = limit.map(|limit| usize::try_from(limit.units()).unwrap_or(usize::MAX)) else {
+            return Ok(());
+        };
+        if self.sources.count(request.tenant, kind).await.map_err(store_error)? < limit {
+            return Ok(());
+        }
+        let detail =
+            format!("exceeded quota: the cluster can have {entry}={limit}; delete some, or ask an operator for more");
+        Err(ApiError::forbidden(subject(request), &detail))
+    }
+
     /// Returns the findings that the write introduces.
     async fn check(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<Findings, ApiError> {
         let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        if request.old.is_null() {
+            self.check_count(kind, request, &connection.settings).await?;
+        }
         let mut classes = connection.settings.storage_classes.clone();
         if classes.is_empty() {
             let copies = self.sources.keys(request.tenant, Kind::StorageClass).await.map_err(store_error)?;

@@ -4,11 +4,12 @@ use allotment_controllers::framework::is_not_found;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
-use http::header::CONTENT_TYPE;
+use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request};
 use kube::{Client, Error, Result};
 
 const FIELD_MANAGER: &str = "allot-syncer";
+const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Clone)]
 pub(crate) struct Api(pub(crate) Client);
@@ -18,9 +19,10 @@ impl Api {
         optional(self.send(Method::GET, &kind.path(namespace, name), None).await)
     }
 
-    /// Returns the objects that match a query, such as `labelSelector=a`.
-    pub(crate) async fn list(&self, kind: Kind, namespace: &str, query: &str) -> Result<Vec<Object>> {
-        let list = self.send(Method::GET, &format!("{}?{query}", kind.path(namespace, "")), None).await?;
+    /// Returns the metadata of the objects that match a query, such as `labelSelector=a`.
+    pub(crate) async fn list_metadata(&self, kind: Kind, namespace: &str, query: &str) -> Result<Vec<Object>> {
+        let request = Request::get(format!("{}?{query}", kind.path(namespace, ""))).header(ACCEPT, METADATA_LIST);
+        let list = self.request(request.body(Vec::new())).await?;
         Ok(list.list("items").iter().cloned().map(Object::new).collect())
     }
 
@@ -62,8 +64,11 @@ impl Api {
     pub(crate) async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Object> {
         let media = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
         let request = Request::builder().method(method).uri(path).header(CONTENT_TYPE, media);
-        let request = request.body(body.map(|body| body.to_vec()).unwrap_or_default()).map_err(Error::HttpError)?;
-        let response = self.0.request_text(request).await?;
+        self.request(request.body(body.map(|body| body.to_vec()).unwrap_or_default())).await
+    }
+
+    async fn request(&self, request: http::Result<Request<Vec<u8>>>) -> Result<Object> {
+        let response = self.0.request_text(request.map_err(Error::HttpError)?).await?;
         json::parse(response.as_bytes()).map(Object::new).map_err(|error| Error::Service(Box::new(error)))
     }
 }

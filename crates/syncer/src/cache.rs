@@ -10,7 +10,7 @@ use allotment_workloads::{Fields as _, Kind, Object};
 /// A namespace and a name.
 type Key = (String, String);
 /// A resource version and the JSON text.
-type Entry = (u64, Box<[u8]>);
+type Entry = (u64, Box<str>);
 
 /// A cache that also takes the responses to writes, so that the syncer reads its own writes.
 #[derive(Default)]
@@ -33,9 +33,14 @@ impl Collection {
         match (is_stale, is_deleted) {
             (true, _) => {}
             (false, true) => drop(self.objects.remove(&key(object))),
-            (false, false) => drop(self.objects.insert(key(object), (version(object), object.to_vec().into()))),
+            (false, false) => drop(self.objects.insert(key(object), (version(object), object.to_string().into()))),
         }
         previous
+    }
+
+    fn texts(&self, namespace: &str) -> impl Iterator<Item = &str> {
+        let from = self.objects.range((namespace.to_owned(), String::new())..);
+        from.take_while(move |(key, _)| key.0 == namespace).map(|(_, (_, text))| &**text)
     }
 
     fn all(&self) -> impl Iterator<Item = Object> {
@@ -66,7 +71,7 @@ impl Cache {
             && version(object) > collection.watched
             && collection.objects.get(&key(object)).is_none_or(|(cached, _)| *cached < version(object))
         {
-            collection.objects.insert(key(object), (version(object), object.to_vec().into()));
+            collection.objects.insert(key(object), (version(object), object.to_string().into()));
         }
     }
 
@@ -92,9 +97,12 @@ impl Cache {
     /// Returns the first `limit` objects in a namespace, sorted by name.
     pub(crate) fn list(&self, kind: Kind, namespace: &str, limit: usize) -> Vec<Object> {
         let kinds = self.0.lock().ignore_poison();
-        let from =
-            kinds.get(&kind).into_iter().flat_map(|it| it.objects.range((namespace.to_owned(), String::new())..));
-        from.take_while(|(key, _)| key.0 == namespace).take(limit).filter_map(|(_, (_, text))| parse(text)).collect()
+        kinds.get(&kind).into_iter().flat_map(|it| it.texts(namespace)).take(limit).filter_map(parse).collect()
+    }
+
+    /// Returns whether the text of any object in a namespace contains `part`.
+    pub(crate) fn mentions(&self, kind: Kind, namespace: &str, part: &str) -> bool {
+        self.0.lock().ignore_poison().get(&kind).is_some_and(|it| it.texts(namespace).any(|text| text.contains(part)))
     }
 }
 
@@ -107,8 +115,8 @@ fn version(object: &Object) -> u64 {
     object.text("metadata.resourceVersion").parse().unwrap_or_default()
 }
 
-fn parse(text: &[u8]) -> Option<Object> {
-    json::parse(text).ok().map(Object::new)
+fn parse(text: &str) -> Option<Object> {
+    json::parse(text.as_bytes()).ok().map(Object::new)
 }
 
 #[cfg(test)]

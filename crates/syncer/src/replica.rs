@@ -164,6 +164,12 @@ impl Sources {
             .collect())
     }
 
+    pub(crate) async fn count(&self, tenant: &Tenant, kind: Kind) -> Result<usize, StoreError> {
+        let scope = Scope { tenant: tenant.clone(), resource: resource(kind), namespace: None };
+        let page = self.0.list(ListQuery { scope, at: None, after: None, limit: 1 }).await?;
+        Ok(page.entries.len() + page.remaining)
+    }
+
     async fn entries(
         &self,
         tenant: &Tenant,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::hosts::{HostConfig, HostSource};
+use allotment_api::names::HOST_USAGE;
 use allotment_api::reasons::{HostCondition, HostReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequestSpec};
 use allotment_api::traits::{COMPUTE, VIRTUAL};
@@ -16,8 +17,6 @@ use serde_json::{Value, json};
 
 use crate::format;
 
-/// The annotation of a virtual Cluster that holds its [`HostUsage`] as JSON.
-pub const USAGE_ANNOTATION: &str = "cluster.openmcp.cloud/host-usage";
 /// The advice for a platform without hosts.
 pub const ADD_HOST: &str = "To add one, run `allot host add NAME --host-kubeconfig FILE`.";
 
@@ -250,7 +249,7 @@ pub struct HostUsage {
 impl HostUsage {
     /// Returns `None` for a Cluster that is not virtual or never had a Pod.
     pub fn of(cluster: &Cluster) -> Option<Self> {
-        serde_json::from_str(cluster.annotations().get(USAGE_ANNOTATION)?).ok()
+        serde_json::from_str(cluster.annotations().get(HOST_USAGE)?).ok()
     }
 
     pub fn pods(&self) -> usize {

@@ -216,7 +216,7 @@ fn two_clusters_run_the_same_manifests_apart() {
         format!("--kubeconfig {} create cluster team --pods --static --write-kubeconfig -", as_member.display());
     let denial = platform.try_allot(&request).expect_err("the host serves only administrators");
     assert!(denial.contains("administrators"), "{denial}");
-    platform.configure_host(r#"{"allowUnisolated":true,"quota":{"pods":2}}"#);
+    platform.configure_host(r#"{"allowUnisolated":true,"quota":{"pods":2,"count/pods":3}}"#);
     admin.wait_until("get clusterprovider virtual -o json", "", |provider| !provider.contains("administrators-only"));
     let team = Kubectl::connect(&platform.allot(&request));
 
@@ -226,6 +226,8 @@ fn two_clusters_run_the_same_manifests_apart() {
     reach_web(&team);
     team.run(&format!("run third --image={BUSYBOX} --restart=Never -- true"));
     team.wait_until("get pod third -o jsonpath={.status.conditions[0].message}", "", |it| it.contains("quota"));
+    let fourth = team.try_run(&format!("run fourth --image={BUSYBOX}"), "").expect_err("a rejection");
+    assert!(fourth.contains("exceeded quota: the cluster can have count/pods=3"), "{fourth}");
     team.run("delete deployment web");
     team.wait_for("get pod third -o jsonpath={.status.phase}", "Succeeded");
 

@@ -91,7 +91,7 @@ impl Fixture {
     /// Records three Pods on a request's Cluster, and returns its name.
     pub(crate) async fn report_usage(&self, request: &str) -> String {
         let usage = json!({"hard": {"pods": "50", "requests.cpu": "8"}, "used": {"pods": "3", "requests.cpu": "30m"}});
-        let annotations = json!({allotment_views::host::USAGE_ANNOTATION: usage.to_string()});
+        let annotations = json!({allotment_api::names::HOST_USAGE: usage.to_string()});
         let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
         let (clusters, name) = (Api::<Cluster>::default_namespaced(self.admin.clone()), self.cluster_of(request).await);
         clusters.patch(&name, &PatchParams::default(), &patch).await.expect("the write succeeds");

@@ -83,7 +83,7 @@ pub(super) async fn run(leader: Arc<Leader>, connection: Arc<Connection>, wiring
 /// Deletes the namespaces of this probe and of earlier ones that were interrupted.
 async fn delete_namespaces(host: HostNamespace<'_>) -> kube::Result<()> {
     let selector = format!("labelSelector={PLATFORM}%3D{}", host.cluster.platform);
-    for namespace in host.api.list(Kind::Namespace, "", &selector).await? {
+    for namespace in host.api.list_metadata(Kind::Namespace, "", &selector).await? {
         host.delete(Kind::Namespace, &namespace).await?;
     }
     Ok(())

@@ -16,6 +16,9 @@ use crate::settings::Settings;
 use crate::translate::entries;
 pub(crate) use pod::MAX_GRACE_SECONDS;
 
+/// The limit for an object that the syncer holds in memory, and parses in every reconcile.
+const MAX_OBJECT_BYTES: usize = 256 << 10;
+
 /// The reasons to reject an object, and the settings in it that have no effect.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
@@ -40,6 +43,13 @@ impl Policy<'_> {
 
     pub(crate) fn check(&self, kind: Kind, object: &Value) -> Findings {
         let (mut findings, spec) = (Findings::default(), Path::new("spec"));
+        let synced = template_path(kind).map_or(object, |path| object.field(path));
+        if kind != Kind::NetworkPolicy && size(synced) > MAX_OBJECT_BYTES {
+            let detail =
+                format!("the spec, labels and annotations exceed {MAX_OBJECT_BYTES} bytes; move data to a ConfigMap");
+            findings.forbid(&spec, detail);
+            return findings;
+        }
         if let Some(path) = template_path(kind) {
             let root = path.split_terminator('.').fold(Path::root(), |root, name| root.child(name));
             self.check_pod(object.text("metadata.namespace"), object.field(path), &root, &mut findings);
@@ -62,6 +72,10 @@ impl Policy<'_> {
         }
         findings
     }
+}
+
+fn size(object: &Value) -> usize {
+    ["spec", "metadata.labels", "metadata.annotations"].iter().map(|path| object.field(path).to_vec().len()).sum()
 }
 
 /// Returns the path of the Pod or the Pod template in an object.

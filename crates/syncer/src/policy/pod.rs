@@ -15,6 +15,7 @@ use crate::translate::volumes::{PROJECTION_FIELDS, VOLUME_FIELDS};
 
 /// A longer grace period would block the draining of a host's node.
 pub(crate) const MAX_GRACE_SECONDS: i64 = 3600;
+const MAX_CONTAINERS: usize = 100;
 
 /// The fields of a Pod's spec that the syncer translates, or that take effect in the virtual cluster.
 const TRANSLATED_FIELDS: &[&str] = &[
@@ -64,6 +65,9 @@ impl Policy<'_> {
         if spec.int("terminationGracePeriodSeconds") > Some(MAX_GRACE_SECONDS) {
             let detail = format!("a Pod must not delay the maintenance of a node; set at most {MAX_GRACE_SECONDS}");
             findings.forbid(&path.child("terminationGracePeriodSeconds"), detail);
+        }
+        if CONTAINER_LISTS.iter().map(|list| spec.list(list).len()).sum::<usize>() > MAX_CONTAINERS {
+            findings.forbid(&path.child("containers"), format!("a Pod can have {MAX_CONTAINERS} containers; split it"));
         }
         check_security_context(spec, &path, findings);
         check_scheduling(spec, &path, findings);

@@ -52,6 +52,12 @@ fn pods() {
 }
 
 #[test]
+fn large_objects() {
+    check(Kind::Pod, &format!("containers: [{}]", "{name: a},".repeat(101)), &["spec.containers"]);
+    check(Kind::Job, &format!("template: {{metadata: {{annotations: {{a: {}}}}}}}", "x".repeat(256 << 10)), &["spec"]);
+}
+
+#[test]
 fn volumes() {
     let volume =
         |source: &str, expected: &[&str]| check(Kind::Pod, &format!("volumes: [{{name: v, {source}}}]"), expected);

@@ -2,70 +2,68 @@
 
 use std::time::Duration;
 
-use allotment_workloads::{Fields as _, Kind};
+use allotment_workloads::Kind;
 
 use super::{Result, Scope, Work};
 use crate::names::Source;
 use crate::translate::objects;
-use crate::translate::pod::References;
 
 /// The time for which an unused copy stays, because the next Pod of a rollout usually needs it.
 const UNUSED_DELAY: Duration = Duration::from_secs(10);
 
 impl Scope<'_> {
-    /// Records the objects that a Pod or an Ingress refers to.
-    pub(super) fn set_uses(&self, user: &Source, used: &[Source]) {
-        let released = self.state.memory().set_uses(user, used);
-        for source in released.into_iter().filter(is_data) {
-            self.syncer.queue.add_after(Work::Object(source).key(&self.cluster.namespace), UNUSED_DELAY);
-        }
-    }
-
-    /// Copies those of `used` that are ConfigMaps or Secrets.
+    /// Copies those of `used` that are ConfigMaps or Secrets, for an object that is or will be on the host.
     pub(super) async fn ensure_data(&self, used: &[Source]) -> Result<()> {
-        for source in used.iter().filter(|source| is_data(source)) {
-            self.sync_data(source).await?;
+        for source in used.iter().filter(|source| matches!(source.kind, Kind::ConfigMap | Kind::Secret)) {
+            let _copying = self.state.copying.lock().await;
+            self.copy_data(source).await?;
         }
         Ok(())
+    }
+
+    /// Schedules the deletion of the copies that a removed Pod or Ingress was the last to use.
+    pub(super) fn release_data(&self) {
+        self.syncer.queue.add_after(Work::Unused.key(&self.cluster.namespace), UNUSED_DELAY);
+    }
+
+    pub(super) fn enqueue_unused_data(&self) {
+        let copies: Vec<Source> = self.state.memory().copies.keys().cloned().collect();
+        copies.into_iter().filter(|source| !self.is_used(source)).for_each(|it| self.enqueue(&Work::Object(it)));
     }
 
     pub(super) async fn sync_data(&self, source: &Source) -> Result<()> {
         let _copying = self.state.copying.lock().await;
-        let (is_used, copied) = {
-            let memory = self.state.memory();
-            (memory.is_used(source), memory.copies.get(source).cloned())
+        if self.is_used(source) {
+            return self.copy_data(source).await;
+        }
+        self.delete_data(source).await?;
+        self.state.memory().copies.remove(source);
+        Ok(())
+    }
+
+    /// Makes the copy match its source, or its absence, unless it is known to.
+    async fn copy_data(&self, source: &Source) -> Result<()> {
+        // This comes before the read, so that the store's watch can reset it for a later change.
+        if self.state.memory().copies.insert(source.clone(), true) == Some(true) {
+            return Ok(());
+        }
+        let copy = async {
+            let Some(object) = self.read(source).await? else { return self.delete_data(source).await };
+            Ok(self.host.ensure(source.kind, objects::data(self.cluster, source.kind, &object)).await.map(drop)?)
         };
-        let is_used = is_used || (copied.is_some() && self.has_user(source).await?);
-        match self.read(source).await?.filter(|_| is_used) {
-            Some(object) => {
-                let version = Some(object.text("metadata.resourceVersion").to_owned());
-                if copied.as_ref() != Some(&version) {
-                    self.prepare().await?;
-                    self.state.memory().copies.insert(source.clone(), None);
-                    self.host.ensure(source.kind, objects::data(self.cluster, source.kind, &object)).await?;
-                    self.state.memory().copies.insert(source.clone(), version);
-                }
-            }
-            None if copied.is_some() => {
-                if let Some(copy) = self.host.fetch(source.kind, &source.host_name()).await? {
-                    self.host.delete(source.kind, &copy).await?;
-                }
-                self.state.memory().copies.remove(source);
-            }
-            None => {}
+        copy.await.inspect_err(|_| _ = self.state.memory().copies.insert(source.clone(), false))
+    }
+
+    async fn delete_data(&self, source: &Source) -> Result<()> {
+        if let Some(copy) = self.host.fetch(source.kind, &source.host_name()).await? {
+            self.host.delete(source.kind, &copy).await?;
         }
         Ok(())
     }
 
-    /// Searches the store for a user, because the syncer may not have seen every Pod since it started.
-    async fn has_user(&self, source: &Source) -> Result<bool> {
-        let namespace = Some(source.namespace.as_str());
-        let (pods, ingresses) = (self.list(Kind::Pod, namespace).await?, self.list(Kind::Ingress, namespace).await?);
-        Ok(pods.iter().any(|pod| References::of(pod).sources.contains(source))
-            || ingresses.iter().any(|ingress| objects::ingress(self.cluster, ingress, "").1.contains(source)))
+    /// A copy's name ends in a hash, so it occurs in the text of an object only as a reference.
+    fn is_used(&self, source: &Source) -> bool {
+        let (cache, name) = (&self.syncer.cache, source.host_name());
+        [Kind::Pod, Kind::Ingress].into_iter().any(|kind| cache.mentions(kind, &self.cluster.namespace, &name))
     }
-}
-
-fn is_data(source: &Source) -> bool {
-    matches!(source.kind, Kind::ConfigMap | Kind::Secret)
 }

@@ -166,6 +166,10 @@ impl Reconcile for Syncer {
             Work::Namespace => Box::pin(scope.sync_namespace()).await,
             Work::Dns => Box::pin(scope.sync_dns()).await,
             Work::Usage => Box::pin(scope.report_usage()).await,
+            Work::Unused => {
+                scope.enqueue_unused_data();
+                Ok(())
+            }
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {

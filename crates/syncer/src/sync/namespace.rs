@@ -38,8 +38,11 @@ impl Scope<'_> {
         }
         sources.iter().for_each(|source| self.enqueue(&Work::Object(source.clone())));
         for kind in [Kind::ConfigMap, Kind::Secret].into_iter().filter(|_| has_namespace) {
-            let copies =
-                self.host.api.list(kind, &self.cluster.namespace, &format!("labelSelector={PLATFORM}")).await?;
+            let copies = self
+                .host
+                .api
+                .list_metadata(kind, &self.cluster.namespace, &format!("labelSelector={PLATFORM}"))
+                .await?;
             unwatched.extend(copies.iter().filter(|copy| self.cluster.owns(copy)).filter_map(Source::of_copy));
         }
         self.check_again(unwatched);
@@ -53,7 +56,7 @@ impl Scope<'_> {
         for source in &found {
             match source.kind {
                 Kind::Pod => drop(memory.tokens.insert(source.clone(), None)),
-                _ => drop(memory.copies.insert(source.clone(), None)),
+                _ => _ = memory.copies.insert(source.clone(), false),
             }
         }
         drop(memory);

@@ -39,7 +39,7 @@ impl Scope<'_> {
         let class = self.settings.ingress.as_ref().and_then(|settings| settings.classes.first());
         if let (Some(ingress), Some(class), None) = (&ingress, class, &violations) {
             let (desired, used) = objects::ingress(self.cluster, ingress, class);
-            self.set_uses(source, &used);
+            self.release_data();
             return match self.copy(source, ingress, desired, &used).await? {
                 Ok(copy) => {
                     self.tenant.set_status(Kind::Ingress, ingress, copy.field("status").clone()).await?;
@@ -49,7 +49,7 @@ impl Scope<'_> {
             };
         }
         // An Ingress that the host no longer permits stops serving.
-        self.set_uses(source, &[]);
+        self.release_data();
         if let Some(copy) = self.host.cached(Kind::Ingress, &source.host_name()) {
             self.host.delete(Kind::Ingress, &copy).await?;
         }

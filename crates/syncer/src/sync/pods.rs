@@ -11,7 +11,7 @@ use crate::api::code;
 use crate::names::{SOURCE_UID, Source};
 use crate::policy::MAX_GRACE_SECONDS;
 use crate::settings::quantity;
-use crate::translate::environment::Network;
+use crate::translate::environment::{Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
 use crate::translate::pod::{Inputs, References, host_pod};
 use crate::translate::volumes::ephemeral_claim;
@@ -23,7 +23,7 @@ impl Scope<'_> {
     pub(super) async fn sync_pod(&self, source: &Source) -> Result<Next> {
         let (pod, name) = (self.read(source).await?, source.host_name());
         let references = pod.as_ref().map(References::of);
-        self.set_uses(source, references.as_ref().map_or(&[], |references| &references.sources));
+
         self.state.memory().waiting.remove(source);
         let mut copy = self.host.cached(Kind::Pod, &name);
         if copy.is_none() && pod.as_ref().is_some_and(|pod| has_started(pod) || pod.is_terminating()) {
@@ -37,6 +37,7 @@ impl Scope<'_> {
         match (pod.as_ref().zip(references), copy) {
             (None, _) if stale.is_none() => {
                 self.delete_tokens(source).await?;
+                self.release_data();
                 self.enqueue_nodes_if_needed();
             }
             (None, _) => {}
@@ -79,8 +80,8 @@ impl Scope<'_> {
         {
             return Ok(Some(format!("serviceaccount {:?} not found", pod.text("spec.serviceAccountName"))));
         }
-        let mut desired = self.render(pod, true).await?;
-        desired.take("spec.ephemeralContainers");
+        self.prepare().await?;
+        self.prepare_dns().await?;
         // The host enforces a quota only once it has a status.
         let Some(quota) = self.host.cached(Kind::ResourceQuota, GUARD).filter(|it| it.has("status.used")) else {
             return Ok(None);
@@ -88,6 +89,11 @@ impl Scope<'_> {
         if let Some(obstacle) = exhausted(&quota).or(self.missing_claim(pod, references).await?) {
             return Ok(Some(obstacle));
         }
+        let mut desired = match self.render(pod, true).await? {
+            Ok(desired) => desired,
+            Err(obstacle) => return Ok(Some(obstacle.to_string())),
+        };
+        desired.take("spec.ephemeralContainers");
         self.ensure_data(&references.sources).await?;
         self.ensure_tokens(pod, &references.tokens).await?;
         let name = desired.text("metadata.name").to_owned();
@@ -125,7 +131,11 @@ impl Scope<'_> {
     }
 
     /// Renders the host Pod. Only new containers need the namespace's Services.
-    async fn render(&self, pod: &Object, has_new_containers: bool) -> Result<Value> {
+    async fn render(
+        &self,
+        pod: &Object,
+        has_new_containers: bool,
+    ) -> Result<std::result::Result<Value, TooManyVariables>> {
         let (api_server, dns) = (self.prepare().await?, self.prepare_dns().await?);
         let services =
             if has_new_containers { self.list(Kind::Service, Some(pod.namespace())).await? } else { Vec::new() };
@@ -177,7 +187,7 @@ impl Scope<'_> {
     /// Makes at most one update. Its event causes the next reconcile.
     async fn update_copy(&self, pod: &Object, copy: &Object) -> Result<()> {
         let count = |of: &Object| of.list("spec.ephemeralContainers").len();
-        let desired = self.render(pod, count(pod) > count(copy)).await?;
+        let desired = self.render(pod, count(pod) > count(copy)).await?.map_err(ReconcileError::other)?;
         let gates = || status::with_gates(pod, copy).map(|updated| ("status", updated));
         if let Some((subresource, updated)) = gates().or_else(|| update::pod(copy, &desired)) {
             self.host.update(Kind::Pod, subresource, updated).await?;

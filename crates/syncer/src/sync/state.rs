@@ -23,11 +23,8 @@ pub(super) struct ClusterState {
 #[derive(Default)]
 pub(super) struct Memory {
     last_rank: u64,
-    /// The objects that each Pod and Ingress refers to, and the number of users of each.
-    uses: BTreeMap<Source, Vec<Source>>,
-    users: BTreeMap<Source, usize>,
-    /// The ConfigMaps and Secrets that have a copy, with the resource version that it is known to have.
-    pub(super) copies: BTreeMap<Source, Option<String>>,
+    /// The ConfigMaps and Secrets that are used or may have a copy, and whether the copy is known to be current.
+    pub(super) copies: BTreeMap<Source, bool>,
     /// The Pods that have a Secret with tokens, with the Pod's UID and the time of renewal if they are known.
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
     /// The objects that wait for the quota or for a claim.
@@ -50,30 +47,5 @@ impl ClusterState {
         let mut memory = self.memory();
         memory.last_rank = if is_queue_empty { now_secs } else { memory.last_rank.max(now_secs) } + 1;
         memory.last_rank
-    }
-}
-
-impl Memory {
-    /// Records what `user` refers to. Returns the objects that have lost their last user.
-    pub(super) fn set_uses(&mut self, user: &Source, used: &[Source]) -> Vec<Source> {
-        if self.uses.get(user).map_or(&[][..], Vec::as_slice) == used {
-            return Vec::new();
-        }
-        used.iter().for_each(|source| *self.users.entry(source.clone()).or_default() += 1);
-        let before =
-            if used.is_empty() { self.uses.remove(user) } else { self.uses.insert(user.clone(), used.to_vec()) };
-        let mut released = before.unwrap_or_default();
-        released.retain(|source| {
-            let count = self.users.remove(source).unwrap_or_default();
-            if count > 1 {
-                self.users.insert(source.clone(), count - 1);
-            }
-            count <= 1
-        });
-        released
-    }
-
-    pub(super) fn is_used(&self, source: &Source) -> bool {
-        self.users.contains_key(source)
     }
 }

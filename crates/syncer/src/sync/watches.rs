@@ -194,10 +194,7 @@ impl Syncer {
             }
             let is_synced = match kind {
                 Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress => true,
-                Kind::ConfigMap | Kind::Secret => {
-                    let memory = state.memory();
-                    memory.is_used(&source) || memory.copies.contains_key(&source)
-                }
+                Kind::ConfigMap | Kind::Secret => state.memory().copies.get_mut(&source).map(std::mem::take).is_some(),
                 _ => false,
             };
             if is_synced {

@@ -13,6 +13,8 @@ pub(super) enum Work {
     Dns,
     /// The quota usage in the Cluster's annotation.
     Usage,
+    /// The copies of ConfigMaps and Secrets that nothing uses.
+    Unused,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -20,11 +22,12 @@ pub(super) enum Work {
     Object(Source),
 }
 
-const NAMED: [(&str, Work); 6] = [
+const NAMED: [(&str, Work); 7] = [
     ("resync", Work::Resync),
     ("namespace", Work::Namespace),
     ("dns", Work::Dns),
     ("usage", Work::Usage),
+    ("unused", Work::Unused),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

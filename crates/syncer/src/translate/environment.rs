@@ -19,6 +19,12 @@ const API_SERVER: &str = "kubernetes.default.svc";
 const API_SERVER_NAMES: [&str; 3] = ["kubernetes.default", API_SERVER, "kubernetes.default.svc.cluster.local"];
 const MAX_NAMESERVERS: usize = 3;
 const MAX_HOSTNAME: usize = 63;
+/// The limit for the number of containers times the number of Service ports. Each pair takes up to eight variables.
+const MAX_LINKED_PORTS: usize = 1000;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the namespace has too many Service ports to list them in variables; set spec.enableServiceLinks to false")]
+pub(crate) struct TooManyVariables;
 
 /// The Services that a Pod is told about.
 pub(crate) struct Network<'a> {
@@ -29,8 +35,17 @@ pub(crate) struct Network<'a> {
     pub(crate) services: &'a [Object],
 }
 
-pub(super) fn apply(pod: &Object, spec: &mut Value, network: &Network<'_>, busybox_image: &str) {
+pub(super) fn apply(
+    pod: &Object,
+    spec: &mut Value,
+    network: &Network<'_>,
+    busybox_image: &str,
+) -> Result<(), TooManyVariables> {
     let links = if pod.field("spec.enableServiceLinks") == &Value::Bool(false) { &[] } else { network.services };
+    let containers: usize = CONTAINER_LISTS.iter().map(|list| spec.list(list).len()).sum();
+    if containers * links.iter().map(|service| service.list("spec.ports").len()).sum::<usize>() > MAX_LINKED_PORTS {
+        return Err(TooManyVariables);
+    }
     let variables = service_variables(links, network.api_server);
     for list in CONTAINER_LISTS {
         for container in items_mut(spec, list) {
@@ -53,6 +68,7 @@ pub(super) fn apply(pod: &Object, spec: &mut Value, network: &Network<'_>, busyb
         let names = format!("{name}.{subdomain}.{}.svc.cluster.local {name}", pod.namespace());
         write_hosts_file(spec, &names, busybox_image);
     }
+    Ok(())
 }
 
 fn set_dns(pod: &Object, spec: &mut Value, server: IpAddr) {

@@ -5,7 +5,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_workloads::{Fields as _, Kind, Object};
 
-use super::environment::{self, Network};
+use super::environment::{self, Network, TooManyVariables};
 use super::namespace::SERVICE_ACCOUNT;
 use super::{entries, items_mut, list_of, pick, scheduling, volumes};
 use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
@@ -127,26 +127,30 @@ impl<'a> References<'a> {
 
     /// Points the downward API field at `path` to an annotation, if its value on the host would differ.
     pub(super) fn redirect(&mut self, holder: &mut Value, path: &str) {
-        let field = holder.text(path);
-        let value = match field.strip_suffix("']").and_then(|rest| rest.split_once("['")) {
-            Some((map, key)) => self.pod.entry(map, key).unwrap_or_default().to_owned(),
-            None if matches!(field, "metadata.labels" | "metadata.annotations") => {
-                let line = |(key, value): (&str, &Value)| format!("{key}={}", go_quote(value.text("")));
-                entries(self.pod, field).map(line).collect::<Vec<_>>().join("\n")
-            }
-            None if field.starts_with("metadata.") || field == "spec.serviceAccountName" => {
-                self.pod.text(field).to_owned()
-            }
-            None => return,
-        };
+        let (pod, field) = (self.pod, holder.text(path));
+        if !field.starts_with("metadata.") && field != "spec.serviceAccountName" {
+            return;
+        }
         let key = tenant_key(field);
+        self.annotations.get_or_insert_with(&key, || downward_value(pod, field).into());
         holder.set(path, format!("metadata.annotations['{key}']"));
-        self.annotations.insert(key, value);
+    }
+}
+
+/// Returns what the downward API shows for a field.
+fn downward_value(pod: &Object, field: &str) -> String {
+    match field.strip_suffix("']").and_then(|rest| rest.split_once("['")) {
+        Some((map, key)) => pod.entry(map, key).unwrap_or_default().to_owned(),
+        None if pod.map(field).is_some() => {
+            let line = |(key, value): (&str, &Value)| format!("{key}={}", go_quote(value.text("")));
+            entries(pod, field).map(line).collect::<Vec<_>>().join("\n")
+        }
+        None => pod.text(field).to_owned(),
     }
 }
 
 /// Returns the host Pod, including the ephemeral containers, which only an update can add.
-pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Value {
+pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooManyVariables> {
     let mut references = References::new(pod);
     let mut spec = references.spec();
     spec.set("serviceAccountName", SERVICE_ACCOUNT);
@@ -155,7 +159,7 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Value {
     for list in ["initContainers", "containers"] {
         items_mut(&mut spec, list).iter_mut().for_each(|container| fit_limits(container, inputs.settings));
     }
-    environment::apply(pod, &mut spec, &inputs.network, &inputs.settings.busybox_image);
+    environment::apply(pod, &mut spec, &inputs.network, &inputs.settings.busybox_image)?;
     scheduling::apply(pod, &mut spec, inputs.settings);
 
     let mut copy = inputs.cluster.copy_of(Kind::Pod, pod);
@@ -166,7 +170,7 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Value {
         copy.set_entry("metadata.annotations", &key, value);
     }
     copy.set("spec", spec);
-    copy
+    Ok(copy)
 }
 
 /// Returns the host's labels for a Pod with these labels, which is also the selector for such Pods.

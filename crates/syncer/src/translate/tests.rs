@@ -51,7 +51,7 @@ pub(crate) fn object(fields: &str) -> Object {
 
 fn translate_with(pod: &Object, settings: &Settings, services: &[Object]) -> Value {
     let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services };
-    host_pod(pod, &Inputs { cluster: &cluster(), settings, network })
+    host_pod(pod, &Inputs { cluster: &cluster(), settings, network }).unwrap()
 }
 
 fn translate(fields: &str) -> Value {
@@ -144,6 +144,18 @@ fn service_variables_yield_to_the_containers_own() {
             .iter()
             .all(|it| it.starts_with("KUBERNETES_"))
     );
+}
+
+#[test]
+fn service_variables_have_a_limit() {
+    let services = vec![object("spec: {clusterIP: 10.96.3.4, ports: [{port: 80}]}"); 501];
+    let fits = |spec: &str| {
+        let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services: &services };
+        host_pod(&object(spec), &Inputs { cluster: &cluster(), settings: &settings(""), network }).is_ok()
+    };
+    assert!(fits("spec: {containers: [{name: a}]}"));
+    assert!(!fits("spec: {containers: [{name: a}, {name: b}]}"));
+    assert!(fits("spec: {containers: [{name: a}, {name: b}], enableServiceLinks: false}"));
 }
 
 #[test]
