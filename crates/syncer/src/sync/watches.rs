@@ -204,10 +204,28 @@ impl Syncer {
     }
 }
 
-/// Returns whether a quota may now admit an object that it rejected.
+/// Returns whether a quota may now admit an object that it rejected. Secrets and ConfigMaps do not count, because the
+/// syncer deletes those of a rejected Pod, which would cause the next attempt at once.
 fn has_more_room(before: &Object, after: &Object) -> bool {
     let nanos = |amount: Option<&str>| Some(quantity(amount?)?.nanos());
+    let mut used =
+        entries(before, "status.used").filter(|(name, _)| !name.ends_with("secrets") && !name.ends_with("configmaps"));
     before.field("status.hard") != after.field("status.hard")
-        || entries(before, "status.used")
-            .any(|(name, used)| nanos(after.entry("status.used", name)) < nanos(used.as_str()))
+        || used.any(|(name, used)| nanos(after.entry("status.used", name)) < nanos(used.as_str()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::object;
+
+    #[test]
+    fn rejected_pod_does_not_wake_itself() {
+        let quota = |hard: &str, used: &str| object(&format!("status: {{hard: {{pods: '{hard}'}}, used: {{{used}}}}}"));
+        let before = quota("2", "requests.cpu: '1', secrets: '3'");
+        assert!(!has_more_room(&before, &quota("2", "requests.cpu: '1', secrets: '2'")));
+        assert!(!has_more_room(&before, &quota("2", "requests.cpu: 1500m, secrets: '3'")));
+        assert!(has_more_room(&before, &quota("2", "requests.cpu: 500m, secrets: '3'")));
+        assert!(has_more_room(&before, &quota("3", "requests.cpu: '1', secrets: '3'")));
+    }
 }
