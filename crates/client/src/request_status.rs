@@ -15,6 +15,7 @@ use crate::wait::{WaitStatus, until_with};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
+const VIRTUAL_FINALIZER: &str = "virtual.cluster.openmcp.cloud/plane";
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
 pub fn wait<'a>(
@@ -122,9 +123,13 @@ pub fn cluster<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) ->
     })
 }
 
-/// Returns whether the `local` provider serves the Cluster.
+/// Returns whether the provider `local` or `virtual` serves the Cluster.
 pub fn is_logical(cluster: &Cluster) -> bool {
-    cluster.finalizers().iter().any(|finalizer| finalizer == LOCAL_FINALIZER)
+    cluster.finalizers().iter().any(|finalizer| finalizer == LOCAL_FINALIZER || finalizer == VIRTUAL_FINALIZER)
+}
+
+pub(crate) fn is_virtual(cluster: &Cluster) -> bool {
+    cluster.finalizers().iter().any(|finalizer| finalizer == VIRTUAL_FINALIZER)
 }
 
 async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> Option<bool> {

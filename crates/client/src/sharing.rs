@@ -39,9 +39,13 @@ pub fn remaining_access<'a>(
         // Changed access may have had a higher role before.
         let role =
             Some(roles::name_of(&access.spec.permissions, &prefix)).filter(|_| access.metadata.generation == Some(1));
-        let is_logical =
-            request_status::cluster(&scope.platform, request).await.as_ref().map(request_status::is_logical);
-        describe_remaining(is_logical == Some(true), role, prefix.is_empty())
+        let cluster = request_status::cluster(&scope.platform, request).await;
+        let is_logical = cluster.as_ref().is_some_and(request_status::is_logical);
+        let mut lines = describe_remaining(is_logical, role, prefix.is_empty());
+        if role != Some("view") && cluster.as_ref().is_some_and(request_status::is_virtual) {
+            lines.push("Pods that they started, which keep their ServiceAccount tokens. Review the workloads.");
+        }
+        lines
     })
 }
 

@@ -4,19 +4,18 @@
 //! `existing` publishes the profile.
 
 use allotment_api::hosts::{self, HostConfig};
-use allotment_api::names::{API_VERSION, PLANES_NAMESPACE};
+use allotment_api::names::{API_VERSION, HOST_USAGE, PLANES_NAMESPACE};
 use allotment_api::requests::{Cluster, ClusterProvider, ExistingConfig};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use k8s_openapi::api::core::v1::{Node, Secret};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, create_namespace, eventually, external_only,
-    retry_forbidden, wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, create_namespace, external_only, retry_forbidden,
+    wait_for,
 };
 use crate::permissions::restricted_kubeconfig;
 
@@ -36,10 +35,7 @@ impl Fixture {
         let env = TestEnv::new();
         let server = Server::start_with(&env, flags).await;
         let admin = client(&env.kubeconfig()).await;
-        let definitions = Api::<CustomResourceDefinition>::all(admin.clone());
-        assert!(matches!(code(definitions.create(&PostParams::default(), &hosts::crds()[0]).await), 200 | 409));
         let hosts = Api::<HostConfig>::all(admin.clone());
-        eventually(async || hosts.list(&ListParams::default()).await).await;
         Fixture { _server: server, admin, hosts, env }
     }
 
@@ -91,7 +87,7 @@ impl Fixture {
     /// Records three Pods on a request's Cluster, and returns its name.
     pub(crate) async fn report_usage(&self, request: &str) -> String {
         let usage = json!({"hard": {"pods": "50", "requests.cpu": "8"}, "used": {"pods": "3", "requests.cpu": "30m"}});
-        let annotations = json!({allotment_api::names::HOST_USAGE: usage.to_string()});
+        let annotations = json!({HOST_USAGE: usage.to_string()});
         let patch = Patch::Merge(json!({"metadata": {"annotations": annotations}}));
         let (clusters, name) = (Api::<Cluster>::default_namespaced(self.admin.clone()), self.cluster_of(request).await);
         clusters.patch(&name, &PatchParams::default(), &patch).await.expect("the write succeeds");
@@ -174,7 +170,16 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     assert_eq!((&hosts[0]["clusters"], &hosts[0]["checks"][2]["passed"]), (&json!(1), &json!(false)));
 
     let stored = fixture.stored_kubeconfig().await;
-    fixture.check("host add lab --host-kubeconfig one", 0, "Host lab is ready");
+    let mut again = allot(&fixture.env);
+    again.current_dir(fixture.env.path()).env("KUBECONFIG", fixture.env.kubeconfig());
+    let line = "host add lab --host-kubeconfig one --timeout 1m";
+    let again = tokio::task::spawn_blocking(move || check_command(&mut again, line, 0, "Host lab is ready"));
+    let is_reset = |host: &HostConfig| host.status.as_ref().is_some_and(|status| status.conditions.len() == 3);
+    assert!(
+        wait_for(&fixture.hosts, "lab", is_reset).await.annotations().contains_key("allotment.dev/check-requested-at")
+    );
+    fixture.report(3, &["NetworkIsolated"]).await;
+    again.await.expect("the command waits for the new result");
     fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
     fixture.check("host remove lab", 1, "allot delete cluster dev -n default");
     let spec = fixture.hosts.get("lab").await.expect("the host exists").spec;

@@ -1,7 +1,5 @@
 //! Adds, repairs or changes a host. Every step is idempotent, and nothing changes before all inputs are checked.
 
-use std::time::Duration;
-
 use allotment_api::hosts::{GROUP, HostConfig, PACKAGE};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
@@ -32,8 +30,10 @@ pub(super) const PROVIDER: &str = "virtual";
 const KUBECONFIG_KEY: &str = "kubeconfig";
 /// The annotation of a host's Secret that identifies the cluster, even after the credentials have stopped working.
 const CLUSTER_UID: &str = "allotment.dev/host-uid";
-/// The time that the provider has to replace a failure from before this run, if the spec has not changed.
-const RECHECK_TIMEOUT: Duration = Duration::from_secs(15);
+/// An annotation of the HostConfig. The provider repeats its probe when any annotation changes.
+const CHECK_REQUESTED_AT: &str = "allotment.dev/check-requested-at";
+/// Maximum attempts at a status write, which competes with those of the provider.
+const MAX_STATUS_ATTEMPTS: usize = 5;
 
 /// The cluster that runs the Pods.
 pub enum Source {
@@ -65,9 +65,10 @@ impl Addition<'_> {
         Box::pin(async move {
             let api = Api::<HostConfig>::all(scope.platform.client.clone());
             let existing = api.get_opt(self.name).await.map_err(|error| failed(self.name, &error))?;
-            let host = self.apply(scope, &api, existing.as_ref()).await?;
-            if existing.is_some() {
-                self.wait_for_recheck(scope, &api, &host).await;
+            let (host, is_replaced) = self.apply(scope, &api, existing.as_ref()).await?;
+            // A new generation outdates the results by itself.
+            if existing.is_some_and(|existing| existing.metadata.generation == host.metadata.generation) {
+                self.repeat_checks(&api, is_replaced).await.map_err(|error| failed(self.name, &error))?;
             }
             let summary = self.wait_for_checks(scope, api).await?;
             if summary.failure().is_none() {
@@ -77,12 +78,14 @@ impl Addition<'_> {
         })
     }
 
+    /// Returns the stored host, and whether its Secret now leads to another cluster.
     async fn apply(
         &self,
         scope: &Scope,
         api: &Api<HostConfig>,
         existing: Option<&HostConfig>,
-    ) -> anyhow::Result<HostConfig> {
+    ) -> anyhow::Result<(HostConfig, bool)> {
+        let mut is_replaced = false;
         let planes = scope.with_namespace(PLANES_NAMESPACE);
         let desired = self.write(scope, api, existing, true).await?;
         let provider = &desired.spec.provider_ref;
@@ -100,6 +103,7 @@ impl Addition<'_> {
                     && stored_uid(&planes, existing).await?.as_ref() != Some(&uid)
                 {
                     ensure_unused(scope, existing, &target.server).await?;
+                    is_replaced = true;
                 }
                 self.store(&planes, &target.install(&client).await?, &uid).await?;
             }
@@ -124,7 +128,7 @@ impl Addition<'_> {
         {
             planes.delete(&unused).await?;
         }
-        Ok(host)
+        Ok((host, is_replaced))
     }
 
     /// Creates the HostConfig, or patches only the given fields, so that edits with kubectl remain.
@@ -182,15 +186,24 @@ impl Addition<'_> {
         applied.map(drop).map_err(|error| planes.error::<Secret>(&name, &error))
     }
 
-    /// Waits for an earlier failure to change. If it stays the same, the repair has not helped.
-    async fn wait_for_recheck(&self, scope: &Scope, api: &Api<HostConfig>, host: &HostConfig) {
-        let Some(earlier) = HostSummary::new(host).failure().cloned() else { return };
-        let check = |host: &HostConfig| match HostSummary::new(host).failure() == Some(&earlier) {
-            true => WaitStatus::Pending(format!("waiting for the check {} to run again", earlier.name)),
-            false => WaitStatus::Done,
-        };
-        // The next step reports the result, and any error that lasts.
-        let _ = until(api.clone(), self.name, RECHECK_TIMEOUT.min(scope.remaining() / 2), check).await;
+    /// Restarts the probe, and removes the earlier failures so that they are not mistaken for its results. Passed checks
+    /// stay and keep the profile published, unless they describe another cluster.
+    async fn repeat_checks(&self, api: &Api<HostConfig>, is_replaced: bool) -> kube::Result<()> {
+        let params = PatchParams { field_manager: post_params().field_manager, ..PatchParams::default() };
+        let request = json!({"metadata": {"annotations": {CHECK_REQUESTED_AT: allotment_system::env::now()}}});
+        api.patch(self.name, &params, &Patch::Merge(request)).await?;
+        let mut attempts = 1;
+        loop {
+            let host = api.get(self.name).await?;
+            let mut conditions = host.status.map(|status| status.conditions).unwrap_or_default();
+            conditions.retain(|condition| condition.status != "False" && !is_replaced);
+            let patch = json!({"metadata": {"resourceVersion": host.metadata.resource_version},
+                "status": {"conditions": conditions}});
+            match api.patch_status(self.name, &params, &Patch::Merge(patch)).await {
+                Err(error) if is_conflict(&error) && attempts < MAX_STATUS_ATTEMPTS => attempts += 1,
+                result => return result.map(drop),
+            }
+        }
     }
 
     async fn wait_for_checks(&self, scope: &Scope, api: Api<HostConfig>) -> anyhow::Result<HostSummary> {
