@@ -315,7 +315,8 @@ fn commands_of_the_guides_work() {
         .env("ALLOT", ALLOT)
         .env("KUBECTL", assets.join("conda/bin/kubectl"))
         .env("HOST_KUBECONFIG", HOST_KUBECONFIG);
-    assert!(command.status().expect("Python starts").success());
+    let status = command.status().expect("Python starts");
     host.run("delete namespaces -l virtual.allotment.dev/platform --wait=false");
     host.run(&format!("delete pods {COPIES} --now --request-timeout=0"));
+    assert!(status.success());
 }
