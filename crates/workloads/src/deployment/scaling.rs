@@ -23,7 +23,8 @@ impl Rollout<'_> {
         });
         match active[..] {
             [] => self.new.or(self.sets.len().checked_sub(1)).into_iter().for_each(|it| self.resize(it, desired)),
-            [only] => self.resize_and_annotate(only, desired),
+            [only] if self.was_scaled() => self.resize_and_annotate(only, desired),
+            [only] => self.resize(only, desired),
             _ if is_saturated => self.old().into_iter().for_each(|old| self.resize(old, 0)),
             _ if self.limits.is_rolling => self.scale_proportionally(active),
             _ => {}
