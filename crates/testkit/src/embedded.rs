@@ -63,6 +63,10 @@ impl EmbeddedServer {
     /// # Errors
     /// Fails if the store cannot be opened or the server cannot start.
     pub async fn start(dir: &Path) -> Result<EmbeddedServer> {
+        EmbeddedServer::start_with(dir, ServerOptions::default()).await
+    }
+
+    pub(crate) async fn start_with(dir: &Path, mut options: ServerOptions) -> Result<EmbeddedServer> {
         let _ = std::fs::remove_dir_all(dir);
         let store = Embedded::open(dir, Options::default()).await.context("cannot open a store")?;
         let keys = RandomKeys;
@@ -71,7 +75,6 @@ impl EmbeddedServer {
         let socket = tokio::net::TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
         let address = socket.local_addr()?;
         // The reference server runs without this controller, because its writes are asynchronous.
-        let mut options = ServerOptions::default();
         options.disabled.insert(Component::ResourceQuotaController);
         let config = ServerConfig {
             store: Arc::new(store),

@@ -108,12 +108,17 @@ impl Kubernetes {
         };
         kubernetes.wait_for_status("/readyz", 200).await?;
         if options.controllers {
-            let program = options.programs.join("kube-controller-manager");
-            kubernetes.controller_manager =
-                Some(Process::start(&program, &controller_flags(options.quotas), variables, dir)?);
-            kubernetes.wait_for_status("/api/v1/namespaces/default/serviceaccounts/default", 200).await?;
+            let additional: &[&str] = if options.quotas { &["resourcequota-controller"] } else { &[] };
+            kubernetes.start_controllers(&options.programs, additional).await?;
         }
         Ok(kubernetes)
+    }
+
+    /// Starts kube-controller-manager with the controllers that are useful without nodes, and `additional` ones.
+    pub(crate) async fn start_controllers(&mut self, programs: &Path, additional: &[&str]) -> Result<()> {
+        let (program, flags) = (programs.join("kube-controller-manager"), controller_flags(additional));
+        self.controller_manager = Some(Process::start(&program, &flags, self.variables, &self.dir)?);
+        self.wait_for_status("/api/v1/namespaces/default/serviceaccounts/default", 200).await
     }
 
     /// Returns the address and admin credentials.
@@ -326,8 +331,7 @@ fn apiserver_flags(dir: &Path, etcd_port: u16, port: u16) -> Vec<String> {
     ]
 }
 
-fn controller_flags(quotas: bool) -> Vec<String> {
-    let quotas = if quotas { ",resourcequota-controller" } else { "" };
+fn controller_flags(additional: &[&str]) -> Vec<String> {
     vec![
         "--kubeconfig=controllers.kubeconfig".to_owned(),
         "--authentication-kubeconfig=controllers.kubeconfig".to_owned(),
@@ -340,6 +344,6 @@ fn controller_flags(quotas: bool) -> Vec<String> {
         "--kube-api-qps=1000".to_owned(),
         "--kube-api-burst=1000".to_owned(),
         "--concurrent-namespace-syncs=20".to_owned(),
-        format!("--controllers={CONTROLLERS}{quotas}"),
+        format!("--controllers={}", [&[CONTROLLERS], additional].concat().join(",")),
     ]
 }

@@ -27,6 +27,8 @@ pub mod scenario;
 pub mod sequence;
 pub mod shrink;
 pub mod target;
+#[cfg(test)]
+mod workloads;
 
 #[doc(hidden)]
 pub use embedded as ours;
