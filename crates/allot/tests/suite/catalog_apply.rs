@@ -122,6 +122,7 @@ async fn removed_versions_have_no_field_manager() {
     assert_eq!(private_versions(&apply("gitops").await).len(), 3);
     wait_for(&private, "own", |profile| removed(profile) == 2).await;
     // Writing the same content as another manager, by any method, must not cause apply conflicts.
+    // kube-apiserver sorts managers by time and then by name, so this one is always first.
     for method in ["replace", "merge", "apply"] {
         let written = match method {
             "replace" => {
@@ -129,14 +130,14 @@ async fn removed_versions_have_no_field_manager() {
                 let mut replacement = manifest.clone();
                 replacement["metadata"]["resourceVersion"] = json!(stored.metadata.resource_version);
                 let replacement = serde_json::from_value(replacement).expect("a profile");
-                let params = PostParams { field_manager: Some("person".to_owned()), ..PostParams::default() };
+                let params = PostParams { field_manager: Some("colleague".to_owned()), ..PostParams::default() };
                 private.replace("own", &params, &replacement).await.expect("the write succeeds")
             }
             "merge" => {
-                let params = PatchParams { field_manager: Some("person".to_owned()), ..PatchParams::default() };
+                let params = PatchParams { field_manager: Some("colleague".to_owned()), ..PatchParams::default() };
                 private.patch("own", &params, &Patch::Merge(&manifest)).await.expect("the write succeeds")
             }
-            _ => apply("person").await,
+            _ => apply("colleague").await,
         };
         assert_eq!(private_versions(&written), ["own 2.0.0"], "{method}: an entry came back");
         let again = apply("gitops").await;
