@@ -276,6 +276,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              nameservers:
+                description: The DNS servers of the host's nodes, which Pods can reach.
+                items:
+                  type: string
+                type: array
               platformAddress:
                 description: '`IP:PORT` at which the host''s Pods reach the platform.'
                 nullable: true
