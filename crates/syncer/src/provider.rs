@@ -31,7 +31,7 @@ use crate::sync::Leader;
 /// The delay before a ClusterProvider is reconciled again if the ProviderConfigs are not listed yet.
 const LIST_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What the provider needs for one leader term.
+/// The dependencies of the provider for one leader term.
 pub struct ProviderOptions {
     pub tasks: Tasks,
     /// A client for the platform API that rejects writes after the term.

@@ -23,7 +23,7 @@ use crate::host_namespace::HostNamespace;
 use crate::names::{ID_PREFIX, SOURCE_UID, Source, VirtualCluster, digest};
 use crate::relay::HostPod;
 
-/// What a tenant is told about any failure of its host. The ProviderConfig's conditions have the cause.
+/// The message that a tenant gets for any failure of its host. The ProviderConfig's conditions have the cause.
 pub(crate) const HOST_UNAVAILABLE: &str =
     "the cluster's host is unavailable; retry later, or ask an operator to check `allot host list`";
 

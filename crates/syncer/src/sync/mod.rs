@@ -52,7 +52,7 @@ const REJECTION_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 type Result<T> = std::result::Result<T, ReconcileError>;
 
-/// What the leader has during one term.
+/// The clients and dependencies of one leader term.
 pub(crate) struct Leader {
     pub(crate) replica: Arc<VirtualClusters>,
     /// A client for the platform API that rejects writes after the term.

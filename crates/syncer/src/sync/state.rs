@@ -1,4 +1,4 @@
-//! What the syncer remembers about one cluster. All of it only saves requests, and is rebuilt after a restart.
+//! The syncer's in-memory state for one cluster. It only saves requests, and is rebuilt after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

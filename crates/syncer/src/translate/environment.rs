@@ -26,7 +26,7 @@ const MAX_LINKED_PORTS: usize = 1000;
 #[error("the namespace has too many Service ports to list them in variables; set spec.enableServiceLinks to false")]
 pub(crate) struct TooManyVariables;
 
-/// The Services that a Pod is told about.
+/// The Services that appear in a Pod's environment.
 pub(crate) struct Network<'a> {
     /// The cluster IPs of the API server and of CoreDNS.
     pub(crate) api_server: IpAddr,
