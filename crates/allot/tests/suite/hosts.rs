@@ -145,6 +145,10 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
     assert_eq!(code(Api::<Secret>::all(syncer).list(&all).await), 403);
 
     fixture.check("host add other --cluster missing", 1, "Cluster default/missing does not exist");
+    // The provider installs its role on one of the platform's Clusters, and then finds that it has no nodes.
+    fixture.check("create cluster two", 0, "Created");
+    fixture.check(&format!("host add own --cluster {}", fixture.cluster_of("two").await), 1, "NoNodes");
+    fixture.check("host remove own", 0, "");
     fixture.check("host remove lab", 0, "--print-role | kubectl");
     assert_eq!(fixture.stored_kubeconfig().await, None);
     fixture.check("host remove lab", 0, "does not exist");

@@ -11,7 +11,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_api::hosts::{HostConfig, HostConfigSpec, HostStatus};
+use allotment_api::hosts::{HostConfig, HostConfigSpec, HostStatus, PACKAGE};
+use allotment_api::reasons::HostReason;
+use allotment_api::requests::ClusterProvider;
 use allotment_controllers::framework::{
     Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, Tasks, run_controller, run_watch,
 };
@@ -164,6 +166,17 @@ impl Hosts {
         Ok((connection, version, address))
     }
 
+    /// Like [`Self::connect`], but also repairs the credentials for a host that is a Cluster of this platform.
+    async fn connect_or_install(&self, config: &HostConfig) -> Result<(Arc<Connection>, String, SocketAddr), Problem> {
+        match self.connect(config).await {
+            Err(problem) if config.spec.host.cluster_ref.is_some() && credentials::may_help(&problem) => {
+                credentials::provision(&self.leader, config).await?;
+                self.connect(config).await
+            }
+            result => result,
+        }
+    }
+
     /// Starts a probe unless one has the same inputs. Returns its findings once it has finished.
     fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, mut inputs: Inputs) -> Option<Findings> {
         let name = config.name_any();
@@ -229,13 +242,19 @@ impl Reconcile for Hosts {
             self.state.lock().ignore_poison().hosts.remove(&key.name);
             return Ok(Next::Change);
         };
-        let mut connected = self.connect(&config).await;
-        if connected.as_ref().is_err_and(credentials::may_help) && config.spec.host.cluster_ref.is_some() {
-            connected = match credentials::provision(&self.leader, &config).await {
-                Ok(()) => self.connect(&config).await,
-                Err(problem) => Err(problem),
-            };
-        }
+        let name = &config.spec.provider_ref;
+        let connected = match kube::Api::<ClusterProvider>::all(self.leader.platform.clone()).get_opt(name).await? {
+            Some(provider) if provider.spec.package == PACKAGE => self.connect_or_install(&config).await,
+            // The ProviderConfig and its status belong to that provider.
+            Some(_) => {
+                self.state.lock().ignore_poison().hosts.remove(&key.name);
+                return Ok(Next::After(CHECK_INTERVAL));
+            }
+            None => {
+                let message = format!("spec.providerRef: create the ClusterProvider {name} with the package {PACKAGE}");
+                Err(Problem::new(HostReason::InvalidConfig, message))
+            }
+        };
         let mut status = status::Builder::new(&config, self.leader.env.now());
         let is_connected = connected.is_ok();
         match connected {
