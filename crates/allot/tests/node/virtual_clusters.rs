@@ -113,6 +113,13 @@ impl Platform {
         Kubectl::with_file(self.kubeconfig()).run(&patch);
     }
 
+    /// Returns the host namespace of the platform's only Cluster.
+    fn host_namespace(&self) -> String {
+        let cluster = Kubectl::with_file(self.kubeconfig()).run("get clusters -o jsonpath={.items[0].metadata.name}");
+        let namespaces = Kubectl::at("default").run("get namespaces -o jsonpath={.items[*].metadata.name}");
+        namespaces.split(' ').find(|name| name.contains(&cluster)).expect("a namespace").to_owned()
+    }
+
     fn kill(&mut self) {
         self.server.kill().expect("the server is running");
         self.server.wait().expect("the server exits");
@@ -249,8 +256,7 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
     cluster.run("exec db-0 -- busybox touch /volume/kept");
 
     let containers = "get pods -l app=db -o jsonpath={..containerStatuses[*].containerID}";
-    let (running, namespace) =
-        (cluster.run(containers), host.run(&format!("get pods {COPIES} -o jsonpath={{.items[0].metadata.namespace}}")));
+    let (running, namespace) = (cluster.run(containers), platform.host_namespace());
     apply(&cluster, WEB);
     cluster.run("scale deployment web --replicas=4");
     platform.kill();
@@ -258,7 +264,8 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
     host.run(&format!("-n {namespace} delete configmaps -l virtual.allotment.dev/platform"));
     platform.restart();
     cluster.wait_for("get deployment web -o jsonpath={.status.readyReplicas}/{.status.replicas}", "4/4");
-    host.wait_until(&format!("get pods {COPIES} -o name"), "", |pods| pods.lines().count() == 6);
+    // The seventh Pod is CoreDNS.
+    host.wait_until(&format!("-n {namespace} get pods -o name"), "", |pods| pods.lines().count() == 7);
     host.wait_for(&format!("-n {namespace} get networkpolicies -o name"), "networkpolicy.networking.k8s.io/allot");
     assert_eq!(cluster.run(containers), running);
 
@@ -317,6 +324,5 @@ fn commands_of_the_guides_work() {
         .env("HOST_KUBECONFIG", HOST_KUBECONFIG);
     let status = command.status().expect("Python starts");
     host.run("delete namespaces -l virtual.allotment.dev/platform --wait=false");
-    host.run(&format!("delete pods {COPIES} --now --request-timeout=0"));
     assert!(status.success());
 }
