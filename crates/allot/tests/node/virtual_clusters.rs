@@ -212,7 +212,7 @@ fn two_clusters_run_the_same_manifests_apart() {
     // The host does not enforce NetworkPolicies, so a team gets a cluster only after the operator opts in.
     let admin = Kubectl::with_file(platform.kubeconfig());
     admin.run("create serviceaccount member");
-    admin.run("create rolebinding member --clusterrole=allotment:requests-edit --serviceaccount=default:member");
+    admin.run("create rolebinding member --clusterrole=edit --serviceaccount=default:member");
     let as_member = platform.home.path().join("member");
     let (server, token) = (admin.run("config view --raw --minify"), admin.run("create token member"));
     let cluster = server.split("\nusers:").next().expect("a kubeconfig");

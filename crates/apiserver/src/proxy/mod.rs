@@ -1,4 +1,4 @@
-//! Serves the requests that reach into the Pods of a tenant with a [`PodHost`](crate::server::PodHost): logs, `exec`,
+//! Serves the requests that reach into the Pods of a tenant with a [`PodHost`]: logs, `exec`,
 //! `attach`, port forwarding, the Pod and Service proxies, and aggregated APIs.
 //!
 //! # Guarantees
