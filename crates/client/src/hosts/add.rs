@@ -21,9 +21,9 @@ use serde_json::{Value, json};
 
 use super::target::{HostTarget, cluster_uid};
 use super::{describe_clusters, failed, secret_name};
+use crate::errors;
 use crate::scope::{Scope, post_params};
 use crate::wait::{WaitStatus, until};
-use crate::{access, errors};
 
 /// The ClusterProvider of new hosts.
 pub(super) const PROVIDER: &str = "virtual";
@@ -256,8 +256,10 @@ async fn stored_uid(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<
     if let Some(uid) = secret.annotations().get(CLUSTER_UID) {
         return Ok(Some(uid.clone()));
     }
-    let text = access::text(&secret, reference.key.as_deref().unwrap_or(KUBECONFIG_KEY));
-    let Some(client) = text.ok().and_then(|text| untrusted_client(&text).ok()) else { return Ok(None) };
+    let bytes = secret.data.as_ref().and_then(|data| data.get(reference.key.as_deref().unwrap_or(KUBECONFIG_KEY)));
+    let Some(client) = bytes.and_then(|bytes| untrusted_client(str::from_utf8(&bytes.0).ok()?).ok()) else {
+        return Ok(None);
+    };
     Ok(cluster_uid(&client).await.ok())
 }
 
