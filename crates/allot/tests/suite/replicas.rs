@@ -193,6 +193,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
                 "controlplane.cluster.x-k8s.io",
                 "nested.cluster.openmcp.cloud",
                 "gardener.cluster.openmcp.cloud",
+                "virtual.cluster.openmcp.cloud",
             ];
             if by_resource.iter().any(|group| groups == [*group]) {
                 // Other systems may serve other resources in these groups.
@@ -213,7 +214,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
             );
         }
     }
-    assert_eq!((resource_rules, provider_rules), (10, 3));
+    assert_eq!((resource_rules, provider_rules), (12, 3));
 }
 
 #[tokio::test]
