@@ -55,11 +55,10 @@ impl Bench<'_> {
     }
 
     async fn create_cluster(&self, name: &str, flags: &str) -> Result<Client> {
-        self.allot(&format!("create cluster {name} -n {NAMESPACE} --purpose figures{flags}"))?;
-        let written = std::fs::read_dir(self.dir.join(".kube/allot"))?.filter_map(|entry| Some(entry.ok()?.path()));
-        let suffix = format!("{name}.kubeconfig");
-        let file = written.into_iter().find(|path| path.to_string_lossy().ends_with(&suffix));
-        client(Kubeconfig::read_from(file.context("the command wrote no kubeconfig")?)?).await
+        let file = self.dir.join(name);
+        let output = format!("--write-kubeconfig {}", file.display());
+        self.allot(&format!("create cluster {name} -n {NAMESPACE} --purpose figures {output}{flags}"))?;
+        client(Kubeconfig::read_from(file)?).await
     }
 
     async fn delete_cluster(&self, name: &str) -> Result<()> {
