@@ -19,6 +19,8 @@ use crate::requests::{KubeconfigRef, ObjectRef};
 pub const GROUP: &str = "virtual.cluster.openmcp.cloud";
 /// The provider's `ClusterProvider.spec.package`.
 pub const PACKAGE: &str = "builtin:virtual";
+/// The finalizer of the provider's Clusters.
+pub const FINALIZER: &str = "virtual.cluster.openmcp.cloud/plane";
 
 /// The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

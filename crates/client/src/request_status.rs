@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
 use allotment_core::conditions;
@@ -15,7 +16,6 @@ use crate::wait::{WaitStatus, until_with};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
-const VIRTUAL_FINALIZER: &str = "virtual.cluster.openmcp.cloud/plane";
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
 pub fn wait<'a>(

@@ -126,7 +126,7 @@ impl Source {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (kind, rest) = text.split_once('/')?;
         let (namespace, name) = rest.split_once('/')?;
-        Some(Source::new(*Kind::ALL.iter().find(|known| known.name() == kind)?, namespace, name))
+        Some(Source::new(Kind::named(kind)?, namespace, name))
     }
 
     /// Returns the name of the object's copy. The Secret with a Pod's tokens has the name of the Pod's copy.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use allotment_api::hosts::{HostConfig, PACKAGE};
+use allotment_api::hosts::{FINALIZER, HostConfig, PACKAGE};
 use allotment_api::reasons::{ClusterConditionReason, HostCondition};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
@@ -114,7 +114,7 @@ impl Provider for VirtualProvider {
     }
 
     fn finalizer(&self) -> &'static str {
-        "virtual.cluster.openmcp.cloud/plane"
+        FINALIZER
     }
 
     async fn readiness(&self) -> (Readiness, Option<Duration>) {

@@ -55,7 +55,8 @@ fn uses(pod: &Object, claim: &Object) -> bool {
     pod.has("spec.nodeName") && pod.list("spec.volumes").iter().any(is_claim)
 }
 
-fn ephemeral_claim_name(pod: &Object, volume: &Value) -> Option<String> {
+/// Returns the name of the claim that the controller creates for a volume, if the volume is ephemeral.
+pub fn ephemeral_claim_name(pod: &Object, volume: &Value) -> Option<String> {
     volume.has("ephemeral").then(|| format!("{}-{}", pod.name(), volume.text("name")))
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_machinery::json::{self, Value};
+use allotment_machinery::patch::merge;
 use allotment_machinery::time;
 use jiff::Timestamp;
 
@@ -26,21 +27,6 @@ pub(crate) struct Fake {
 #[track_caller]
 pub(crate) fn parse(text: &str) -> Value {
     json::parse(text.replace('\'', "\"").as_bytes()).expect(text)
-}
-
-/// Applies a JSON merge patch.
-pub(crate) fn merge(target: &mut Value, patch: &Value) {
-    let Some(fields) = patch.as_object() else { return target.clone_from(patch) };
-    if target.as_object().is_none() {
-        *target = json::Map::new().into();
-    }
-    let target = target.as_object_mut().unwrap();
-    for (name, value) in fields.iter() {
-        match value {
-            Value::Null => drop(target.remove(name)),
-            value => merge(target.get_or_insert_with(name, Value::default), value),
-        }
-    }
 }
 
 impl Fake {
@@ -71,8 +57,7 @@ impl Fake {
     pub(crate) fn patch(&mut self, kind: Kind, name: &str, patch: &str) {
         let mut object = self.objects.entry(kind).or_default().get(name).map(Object::to_value).unwrap_or_default();
         object.set("metadata.name", name);
-        merge(&mut object, &parse(patch));
-        self.store(kind, object);
+        self.store(kind, merge::apply(object, parse(patch)));
     }
 
     /// Deletes an object, or marks it as terminating if it has finalizers.

@@ -60,6 +60,17 @@ impl Kind {
         Kind::ALL.iter().copied().find(|kind| kind.plural() == plural && kind.group() == group)
     }
 
+    /// Returns the kind of a qualified resource name, such as `pods` or `jobs.batch`.
+    pub fn of_resource(resource: &str) -> Option<Kind> {
+        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
+        Kind::of(group, plural)
+    }
+
+    /// Returns the kind whose objects have this `kind` field.
+    pub fn named(name: &str) -> Option<Kind> {
+        Kind::ALL.iter().copied().find(|kind| kind.name() == name)
+    }
+
     /// Returns the value of an object's `kind` field.
     pub fn name(self) -> &'static str {
         self.facts().0

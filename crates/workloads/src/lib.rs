@@ -27,11 +27,13 @@ mod status;
 mod template;
 mod timestamps;
 
+pub use claims::ephemeral_claim_name;
 pub use controller::{Controller, Failure, Observed, Related};
 pub use cron_job::{Schedule, time_zone};
 pub use kind::Kind;
 pub use object::{Fields, Object, OwnerRef};
 pub use plan::{Action, Event, Plan, Write};
+pub use pods::is_finished;
 
 /// All controllers.
 pub const CONTROLLERS: &[Controller] = &[

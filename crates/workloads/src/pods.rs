@@ -13,7 +13,7 @@ pub(crate) const MAX_BURST: usize = 500;
 const MAX_BURST_BYTES: usize = 2 << 20;
 
 /// Returns whether the Pod has succeeded or failed.
-pub(crate) fn is_finished(pod: &Object) -> bool {
+pub fn is_finished(pod: &Object) -> bool {
     matches!(pod.text("status.phase"), "Succeeded" | "Failed")
 }
 

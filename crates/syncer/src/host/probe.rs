@@ -12,7 +12,7 @@ use allotment_controllers::framework::{ObjectKey, error_chain};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_store::Tenant;
-use allotment_workloads::{Fields as _, Kind, Object};
+use allotment_workloads::{Fields as _, Kind, Object, is_finished};
 use kube::ResourceExt as _;
 use tracing::warn;
 
@@ -23,7 +23,6 @@ use crate::sync::Leader;
 use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring, platform_rule, port};
 use crate::translate::pod::unprivileged;
 use crate::translate::scheduling::place;
-use crate::translate::status::is_finished;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for each Pod, which may have to wait for a new node or for its image.

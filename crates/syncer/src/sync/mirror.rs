@@ -104,9 +104,8 @@ impl Scope<'_> {
     pub(super) async fn sync_event(&self, name: &str) -> Result<()> {
         let Some(event) = self.syncer.cache.get(Kind::Event, &self.cluster.namespace, name) else { return Ok(()) };
         let about = event.field("involvedObject");
-        let copy = Kind::ALL.iter().find(|kind| kind.name() == about.text("kind"));
-        let copy = copy
-            .and_then(|kind| self.host.cached(*kind, about.text("name")))
+        let copy = Kind::named(about.text("kind"))
+            .and_then(|kind| self.host.cached(kind, about.text("name")))
             .filter(|it| it.uid() == about.text("uid"));
         // The tenant does not see the init container that writes /etc/hosts, unless it fails.
         let is_hidden =

@@ -3,7 +3,7 @@
 use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_workloads::{Fields as _, Kind, Object};
+use allotment_workloads::{Fields as _, Kind, Object, ephemeral_claim_name, is_finished};
 use http::Method;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
@@ -14,7 +14,6 @@ use crate::settings::quantity;
 use crate::translate::environment::{Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
 use crate::translate::pod::{Inputs, References, host_pod};
-use crate::translate::volumes::ephemeral_claim;
 use crate::translate::{status, update};
 
 const GRACE: &str = "metadata.deletionGracePeriodSeconds";
@@ -43,8 +42,7 @@ impl Scope<'_> {
             (None, _) => {}
             (Some((pod, references)), Some(copy)) => return self.follow(source, pod.clone(), &references, copy).await,
             (Some((pod, _)), None) if has_started(pod) || pod.is_terminating() => self.finish(pod).await?,
-            (Some((pod, _)), None)
-                if stale.is_some() || pod.has("spec.schedulingGates") || status::is_finished(pod) => {}
+            (Some((pod, _)), None) if stale.is_some() || pod.has("spec.schedulingGates") || is_finished(pod) => {}
             (Some((pod, references)), None) => return self.start(source, pod, &references).await,
         }
         Ok(Next::Change)
@@ -109,7 +107,8 @@ impl Scope<'_> {
     /// Returns why one of the Pod's claims is not on the host. The Pod must not get the volume of an earlier claim.
     async fn missing_claim(&self, pod: &Object, references: &References<'_>) -> Result<Option<String>> {
         for source in references.sources.iter().filter(|source| source.kind == Kind::PersistentVolumeClaim) {
-            let is_ephemeral = |volume: &Value| volume.has("ephemeral") && ephemeral_claim(pod, volume) == source.name;
+            let is_ephemeral =
+                |volume: &Value| ephemeral_claim_name(pod, volume).is_some_and(|name| name == source.name);
             let copy = self.host.cached(source.kind, &source.host_name()).filter(|copy| !copy.is_terminating());
             let problem = match self.read(source).await? {
                 None => "not found",
@@ -169,7 +168,7 @@ impl Scope<'_> {
         } else if copy.is_terminating() && !pod.is_terminating() {
             self.tenant.delete(Kind::Pod, &pod, copy.int(GRACE).map(|grace| grace.max(1))).await?;
         }
-        if status::is_finished(&copy) {
+        if is_finished(&copy) {
             // Nothing reads the tokens any more, and they would expire.
             return self.delete_tokens(source).await.map(|()| Next::Change);
         }

@@ -186,8 +186,7 @@ impl Syncer {
             }
             let (entry, state) =
                 (&event.entry, self.clusters.lock().ignore_poison().by_tenant.get(&event.tenant).cloned());
-            let (plural, group) = entry.resource.as_str().split_once('.').unwrap_or((entry.resource.as_str(), ""));
-            let (Some(state), Some(kind)) = (state, Kind::of(group, plural)) else { continue };
+            let (Some(state), Some(kind)) = (state, Kind::of_resource(entry.resource.as_str())) else { continue };
             let source = Source::new(kind, &entry.namespace, &entry.name);
             if source.namespace == dns::NAMESPACE && source.name == dns::DEPLOYMENT {
                 self.enqueue(&state, &Work::Dns);

@@ -15,7 +15,7 @@ pub(crate) fn objects(image: &str) -> Vec<(Kind, Value)> {
     let documents = yaml::parse_stream(include_str!("dns.yaml")).expect("the embedded manifests are valid");
     let typed = |mut object: Value| {
         set_image(&mut object, image);
-        Some((*Kind::ALL.iter().find(|kind| kind.name() == object.text("kind"))?, object))
+        Some((Kind::named(object.text("kind"))?, object))
     };
     documents.into_iter().filter_map(|document| typed(document.value)).collect()
 }

@@ -2,7 +2,7 @@
 
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
-use allotment_workloads::{Fields as _, Object};
+use allotment_workloads::{Fields as _, Object, is_finished};
 use jiff::Timestamp;
 
 use super::environment::HOSTS_NAME;
@@ -112,8 +112,4 @@ pub(crate) fn of_ended(pod: &Object, now: Timestamp) -> Value {
         }
     }
     status
-}
-
-pub(crate) fn is_finished(pod: &Object) -> bool {
-    matches!(pod.text("status.phase"), "Succeeded" | "Failed")
 }

@@ -2,7 +2,7 @@
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_workloads::{Fields as _, Kind, Object};
+use allotment_workloads::{Fields as _, Kind, ephemeral_claim_name};
 
 use super::pod::References;
 use super::{items_mut, pick};
@@ -23,8 +23,9 @@ pub(crate) const PROJECTION_FIELDS: &[&str] = &["configMap", "downwardAPI", "sec
 
 pub(super) fn volume(source: &Value, references: &mut References<'_>) -> Value {
     let mut volume = pick(source, VOLUME_FIELDS);
-    if !volume.take("ephemeral").is_null() {
-        volume.set("persistentVolumeClaim.claimName", ephemeral_claim(references.pod, source));
+    volume.take("ephemeral");
+    if let Some(claim) = ephemeral_claim_name(references.pod, source) {
+        volume.set("persistentVolumeClaim.claimName", claim);
     }
     references.rename(Kind::PersistentVolumeClaim, &mut volume, "persistentVolumeClaim.claimName");
     references.rename(Kind::Secret, &mut volume, "secret.secretName");
@@ -51,9 +52,4 @@ fn translate_files(holder: &mut Value, references: &mut References<'_>) {
     for item in items_mut(holder, "downwardAPI.items") {
         references.redirect(item, "fieldRef.fieldPath");
     }
-}
-
-/// Returns the name of the claim that the ephemeral volume controller creates.
-pub(crate) fn ephemeral_claim(pod: &Object, volume: &Value) -> String {
-    format!("{}-{}", pod.name(), volume.text("name"))
 }

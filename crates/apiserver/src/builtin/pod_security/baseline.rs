@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json::Value;
+use allotment_workloads::Fields as _;
 
-use super::pod::{Pod, Violation, field, is_true, join, list, named, plural, quoted, text, users};
+use super::pod::{Pod, Violation, join, named, plural, quoted, users};
 
 const DEFAULT_CAPABILITIES: &[&str] = &[
     "AUDIT_WRITE",
@@ -90,7 +91,7 @@ fn capabilities(pod: &Pod<'_>) -> Option<Violation> {
 /// Describes the added capabilities that are not in `allowed`.
 pub(super) fn added_capabilities(pod: &Pod<'_>, allowed: &[&str]) -> Option<String> {
     let (names, added) = pod.collect(|container| {
-        let added = list(container, "securityContext.capabilities.add").iter().filter_map(Value::as_str);
+        let added = container.list("securityContext.capabilities.add").iter().filter_map(Value::as_str);
         added.filter(|name| !allowed.contains(name)).collect()
     });
     let containers = named("container", &names)?;
@@ -98,18 +99,18 @@ pub(super) fn added_capabilities(pod: &Pod<'_>, allowed: &[&str]) -> Option<Stri
 }
 
 fn host_namespaces(pod: &Pod<'_>) -> Option<Violation> {
-    let shared = |name| is_true(field(pod.spec, name)).then(|| format!("{name}=true"));
+    let shared = |name| pod.spec.flag(name).then(|| format!("{name}=true"));
     Some(("host namespaces", join(["hostNetwork", "hostPID", "hostIPC"].map(shared), ", ")?))
 }
 
 fn host_paths(pod: &Pod<'_>) -> Option<Violation> {
-    let volumes = list(pod.spec, "volumes").iter().filter(|volume| !field(volume, "hostPath").is_null());
-    Some(("hostPath volumes", named("volume", &volumes.map(|volume| text(volume, "name")).collect::<Vec<_>>())?))
+    let volumes = pod.spec.list("volumes").iter().filter(|volume| !volume.field("hostPath").is_null());
+    Some(("hostPath volumes", named("volume", &volumes.map(|volume| volume.text("name")).collect::<Vec<_>>())?))
 }
 
 fn host_ports(pod: &Pod<'_>) -> Option<Violation> {
     let (names, ports) = pod.collect(|container| {
-        let ports = list(container, "ports").iter().filter_map(|port| field(port, "hostPort").as_i64());
+        let ports = container.list("ports").iter().filter_map(|port| port.field("hostPort").as_i64());
         ports.filter(|port| *port != 0).map(|port| port.to_string()).collect()
     });
     let ports = format!("{} {}", plural("hostPort", ports.len()), ports.join(", "));
@@ -120,8 +121,8 @@ fn probe_hosts(pod: &Pod<'_>) -> Option<Violation> {
     const REASON: &str = "probe or lifecycle host";
     let (mut names, hosts) = pod.collect(|container| {
         let handlers = ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop"];
-        let handlers = handlers.into_iter().map(|path| field(container, path));
-        let hosts = handlers.flat_map(|handler| [text(handler, "httpGet.host"), text(handler, "tcpSocket.host")]);
+        let handlers = handlers.into_iter().map(|path| container.field(path));
+        let hosts = handlers.flat_map(|handler| [handler.text("httpGet.host"), handler.text("tcpSocket.host")]);
         hosts.filter(|host| !host.is_empty()).collect()
     });
     names.sort_unstable();
@@ -129,13 +130,13 @@ fn probe_hosts(pod: &Pod<'_>) -> Option<Violation> {
 }
 
 fn privileged(pod: &Pod<'_>) -> Option<Violation> {
-    let containers = pod.containers_where(|container| is_true(field(container, "securityContext.privileged")))?;
+    let containers = pod.containers_where(|container| container.flag("securityContext.privileged"))?;
     Some(("privileged", format!("{containers} must not set securityContext.privileged=true")))
 }
 
 pub(super) fn proc_mount(pod: &Pod<'_>) -> Option<Violation> {
     let (names, types) = pod.collect(|container| {
-        field(container, "securityContext.procMount").as_str().filter(|name| *name != "Default").into_iter().collect()
+        container.field("securityContext.procMount").as_str().filter(|name| *name != "Default").into_iter().collect()
     });
     let containers = named("container", &names)?;
     Some(("procMount", format!("{containers} must not set securityContext.procMount to {}", quoted(&types))))
@@ -144,8 +145,8 @@ pub(super) fn proc_mount(pod: &Pod<'_>) -> Option<Violation> {
 fn se_linux(pod: &Pod<'_>) -> Option<Violation> {
     let (mut types, mut fields) = (BTreeSet::new(), BTreeSet::new());
     let setters = pod.setters("seLinuxOptions", |options| {
-        let forbidden = Some(text(options, "type")).filter(|name| !allows(SELINUX_TYPES, pod, name));
-        let set: Vec<&str> = ["user", "role"].into_iter().filter(|name| !text(options, name).is_empty()).collect();
+        let forbidden = Some(options.text("type")).filter(|name| !allows(SELINUX_TYPES, pod, name));
+        let set: Vec<&str> = ["user", "role"].into_iter().filter(|name| !options.text(name).is_empty()).collect();
         types.extend(forbidden);
         fields.extend(set.iter().copied());
         forbidden.is_some() || !set.is_empty()
@@ -163,7 +164,7 @@ pub(super) fn seccomp(pod: &Pod<'_>) -> Option<Violation> {
 
 /// Checks the annotations that selected a profile before version 1.19.
 fn seccomp_annotations(pod: &Pod<'_>) -> Option<Violation> {
-    let names = pod.containers.iter().map(|container| text(container, "name"));
+    let names = pod.containers.iter().map(|container| container.text("name"));
     let keys = names.map(|name| format!("container.seccomp.security.alpha.kubernetes.io/{name}"));
     let forbidden: BTreeSet<String> = (keys.chain(["seccomp.security.alpha.kubernetes.io/pod".to_owned()]))
         .filter_map(|key| Some((pod.annotations.get(&key)?.as_str()?, key)))
@@ -177,11 +178,11 @@ fn seccomp_annotations(pod: &Pod<'_>) -> Option<Violation> {
 }
 
 fn sysctls(pod: &Pod<'_>) -> Option<Violation> {
-    let names = list(pod.spec, "securityContext.sysctls").iter().map(|sysctl| text(sysctl, "name"));
+    let names = pod.spec.list("securityContext.sysctls").iter().map(|sysctl| sysctl.text("name"));
     Some(("forbidden sysctls", join(names.map(|name| (!allows(SYSCTLS, pod, name)).then(|| name.to_owned())), ", ")?))
 }
 
 fn host_process(pod: &Pod<'_>) -> Option<Violation> {
-    let setters = pod.setters("windowsOptions.hostProcess", is_true)?;
+    let setters = pod.setters("windowsOptions.hostProcess", |value| value.as_bool() == Some(true))?;
     Some(("hostProcess", format!("{setters} must not set securityContext.windowsOptions.hostProcess=true")))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_machinery::json::{Map, Value};
+use allotment_workloads::Fields as _;
 
 /// The name of a violated control, and the offending fields.
 pub(super) type Violation = (&'static str, String);
@@ -21,32 +22,32 @@ pub(super) struct Pod<'a> {
 impl<'a> Pod<'a> {
     pub(super) fn new(pod: &'a Map, minor: u64) -> Self {
         let spec = pod.get("spec").unwrap_or(&NULL);
-        let annotations = field(pod.get("metadata").unwrap_or(&NULL), "annotations");
+        let annotations = pod.get("metadata").unwrap_or(&NULL).field("annotations");
         let kinds = ["initContainers", "containers", "ephemeralContainers"];
-        Pod { spec, annotations, containers: kinds.iter().flat_map(|kind| list(spec, kind)).collect(), minor }
+        Pod { spec, annotations, containers: kinds.iter().flat_map(|kind| spec.list(kind)).collect(), minor }
     }
 
     /// Returns whether the controls for Linux apply. Version 1.25 exempted Windows Pods from them.
     pub(super) fn needs_linux_controls(&self) -> bool {
-        self.minor < 25 || text(self.spec, "os.name") != "windows"
+        self.minor < 25 || self.spec.text("os.name") != "windows"
     }
 
     /// Returns whether root in the Pod is not root on the node, which counts as of version 1.35.
     pub(super) fn has_user_namespace(&self) -> bool {
-        self.minor >= 35 && field(self.spec, "hostUsers").as_bool() == Some(false)
+        self.minor >= 35 && self.spec.field("hostUsers").as_bool() == Some(false)
     }
 
     /// Names the containers that match: `containers "a", "b"`.
     pub(super) fn containers_where(&self, mut matches: impl FnMut(&'a Value) -> bool) -> Option<String> {
         let found = self.containers.iter().copied().filter(|container| matches(container));
-        named("container", &found.map(|container| text(container, "name")).collect::<Vec<_>>())
+        named("container", &found.map(|container| container.text("name")).collect::<Vec<_>>())
     }
 
     /// Names the Pod and the containers whose `securityContext` sets `path` to a forbidden value:
     /// `pod and container "a"`.
     pub(super) fn setters(&self, path: &str, mut is_forbidden: impl FnMut(&'a Value) -> bool) -> Option<String> {
         let mut sets = |owner: &'a Value| {
-            let value = field(field(owner, "securityContext"), path);
+            let value = owner.field("securityContext").field(path);
             !value.is_null() && is_forbidden(value)
         };
         let pod = sets(self.spec).then(|| "pod".to_owned());
@@ -55,7 +56,7 @@ impl<'a> Pod<'a> {
 
     /// Names the containers for which neither their own `securityContext` nor the Pod's sets `path`.
     pub(super) fn containers_without(&self, path: &str) -> Option<String> {
-        let lacks = |owner: &Value| field(field(owner, "securityContext"), path).is_null();
+        let lacks = |owner: &Value| owner.field("securityContext").field(path).is_null();
         if lacks(self.spec) { self.containers_where(lacks) } else { None }
     }
 
@@ -63,7 +64,7 @@ impl<'a> Pod<'a> {
     pub(super) fn unconfined(&self, profile: &str) -> (Option<String>, Vec<&'a str>) {
         let mut types = BTreeSet::new();
         let setters = self.setters(profile, |profile| {
-            let name = text(profile, "type");
+            let name = profile.text("type");
             let is_forbidden = !matches!(name, "RuntimeDefault" | "Localhost");
             types.extend(is_forbidden.then_some(name));
             is_forbidden
@@ -76,28 +77,11 @@ impl<'a> Pod<'a> {
         let (mut names, mut all) = (Vec::new(), BTreeSet::new());
         for container in self.containers.iter().copied() {
             let found = find(container);
-            names.extend((!found.is_empty()).then(|| text(container, "name")));
+            names.extend((!found.is_empty()).then(|| container.text("name")));
             all.extend(found);
         }
         (names, all.into_iter().collect())
     }
-}
-
-/// Returns the value at a dotted path, or `null`.
-pub(super) fn field<'a>(value: &'a Value, path: &str) -> &'a Value {
-    path.split('.').try_fold(value, |value, name| value.get(name)).unwrap_or(&NULL)
-}
-
-pub(super) fn text<'a>(value: &'a Value, path: &str) -> &'a str {
-    field(value, path).as_str().unwrap_or_default()
-}
-
-pub(super) fn list<'a>(value: &'a Value, path: &str) -> &'a [Value] {
-    field(value, path).as_array().unwrap_or_default()
-}
-
-pub(super) fn is_true(value: &Value) -> bool {
-    value.as_bool() == Some(true)
 }
 
 /// Joins the parts that are present. Returns `None` if there is none.

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use allotment_workloads::Fields as _;
+
 use super::baseline;
-use super::pod::{Pod, Violation, field, join, list, named, text, users};
+use super::pod::{Pod, Violation, join, named, users};
 
 const VOLUME_TYPES: &[&str] = &[
     "configMap",
@@ -37,14 +39,14 @@ pub(super) fn check(pod: &Pod<'_>) -> impl Iterator<Item = Violation> + use<> {
 
 fn privilege_escalation(pod: &Pod<'_>) -> Option<Violation> {
     const PATH: &str = "securityContext.allowPrivilegeEscalation";
-    let containers = pod.containers_where(|container| field(container, PATH).as_bool() != Some(false))?;
+    let containers = pod.containers_where(|container| container.field(PATH).as_bool() != Some(false))?;
     Some(("allowPrivilegeEscalation != false", format!("{containers} must set {PATH}=false")))
 }
 
 fn capabilities(pod: &Pod<'_>) -> Option<Violation> {
     const PATH: &str = "securityContext.capabilities.drop";
     let keeping =
-        pod.containers_where(|container| !list(container, PATH).iter().any(|name| name.as_str() == Some("ALL")));
+        pod.containers_where(|container| !container.list(PATH).iter().any(|name| name.as_str() == Some("ALL")));
     let keeping = keeping.map(|containers| format!("{containers} must set {PATH}=[\"ALL\"]"));
     let adding = baseline::added_capabilities(pod, &["NET_BIND_SERVICE"]);
     Some(("unrestricted capabilities", join([keeping, adding], "; ")?))
@@ -52,11 +54,11 @@ fn capabilities(pod: &Pod<'_>) -> Option<Violation> {
 
 fn volumes(pod: &Pod<'_>) -> Option<Violation> {
     let (mut names, mut types) = (Vec::new(), BTreeSet::new());
-    for volume in list(pod.spec, "volumes") {
+    for volume in pod.spec.list("volumes") {
         let fields = volume.as_object().into_iter().flat_map(|volume| volume.iter());
         let mut sources = fields.filter(|(_, source)| source.as_object().is_some()).map(|(name, _)| name);
         if let Some(source) = sources.find(|source| !VOLUME_TYPES.contains(source)) {
-            names.push(text(volume, "name"));
+            names.push(volume.text("name"));
             types.insert(source);
         }
     }

@@ -147,9 +147,7 @@ impl Runner {
     /// Returns the entry's kind if the workload controllers run for its tenant.
     fn kind(&self, tenant: &Tenant, entry: &Entry) -> Option<Kind> {
         self.server.pod_host(tenant).filter(|_| self.server.options().is_enabled(Component::ControllerManager))?;
-        let resource = entry.resource.as_str();
-        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
-        Kind::of(group, plural)
+        Kind::of_resource(entry.resource.as_str())
     }
 
     fn add_object(&mut self, tenant: &Tenant, kind: Kind, entry: &Entry) {
