@@ -4,6 +4,7 @@
 //! All durable state is in the API.
 
 mod access;
+mod admission_check;
 mod agent;
 mod catalog;
 pub mod client;

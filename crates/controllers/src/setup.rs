@@ -7,6 +7,7 @@ use allotment_pki::KeySource;
 use kube::Client;
 use prometheus_client::encoding::prometheus_text;
 
+use crate::admission_check::{AdmissionCheck, Trust};
 use crate::controlplanes::{self, ControlPlaneOptions};
 use crate::framework::{Controllers, Env, Registry, Tasks};
 use crate::providers::ProviderRegistry;
@@ -32,6 +33,7 @@ use crate::{catalog, requests};
 pub struct ControllersBuilder {
     registry: Registry,
     providers: Option<Arc<ProviderRegistry>>,
+    trust: Trust,
 }
 
 impl ControllersBuilder {
@@ -40,36 +42,44 @@ impl ControllersBuilder {
         ControllersBuilder {
             registry: Registry::new(tasks.clone(), client.clone(), Some(env.clone())),
             providers: None,
+            trust: Trust::default(),
         }
     }
 
     /// Creates a builder that fills the caches but runs no controllers, for admission on a standby replica.
     pub fn watch_only(tasks: &Tasks, client: &Client) -> Self {
-        ControllersBuilder { registry: Registry::new(tasks.clone(), client.clone(), None), providers: None }
+        let registry = Registry::new(tasks.clone(), client.clone(), None);
+        ControllersBuilder { registry, providers: None, trust: Trust::default() }
+    }
+
+    /// Makes the areas that are added later distrust the objects of Gardener's API group that fail `check`.
+    #[doc(hidden)]
+    pub fn admission_check(self, check: Option<Arc<dyn AdmissionCheck>>) -> Self {
+        ControllersBuilder { trust: Trust(check), ..self }
     }
 
     /// Adds ClusterRequests, Clusters, AccessRequests and providers.
     pub fn requests(mut self, settings: &Settings, providers: ProviderRegistry) -> Self {
+        self.trust = Trust(providers.admission_check().or(self.trust.0));
         self.providers = requests::register(&mut self.registry, settings, providers);
         self
     }
 
     /// Adds CloudProfiles, PrivateCloudProfiles and Shoots.
     pub fn catalog(mut self) -> Self {
-        catalog::register(&mut self.registry);
+        catalog::register(&mut self.registry, self.trust.clone());
         self
     }
 
     /// Adds Projects, ProjectGroups and SeedBindings.
     pub fn tenancy(mut self) -> Self {
-        let admission_check = self.providers.as_ref().and_then(|providers| providers.admission_check());
-        crate::tenancy::register(&mut self.registry, admission_check);
+        crate::tenancy::register(&mut self.registry, self.trust.clone());
         self
     }
 
     /// Adds the Shoot scheduler and the Seed controller. The scheduler's ConfigMap overrides `strategy`.
     pub fn placement(mut self, strategy: Strategy) -> Self {
-        crate::placement::register(&mut self.registry, strategy);
+        crate::placement::register(&mut self.registry, strategy, self.trust.clone());
         self
     }
 
@@ -82,7 +92,7 @@ impl ControllersBuilder {
     /// Adds the seed agent, which runs the control planes of Shoots. Add the requests area first.
     pub fn seed_agent(mut self, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) -> Self {
         if let Some(providers) = self.providers.clone() {
-            crate::agent::register(&mut self.registry, providers, options, keys);
+            crate::agent::register(&mut self.registry, providers, options, keys, self.trust.clone());
         }
         self
     }

@@ -7,6 +7,8 @@
 
 pub mod access;
 pub mod agent;
+#[doc(hidden)]
+pub mod bypass;
 pub mod catalog;
 pub mod conditions;
 pub mod controlplanes;

@@ -20,10 +20,11 @@ use allotment_controllers::framework::{
     DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, error_chain, error_hint, log_failure,
 };
 use allotment_controllers::providers::Deployments;
-use allotment_controllers::{Controllers, Settings};
+use allotment_controllers::{Controllers, ControllersBuilder, Settings};
 use allotment_core::placement::Strategy;
 use allotment_machinery::backoff::exponential;
 use allotment_pki::KeySource;
+use futures::future::join;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::{ListParams, PostParams};
@@ -34,10 +35,10 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::admission::Context;
 use crate::admission::bypass_audit::BypassAudit;
 use crate::admission::in_flight::InFlightWrites;
 use crate::admission::signer::{SignatureCheck, Signer};
-use crate::admission::{Chain, Context};
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::Installer;
@@ -133,9 +134,10 @@ impl ExternalLandscape {
              ServiceAccount");
         }
         let admission = Arc::new(Context::new(&user, env.clock.clone()));
-        let authenticator = Arc::new(Authenticator::new(env.clone()));
+        let authenticator = Arc::new(Authenticator::new(env.clone(), admission.key.clone()));
         admission.set_client(client.clone());
-        let throttle = LogThrottle::default();
+        let (throttle, in_flight) =
+            (LogThrottle::default(), Arc::new(InFlightWrites::new(admission.clone(), env.clone())));
         Ok(ExternalLandscape {
             client,
             env,
@@ -147,7 +149,7 @@ impl ExternalLandscape {
             throttle,
             user,
             areas,
-            in_flight: Arc::new(InFlightWrites::new(admission.clone())),
+            in_flight,
             admission,
             authenticator,
             webhook: OnceLock::new(),
@@ -284,22 +286,22 @@ impl ExternalLandscape {
         let build = || {
             let chain = areas::admission_chain(&self.areas, &self.admission);
             Webhook::new(chain.with_last(SignatureCheck(self.authenticator.key.clone())))
-                .with_locks(self.in_flight.clone())
+                .with_claims(self.in_flight.clone())
         };
         self.webhook.get_or_init(build).clone()
     }
 
-    /// Returns the handler for the mutating webhook that signs objects.
+    /// Returns the handler for the mutating webhook, for callers that can get objects signed.
     #[doc(hidden)]
     pub fn signing_webhook(&self) -> Webhook {
         let (key, context) = (self.authenticator.key.clone(), self.admission.clone());
-        let rules = areas::admission_chain(&self.areas, &context);
-        Webhook::new(Chain::new(vec![Box::new(Signer { key, context, rules })]))
+        let [chain, rules] = [(); 2].map(|()| areas::admission_chain(&self.areas, &context));
+        Webhook::new(chain.with_last(Signer { key, context, rules }))
     }
 
-    /// Lets the validating webhook hold its locks in `tasks`, until the API server has stored each write.
+    /// Lets the validating webhook hold the claims of catalog writes in `tasks`, until the API server has stored them.
     #[doc(hidden)]
-    pub fn hold_locks_in(&self, tasks: &Tasks) {
+    pub fn hold_claims_in(&self, tasks: &Tasks) {
         self.in_flight.run_in(tasks);
     }
 
@@ -312,10 +314,13 @@ impl ExternalLandscape {
     /// Keeps the authenticator current in `tasks`, and returns when it is ready.
     #[doc(hidden)]
     pub async fn start_authenticator(&self, tasks: &Tasks) {
-        let (authenticator, client, synced) = (self.authenticator(), self.client.clone(), CancellationToken::new());
-        let on_sync = synced.clone();
-        tasks.spawn(async move { authenticator.watch(&client, on_sync).await });
-        synced.cancelled().await;
+        let (authenticator, client) = (self.authenticator(), self.client.clone());
+        let synced = [CancellationToken::new(), CancellationToken::new()];
+        let [has_key, is_sharing] = synced.clone();
+        tasks.spawn(async move {
+            join(authenticator.watch(&client, has_key), authenticator.share_announcements(&client, is_sharing)).await;
+        });
+        join(synced[0].cancelled(), synced[1].cancelled()).await;
     }
 
     /// Creates the platform's namespaces, which the Lease requires. Retries transient errors indefinitely.
@@ -344,7 +349,8 @@ impl ExternalLandscape {
 
     /// Starts the caches in `tasks` without any controllers, and gives them to admission once they have synced.
     pub async fn stand_by(&self, tasks: &Tasks) {
-        let controllers = self.optional.watch_only(tasks, &self.client, &self.settings);
+        let builder = ControllersBuilder::watch_only(tasks, &self.client).admission_check(Some(self.authenticator()));
+        let controllers = self.optional.watch_only(builder, &self.settings);
         controllers.synced().await;
         self.admission.controllers.set(controllers);
     }
@@ -411,7 +417,7 @@ impl ExternalLandscape {
     /// webhooks' tokens, and reports the objects that bypassed admission. Runs until dropped.
     pub async fn reconcile_installation(&self, client: &Client) {
         let repaired = Notify::new();
-        futures::future::join(self.repair_installation(client, &repaired), self.audit(client, &repaired)).await;
+        join(self.repair_installation(client, &repaired), self.audit(client, &repaired)).await;
     }
 
     /// Audits the signatures now, and after every change of the installation. The hourly rotation is such a change.
@@ -438,7 +444,7 @@ impl ExternalLandscape {
     }
 
     async fn repair_installation(&self, client: &Client, repaired: &Notify) {
-        let installer = self.installer(client);
+        let installer = self.installer(client).reporting_repairs(self.env.clone());
         let (mut changes, mut changed) = (watch::changes(client, &self.areas), 0_u32);
         loop {
             tokio::select! {

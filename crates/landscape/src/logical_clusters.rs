@@ -92,10 +92,10 @@ pub(crate) struct OptionalAreas {
 
 impl OptionalAreas {
     /// Starts the caches that admission reads, without any controllers.
-    pub(crate) fn watch_only(&self, tasks: &Tasks, client: &Client, settings: &Settings) -> Arc<Controllers> {
+    pub(crate) fn watch_only(&self, builder: ControllersBuilder, settings: &Settings) -> Arc<Controllers> {
         let providers = ProviderRegistry::new(Vec::new());
         let providers = if self.gardener { providers.with_gardener() } else { providers };
-        let mut builder = ControllersBuilder::watch_only(tasks, client).default_areas(settings, providers);
+        let mut builder = builder.default_areas(settings, providers);
         if self.tenancy {
             builder = builder.placement(self.scheduling_strategy);
         }

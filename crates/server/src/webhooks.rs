@@ -88,6 +88,7 @@ pub(crate) async fn track_strict_defaults(
     let open = if is_shared_address { "the admission webhooks and /metrics need" } else { "/metrics needs" };
     let exposure = format!("{open} no authentication, and webhooks in logical clusters can reach private addresses");
     let authenticator = external.authenticator();
+    authenticator.set_address_shared(is_shared_address);
     let on_change = move |is_strict| authenticator.require_tokens(is_strict || !is_shared_address);
     strict_defaults::track(tasks, client.clone(), exposure, on_change).await
 }
@@ -102,7 +103,7 @@ async fn run(
     served: &CancellationToken,
 ) -> anyhow::Result<std::convert::Infallible> {
     external.start_authenticator(tasks).await;
-    external.hold_locks_in(tasks);
+    external.hold_claims_in(tasks);
     let mut certificate = WebhookCertificate { names, issuer: String::new(), pair: None };
     let certificates = loop {
         match certificate.renew_if_needed(external).await {

@@ -20,8 +20,8 @@ use crate::{Config, Denial, Operation, Stage, Write};
 const PRIVATE: &str = "PrivateCloudProfile";
 /// Denial message for an object that bypassed mutating admission.
 const NOT_MUTATED: &str = "the object was not mutated as required (finalizer allotment.dev/catalog, preserved annotation \
- allotment.dev/removed-versions, normalized profile reference): the platform's MutatingWebhookConfiguration is \
- missing or overridden; contact a platform operator";
+ allotment.dev/removed-versions, normalized profile reference): the platform's mutating webhook did not respond, or \
+ its MutatingWebhookConfiguration is missing or overridden; retry the request, or contact a platform operator";
 
 /// Returns whether the catalog rules apply to this kind.
 pub fn handles_kind(group: &str, kind: &str) -> bool {

@@ -242,7 +242,7 @@ async fn recreates_deleted_crd() {
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
     let admin = client(&env.kubeconfig()).await;
-    let (name, crds) = ("traitequivalences.cluster.openmcp.cloud", Api::<CustomResourceDefinition>::all(admin));
+    let (name, crds) = ("traitequivalences.cluster.openmcp.cloud", Api::<CustomResourceDefinition>::all(admin.clone()));
     let before = crds.get(name).await.expect("the object exists").uid();
     crds.delete(name, &DeleteParams::default()).await.expect("deleted");
     eventually(REPAIR_TIMEOUT, "the CRD is recreated", || async {
@@ -250,6 +250,8 @@ async fn recreates_deleted_crd() {
         found.is_some_and(|found| found.uid() != before && found.metadata.deletion_timestamp.is_none())
     })
     .await;
+    crate::webhook_callers::wait_for_event(&admin, "Repaired", name).await;
+    assert_eq!(server.log().matches(" CRD; ").count(), 1, "only repairs are reported: {}", server.log());
 }
 
 #[tokio::test]

@@ -168,11 +168,10 @@ async fn webhook_rules_cover_only_allotment_groups() {
     let validating = validating.into_iter().flat_map(|found| found.webhooks);
     let mutating = mutating
         .flatten()
-        .filter(|hook| hook.name != "sign.cluster.openmcp.cloud")
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let validating = validating
         .flatten()
-        .filter(|hook| hook.name != "roles.cluster.openmcp.cloud")
+        .filter(|hook| hook.name != "roles.cluster.openmcp.cloud" && !hook.name.starts_with("announce."))
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let all: Vec<_> = mutating.chain(validating).collect();
     assert_eq!(all.len(), 3);
@@ -180,8 +179,8 @@ async fn webhook_rules_cover_only_allotment_groups() {
     let allotment_groups: Vec<&str> =
         ["cluster.openmcp.cloud"].into_iter().chain(built_in.iter().map(String::as_str)).collect();
     let (mut resource_rules, mut provider_rules) = (0, 0);
-    for (rules, policy, bundle, conditions) in all {
-        assert_eq!(policy.as_deref(), Some("Fail"));
+    for ((rules, policy, bundle, conditions), expected) in all.into_iter().zip(["Ignore", "Fail", "Fail"]) {
+        assert_eq!(policy.as_deref(), Some(expected));
         assert!(bundle.is_some_and(|bundle| bundle.0.starts_with(b"-----BEGIN CERTIFICATE-----")));
         for rule in rules.expect("rules") {
             let groups = rule.api_groups.expect("groups");

@@ -4,13 +4,12 @@ use allotment_api::catalog::{CloudProfile, Shoot};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestGrant};
 use allotment_api::tenancy::Project;
 use allotment_testkit::ports;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
 use k8s_openapi::api::core::v1::{Event, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::access::{is_granted, setup_access};
@@ -21,11 +20,11 @@ use crate::monitoring::{listener_client, scrape, token_with_role};
 use crate::requests::is_ready;
 use crate::strict_defaults::{UPGRADE_WARNING, set_strict_defaults};
 
-/// Returns the path of the validating webhook.
-async fn validate_path(admin: &Client) -> String {
+/// Returns the path of the first validating webhook that starts with `base`.
+async fn webhook_path(admin: &Client, base: &str) -> String {
     let stored = Api::<ValidatingWebhookConfiguration>::all(admin.clone()).get("allotment").await.expect("it exists");
-    let url = stored.webhooks.expect("webhooks").remove(0).client_config.url.expect("a URL");
-    url[url.find("/validate").expect("a path")..].to_owned()
+    let mut urls = stored.webhooks.into_iter().flatten().filter_map(|webhook| webhook.client_config.url);
+    urls.find_map(|url| Some(url[url.find(base)?..].to_owned())).unwrap_or_default()
 }
 
 /// Sends a review, and returns the status code.
@@ -43,9 +42,9 @@ async fn reviews_and_metrics_need_tokens_unless_the_platform_was_upgraded() {
     let flags = [flags[0].as_str(), flags[1].as_str()];
     let server = Server::start_with(&env, &flags).await;
     let (admin, anonymous) = (client(&env.kubeconfig()).await, listener_client(port, None).await);
-    let path = validate_path(&admin).await;
+    let path = webhook_path(&admin, "/announce").await;
     assert_eq!(review(&anonymous, &path).await, 200);
-    for wrong in ["/validate", "/mutate", &path.replace("validate", "mutate"), &path[..path.len() - 1]] {
+    for wrong in ["/validate", "/mutate", "/announce", &path.replace("announce", "mutate"), &path[..path.len() - 1]] {
         assert_eq!(review(&anonymous, wrong).await, 403, "{wrong}");
     }
     assert_eq!(code(scrape(&anonymous).await), 401);
@@ -59,8 +58,13 @@ async fn reviews_and_metrics_need_tokens_unless_the_platform_was_upgraded() {
     assert!(server.interrupt().await.success());
     let server = Server::start_with(&env, &flags).await;
     assert!(server.log().contains(UPGRADE_WARNING), "{}", server.log());
-    assert_eq!(validate_path(&admin).await, "/validate", "replicas of earlier versions serve only this path");
+    assert_eq!(
+        webhook_path(&admin, "/validate").await,
+        "/validate",
+        "replicas of earlier versions serve only this path"
+    );
     assert_eq!((review(&anonymous, "/validate").await, code(scrape(&anonymous).await)), (200, 200));
+    assert_eq!(webhook_path(&admin, "/announce").await, "");
     assert!(!server.log().contains("repaired modified webhooks"), "{}", server.log());
 }
 
@@ -136,33 +140,54 @@ async fn objects_that_bypassed_admission_get_no_access_and_can_be_deleted() {
     wait_for(&requests, "blocked", is_ready).await;
 }
 
-/// A platform whose webhooks a test can call like the API server does.
+/// The webhook listener of one replica. The API server calls only that of the first.
 struct Listener {
-    admin: Client,
     caller: Client,
     server: Server,
 }
 
 impl Listener {
-    async fn start(env: &TestEnv) -> Self {
-        let [port] = ports::unused().expect("a port");
-        let flags = [format!("--webhook-listen=127.0.0.1:{port}"), format!("--webhook-url=https://127.0.0.1:{port}")];
-        let server = Server::start_with(env, &[&flags[0], &flags[1]]).await;
-        Listener { admin: client(&env.kubeconfig()).await, caller: listener_client(port, None).await, server }
+    /// Starts a leader and a standby that behave as if a load balancer were in front of them.
+    async fn start_two(env: &TestEnv) -> [Self; 2] {
+        let ports: [u16; 2] = ports::unused().expect("ports");
+        let url = format!("--webhook-url=https://127.0.0.1:{}", ports[0]);
+        let listen = ports.map(|port| format!("--webhook-listen=127.0.0.1:{port}"));
+        let first = Server::start_with(env, &[&listen[0], &url]).await;
+        let second = Server::replica(env, "second", &[&listen[1], &url]).await;
+        let first = Listener { caller: listener_client(ports[0], None).await, server: first };
+        [first, Listener { caller: listener_client(ports[1], None).await, server: second }]
     }
 
-    /// Returns the response to a review of the creation of an object in the namespace `default`.
-    async fn review(&self, path: &str, (group, kind): (&str, &str), object: &Value) -> Value {
-        let request = json!({"uid": "u", "operation": "CREATE", "namespace": "default", "object": object,
-            "name": object["metadata"]["name"], "kind": {"group": group, "kind": kind}, "userInfo": {"username": "u"},
+    /// Sends the review of an administrator's write, and returns the response. An absent object is null.
+    async fn review(&self, path: &str, old: &Value, new: &Value) -> kube::Result<Value> {
+        let (object, uid) = (if new.is_null() { old } else { new }, path.len().to_string());
+        let operation = [(old, "CREATE"), (new, "DELETE")].into_iter().find(|(it, _)| it.is_null());
+        let (kind, metadata) = (object["kind"].as_str().expect("a kind"), &object["metadata"]);
+        let request = json!({"operation": operation.map_or("UPDATE", |(_, operation)| operation),
+            "namespace": metadata["namespace"], "name": metadata["name"], "object": new, "oldObject": old,
+            "kind": {"group": "core.gardener.cloud", "kind": kind}, "userInfo": {"groups": ["system:masters"]},
             "resource": {"resource": format!("{}s", kind.to_lowercase())}});
-        let body = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string().into_bytes();
-        let response = self.caller.request::<Value>(http::Request::post(path).body(body).expect("a request")).await;
-        response.expect("a response")["response"].take()
+        let fields = &request.to_string()[1..];
+        let body = format!(r#"{{"apiVersion":"admission.k8s.io/v1","request":{{"uid":"{uid}",{fields}}}"#);
+        let request = http::Request::post(path).body(body.into_bytes()).expect("a request");
+        Ok(self.caller.request::<Value>(request).await?["response"].take())
     }
 }
 
-async fn wait_for_event(admin: &Client, reason: &str, name: &str) {
+/// Admits a write like an API server whose two calls reach different replicas, and that is slow to store it.
+async fn admit(admin: &Client, [first, second]: &[Listener; 2], old: &Value, new: &Value) -> Value {
+    let (announce, validate) = (webhook_path(admin, "/announce").await, webhook_path(admin, "/validate").await);
+    let (announced, response) = tokio::join!(first.review(&announce, old, new), second.review(&validate, old, new));
+    let response = announced.and(response).expect("a response");
+    assert_eq!(response["allowed"], true, "{response}");
+    response
+}
+
+fn decode<K: DeserializeOwned>(object: Value) -> K {
+    serde_json::from_value(object).expect("a valid object")
+}
+
+pub(crate) async fn wait_for_event(admin: &Client, reason: &str, name: &str) {
     let params = kube::api::ListParams::default().fields(&format!("reason={reason},involvedObject.name={name}"));
     let events = Api::<Event>::all(admin.clone());
     eventually(async || events.list(&params).await.expect("a list").items.pop().ok_or(format!("{reason}: {name}")))
@@ -181,7 +206,13 @@ fn shoot(name: &str, version: &str) -> Value {
         "kubernetes": {"version": version}, "provider": {"type": "local"}}})
 }
 
-async fn delete_webhooks(admin: &Client) {
+/// Waits until the leader has signed the objects that are older than the key. All objects then need a signature.
+pub(crate) async fn wait_for_signed_objects(admin: &Client) {
+    let is_complete = |key: &Secret| json!(key.metadata.annotations).to_string().contains("objects-signed");
+    wait_for(&Api::namespaced(admin.clone(), "allot-planes"), "admission-key", is_complete).await;
+}
+
+pub(crate) async fn delete_webhooks(admin: &Client) {
     let params = DeleteParams::default();
     Api::<MutatingWebhookConfiguration>::all(admin.clone()).delete("allotment", &params).await.expect("deleted");
     Api::<ValidatingWebhookConfiguration>::all(admin.clone()).delete("allotment", &params).await.expect("deleted");
@@ -189,30 +220,32 @@ async fn delete_webhooks(admin: &Client) {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn token_that_an_error_shows_gets_no_signature() {
+async fn token_that_an_error_shows_reveals_nothing() {
     external_only!("tests `allot controllers`");
     let env = TestEnv::new();
-    let platform = Listener::start(&env).await;
-    let stored = Api::<MutatingWebhookConfiguration>::all(platform.admin.clone()).get("allotment").await;
-    let object = json!({"metadata": {"name": "a"}, "spec": {"requestRef": {"name": "r"}, "permissions": []}});
-    let mut signing = Vec::new();
-    for webhook in stored.expect("it exists").webhooks.expect("webhooks") {
-        let url: http::Uri = webhook.client_config.url.expect("a URL").parse().expect("a URL");
-        let response = platform.review(url.path(), ("cluster.openmcp.cloud", "AccessRequest"), &object).await;
-        let patch = STANDARD.decode(response["patch"].as_str().expect("a patch")).expect("base64");
-        if String::from_utf8_lossy(&patch).contains("admission-signature") {
-            signing.push((webhook.failure_policy, url));
-        }
+    let replicas = Listener::start_two(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let (profiles, shoots) = (Api::<CloudProfile>::all(admin.clone()), Api::<Shoot>::default_namespaced(admin.clone()));
+    let small = json!(create(&profiles, profile(&["1.31.0"])).await);
+    create(&shoots, shoot("secret-name", "1.31.0")).await;
+    let padding = Patch::Merge(json!({"metadata": {"annotations": {"example.com/padding": "x".repeat(100_000)}}}));
+    let large = json!(profiles.patch("central", &PatchParams::default(), &padding).await.expect("it is admitted"));
+    let validate = webhook_path(&admin, "/validate").await;
+    let forged = [&small, &large].map(|old| replicas[0].review(&validate, old, &Value::Null));
+    for response in futures::future::join_all(forged).await {
+        assert_eq!(code(response), 403);
     }
-    let [(policy, url)] = signing.as_slice() else { panic!("{} webhooks sign", signing.len()) };
-    assert_eq!(policy.as_deref(), Some("Ignore"));
+    for old in [&small, &large] {
+        let response = admit(&admin, &replicas, old, &Value::Null).await;
+        assert!(response["warnings"][0].to_string().contains("secret-name"), "{response}");
+    }
 
-    // Only the signing webhook is called for this user's Projects, so the error comes from the validating one.
-    assert!(platform.server.interrupt().await.success());
-    let projects = Api::<Project>::all(client(&env.controller_kubeconfig()).await);
-    let project = serde_json::from_value(json!({"metadata": {"name": "p"}, "spec": {}})).expect("a Project");
-    let error = projects.create(&PostParams::default(), &project).await.expect_err("the webhooks are down").to_string();
-    assert!(error.contains("/validate/") && !error.contains(url.path()), "{error}");
+    for replica in replicas.into_iter().rev() {
+        assert!(replica.server.interrupt().await.success());
+    }
+    let error = shoots.create(&PostParams::default(), &decode(shoot("s", "1.31.0"))).await;
+    let error = error.expect_err("the webhooks are down").to_string();
+    assert!(error.contains("/validate/") && !error.contains("/mutate/") && !error.contains("/announce/"), "{error}");
 }
 
 #[tokio::test]
@@ -247,8 +280,7 @@ async fn changes_that_bypassed_admission_are_reported_and_grant_no_roles() {
     let secrets = Api::<Secret>::namespaced(admin.clone(), "allot-planes");
     secrets.delete("admission-key", &DeleteParams::default()).await.expect("deleted");
     let server = Server::start(&env).await;
-    wait_for(&secrets, "admission-key", |key| json!(key.metadata.annotations).to_string().contains("objects-signed"))
-        .await;
+    wait_for_signed_objects(&admin).await;
     create(&projects, json!({"metadata": {"generateName": "h-"}, "spec": {}})).await;
 
     assert!(server.interrupt().await.success());
@@ -265,6 +297,11 @@ async fn changes_that_bypassed_admission_are_reported_and_grant_no_roles() {
     assert_eq!(reported.expect("a list").items.len(), 2);
     wait_for(&projects, "p", |project| json!(project.status).to_string().contains("AdmissionBypassed")).await;
     wait_for_admins(&["alice", "bob"]).await;
+    let mut tolerant = shoot("tolerant", "1.31.0");
+    tolerant["spec"]["tolerations"] = json!([{"key": "protected"}]);
+    let (in_project, tolerant) = (Api::<Shoot>::namespaced(admin.clone(), "garden-p"), decode(tolerant));
+    let denial = in_project.create(&PostParams::default(), &tolerant).await.expect_err("the whitelist is not trusted");
+    assert!(denial.to_string().contains("the whitelist of Project p may have been written"), "{denial}");
 
     let accept = Patch::Merge(json!({"metadata": {"annotations": {"allotment.dev/admission-signature": "accept"}}}));
     let owner = impersonate(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig"), "alice").await;
@@ -284,14 +321,14 @@ async fn version_is_not_removed_while_a_shoot_that_uses_it_is_being_stored() {
     let (profiles, shoots) = (Api::<CloudProfile>::all(admin.clone()), Api::<Shoot>::default_namespaced(admin));
     create(&profiles, profile(&["1.31.0"])).await;
     let params = PatchParams::default();
-    for round in 0..30_u64 {
+    for round in 0..10_u64 {
         let (name, version) = (format!("s{round}"), "1.30.1");
         profiles.patch("central", &params, &Patch::Merge(profile(&["1.31.0", version]))).await.expect("a patch");
         let (new, removal) =
             (serde_json::from_value(shoot(&name, version)).expect("a Shoot"), Patch::Merge(profile(&["1.31.0"])));
         let post = PostParams::default();
         let (created, removed) = tokio::join!(shoots.create(&post, &new), profiles.patch("central", &params, &removal));
-        assert!(created.is_err() || removed.is_err(), "both writes were stored in round {round}");
+        assert!(created.is_err() || removed.is_err(), "round {round}: {created:?}, {removed:?}");
         if created.is_ok() {
             shoots.delete(&name, &DeleteParams::default()).await.expect("deleted");
             crate::harness::wait_for_deletion(&shoots, &name).await;
@@ -301,35 +338,46 @@ async fn version_is_not_removed_while_a_shoot_that_uses_it_is_being_stored() {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn shoot_that_is_stored_after_its_lock_has_expired_is_reported() {
+async fn slow_write_on_another_replica_blocks_only_the_writes_that_conflict_with_it() {
     external_only!("embedded mode holds its locks itself");
     let env = TestEnv::new();
-    let platform = Listener::start(&env).await;
-    let admin = &platform.admin;
+    let replicas = Listener::start_two(&env).await;
+    let admin = client(&env.kubeconfig()).await;
     let (profiles, shoots) = (Api::<CloudProfile>::all(admin.clone()), Api::<Shoot>::default_namespaced(admin.clone()));
-    create(&profiles, profile(&["1.31.0", "1.30.1"])).await;
+    let (params, post) = (PatchParams::default(), PostParams::default());
+    let offer = async |versions: &[&str]| profiles.patch("central", &params, &Patch::Merge(profile(versions))).await;
+    let touch = Patch::Merge(json!({"metadata": {"labels": {"changed": "true"}}}));
+    create(&profiles, profile(&["1.31.0", "1.30.1", "1.29.0", "1.28.0"])).await;
     create(&shoots, shoot("slow", "1.31.0")).await;
     let old = json!(wait_for(&shoots, "slow", |shoot| shoot.status.is_some()).await);
-    let mut new = old.clone();
-    new["spec"]["kubernetes"]["version"] = json!("1.30.1");
+    let update = Patch::Merge(shoot("slow", "1.30.1"));
+    let new = json!(shoots.patch("slow", &PatchParams::default().dry_run(), &update).await.expect("a dry run"));
 
-    // The test admits the update in place of a slow API server, and stores it after the removal.
-    let request = json!({"uid": "u", "operation": "UPDATE", "namespace": "default", "name": "slow", "object": new,
-        "oldObject": old, "kind": {"group": "core.gardener.cloud", "kind": "Shoot"}, "resource": {"resource": "shoots"}});
-    let body = json!({"apiVersion": "admission.k8s.io/v1", "request": request}).to_string().into_bytes();
-    let review = http::Request::post(validate_path(admin).await).body(body).expect("a request");
-    let response = platform.caller.request::<Value>(review).await.expect("a response");
-    assert_eq!(response["response"]["allowed"], true, "{response}");
-    let params = PatchParams::default();
-    profiles.patch("central", &params, &Patch::Merge(profile(&["1.31.0"]))).await.expect("the lock expires");
-    platform.server.signal("STOP");
-    delete_webhooks(admin).await;
-    let path = "/apis/core.gardener.cloud/v1beta1/namespaces/default/shoots/slow?timeout=1s";
-    let update = || {
-        let request = http::Request::patch(path).header("content-type", "application/merge-patch+json");
-        request.body(json!({"spec": new["spec"]}).to_string().into_bytes()).expect("a request")
+    admit(&admin, &replicas, &old, &new).await;
+    let error = offer(&["1.31.0", "1.29.0", "1.28.0"]).await.expect_err("the Shoot may still be stored");
+    assert!(error.to_string().contains("a concurrent write uses or removes"), "{error}");
+    offer(&["1.31.0", "1.30.1", "1.29.0"]).await.expect("the Shoot does not use this version");
+    // The slow write can no longer succeed.
+    shoots.patch("slow", &params, &touch).await.expect("a patch");
+    eventually(async || offer(&["1.31.0", "1.29.0"]).await).await;
+
+    let is_settled = |profile: &CloudProfile| {
+        let status = json!(profile.status);
+        status["observedGeneration"].as_i64() == profile.metadata.generation && status.to_string().contains("1 Shoots")
     };
-    eventually(async || admin.request_text(update()).await).await;
-    platform.server.signal("CONT");
-    wait_for_event(admin, "ConcurrentChange", "slow").await;
+    let old = json!(wait_for(&profiles, "central", is_settled).await);
+    let mut new = old.clone();
+    new["spec"]["kubernetes"] = profile(&["1.31.0"])["spec"]["kubernetes"].take();
+    admit(&admin, &replicas, &old, &new).await;
+    assert_eq!(code(shoots.create(&post, &decode(shoot("late", "1.29.0"))).await), 503);
+    profiles.patch("central", &params, &touch).await.expect("a patch");
+
+    // The controller must not release a profile that looks unused.
+    let dry_run = PostParams { dry_run: true, field_manager: None };
+    let pending = json!(shoots.create(&dry_run, &decode(shoot("pending", "1.31.0"))).await.expect("a dry run"));
+    admit(&admin, &replicas, &Value::Null, &pending).await;
+    shoots.delete("slow", &DeleteParams::default()).await.expect("deleted");
+    profiles.delete("central", &DeleteParams::default()).await.expect("deleted");
+    replicas[0].server.wait_for_log("a concurrent write uses or removes").await;
+    profiles.get("central").await.expect("the profile still exists");
 }

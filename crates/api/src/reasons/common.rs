@@ -121,8 +121,6 @@ string_enums! {
     AdmissionReason [non_exhaustive] {
         /// A field that needs a special permission was written without the webhooks. Revert the change, or accept it.
         AdmissionBypassed,
-        /// A profile and a dependent object changed at the same time, and no longer match. Correct one of them.
-        ConcurrentChange,
     }
 }
 

@@ -14,6 +14,7 @@ use super::host::HostContext;
 use super::seeds::SeedController;
 use super::shoots::ShootController;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL};
+use crate::admission_check::Trust;
 use crate::controlplanes::ControlPlaneOptions;
 use crate::framework::{Executor, Registry, WatchOptions};
 use crate::providers::ProviderRegistry;
@@ -28,6 +29,7 @@ pub(crate) fn register(
     providers: Arc<ProviderRegistry>,
     options: &ControlPlaneOptions,
     keys: Arc<dyn KeySource>,
+    trust: Trust,
 ) {
     let (Some(env), Some(requests)) = (registry.env.clone(), registry.cache()) else { return };
     let (cache, client) = (shared_cache(registry), registry.client.clone());
@@ -48,6 +50,6 @@ pub(crate) fn register(
     });
     let seeds = SeedController { cache: cache.clone(), executor: executor(), requests, providers, context };
     registry.controller(&cache, &cache.queues.seeds, seeds);
-    let shoots = ShootController { cache: cache.clone(), executor: executor(), client: client.clone(), env };
+    let shoots = ShootController { cache: cache.clone(), executor: executor(), client: client.clone(), env, trust };
     registry.controller(&cache, &cache.queues.shoots, shoots);
 }

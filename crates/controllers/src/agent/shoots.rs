@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::catalog::Shoot;
+use allotment_api::catalog::{Shoot, ShootSpec};
 use allotment_core::agent::{Observed, Outcome, Plan, PlaneState, Record, Site, decide, shoot_status, technical_id};
+use allotment_core::bypass::held_shoot_message;
 use allotment_core::metadata::has_finalizer;
 use allotment_macros::async_impl;
 use kube::{Api, Client, ResourceExt};
@@ -13,6 +14,7 @@ use super::cache::{AgentCache, State};
 use super::host::Host;
 use super::records::StoredRecord;
 use super::{FIELD_MANAGER, FINALIZER};
+use crate::admission_check::Trust;
 use crate::contract::records::uid_hash;
 use crate::controlplanes::RuntimeError;
 use crate::framework::{
@@ -32,6 +34,7 @@ pub(super) struct ShootController {
     pub(super) executor: Executor<State>,
     pub(super) client: Client,
     pub(super) env: Env,
+    pub(super) trust: Trust,
 }
 
 /// The outcome to report, or `None` if a write calls for another decision. Errors are reported too.
@@ -90,7 +93,8 @@ impl ShootController {
     async fn adopt(&self, key: &ObjectKey, shoot: &Shoot) -> Result<Step, ReconcileError> {
         // If the record was deleted, the status still says where the data is.
         let status = shoot.status.as_ref().filter(|status| status.technical_id.is_some());
-        let seed = status.and_then(|status| status.seed_name.as_ref()).or(shoot.spec.seed_name.as_ref());
+        let admitted_seed = || shoot.spec.seed_name.as_ref().filter(|_| self.trust.admits_shoot(shoot));
+        let seed = status.and_then(|status| status.seed_name.as_ref()).or_else(admitted_seed);
         let seed =
             seed.filter(|seed| shoot.metadata.deletion_timestamp.is_none() && self.cache.read().is_managed(seed));
         if self.set_finalizer(shoot, seed.is_some()).await? {
@@ -121,6 +125,9 @@ impl ShootController {
 
     async fn converge(&self, key: &ObjectKey, shoot: &Shoot, stored: &StoredRecord, plane: &PlaneState) -> Applied {
         let record = &stored.record;
+        if !self.trust.admits_shoot(shoot) {
+            return self.hold(key, shoot, stored, plane).await;
+        }
         let target = match &shoot.spec.seed_name {
             Some(seed) if *seed != record.site.seed && record.migration.is_none() => {
                 Some(self.target(record, seed).await)
@@ -135,6 +142,19 @@ impl ShootController {
             }
             Plan::Migrate(migration) => return self.migrate(key, shoot, stored, &migration).await,
             Plan::Report(outcome) => return Ok(Some(outcome)),
+        }
+        Ok(None)
+    }
+
+    /// Ignores a spec that bypassed admission. It completes a migration in progress, which has stopped the API server.
+    async fn hold(&self, key: &ObjectKey, shoot: &Shoot, stored: &StoredRecord, plane: &PlaneState) -> Applied {
+        let (record, shoot) = (&stored.record, &Shoot { spec: ShootSpec::default(), ..shoot.clone() });
+        if let Some(migration) = &record.migration {
+            return self.migrate(key, shoot, stored, migration).await;
+        }
+        match decide(&Observed { shoot, record, plane, target: None }) {
+            Plan::Save(initialized) => self.save(key, Some(stored), &initialized).await?,
+            _ => return Ok(Some(Outcome::Blocked(held_shoot_message()))),
         }
         Ok(None)
     }

@@ -11,6 +11,7 @@ use tracing::{info, warn};
 
 use super::cached::{CachedForm, Entry};
 use super::expiry_timer::ExpiryDates;
+use crate::admission_check::Trust;
 use crate::framework::{Cache, CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
 
 /// Delay that batches changes to a profile's dependents into one status update. A thousand dependents can change at
@@ -21,6 +22,7 @@ const DEBOUNCE_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct State {
     catalog: Catalog,
+    trust: Trust,
     pub(super) profiles: ObjectCache<Entry<IndexedCloudProfile>>,
     pub(super) private: ObjectCache<Entry<CachedProfile>>,
     pub(super) shoots: ObjectCache<Entry<CachedShoot>>,
@@ -34,6 +36,12 @@ pub(crate) struct Queues {
     pub(super) expiry: ExpiryDates,
     /// Undecodable Shoots that still need an Event.
     pub(super) undecodable_shoots: Arc<Queue<ObjectKey>>,
+}
+
+impl State {
+    pub(super) fn new(trust: Trust) -> Self {
+        State { trust, ..State::default() }
+    }
 }
 
 impl CacheState for State {
@@ -197,6 +205,9 @@ impl Cached<State> for Entry<CachedProfile> {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
+        let is_held =
+            matches!(change.after.as_deref(), Some(Entry::Decoded(profile)) if !state.trust.admits_profile(profile));
+        state.catalog.set_admitted(&change.key, !is_held);
         match change.after.as_deref() {
             Some(Entry::Decoded(profile)) => state.catalog.set_private(&change.key, Some(profile.clone())),
             Some(Entry::Undecodable(profile)) => state.catalog.set_undecodable_private(&change.key, profile.clone()),

@@ -24,6 +24,8 @@ use crate::framework::{
 const MANAGER: &str = "allot-catalog";
 /// Maximum writes per reconcile. Needing more means that another client is reverting them.
 const MAX_STEPS: usize = 8;
+const UNWRITABLE_MESSAGE: &str = "spec.parent is not set, so the API server rejects every update of the finalizer and \
+    the status; set it, or delete the profile";
 
 pub(crate) struct ProfileController {
     client: Client,
@@ -42,6 +44,13 @@ impl ProfileController {
 
     fn decide(&self, profile: &ProfileKey) -> ProfilePlan {
         self.cache.with(|catalog| decide_profile(catalog, profile, self.env.now()))
+    }
+
+    /// Returns whether the schema has rejected a write of a private profile that has no spec. A retry would fail too.
+    fn is_unwritable(&self, profile: &ProfileKey, error: &ReconcileError) -> bool {
+        let ProfileKey::Private(key) = profile else { return false };
+        matches!(error, ReconcileError::Api(kube::Error::Api(status)) if status.code == 422)
+            && self.cache.with(|catalog| catalog.private(key).is_some_and(|it| it.spec.parent.name.is_empty()))
     }
 
     /// Returns whether the plan still holds after refreshing the profile's dependents from the API server.
@@ -222,7 +231,14 @@ impl Reconcile for ProfileController {
             if before.as_ref().is_some_and(|before| plan.repeats(before)) {
                 break;
             }
-            if self.apply(&profile, &plan).await? {
+            let applied = match self.apply(&profile, &plan).await {
+                Err(error) if self.is_unwritable(&profile, &error) => {
+                    self.emit(&profile, EventReason::Invalid, UNWRITABLE_MESSAGE).await?;
+                    return Ok(Next::Change);
+                }
+                applied => applied?,
+            };
+            if applied {
                 return Ok(Next::Change);
             }
             before = Some(plan);
@@ -304,6 +320,20 @@ mod tests {
         assert_eq!((first, second), (&Method::POST, &Method::PATCH));
         assert!(event.contains("removing expired versions: spec.kubernetes.versions[1.29.1]"), "{event}");
         assert!(patch.contains("1.31.0") && !patch.contains("1.29.1"), "{patch}");
+    }
+
+    #[tokio::test]
+    async fn reports_a_private_profile_without_a_spec_instead_of_retrying() {
+        let cache = Arc::new(CatalogCache::default());
+        let profile = json!({"metadata": {"name": "mine", "namespace": "team", "uid": "p", "resourceVersion": "20"}});
+        cache.apply_event(Event::Apply(Entry::<CachedProfile>::new(
+            serde_json::from_value(profile).expect("a profile"),
+        )));
+        let (client, writes) = server(|method| if *method == Method::POST { 201 } else { 422 });
+        let profiles = ProfileController::new(client, cache, fixed_env());
+        assert!(matches!(profiles.reconcile(&ObjectKey::new("team", "mine")).await, Ok(Next::Change)));
+        let writes = writes.lock().expect("lock is not poisoned");
+        assert!(writes.len() == 2 && writes[1].1.contains("spec.parent is not set"), "{writes:?}");
     }
 
     #[tokio::test]

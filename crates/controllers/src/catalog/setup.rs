@@ -15,6 +15,7 @@ use super::expiry_timer::run_expiry_timer;
 use super::profiles::ProfileController;
 use super::refresh::refresh_for_admission;
 use super::undecodable::UndecodableShootController;
+use crate::admission_check::Trust;
 use crate::framework::{Controllers, ObjectKey, Registry, WatchOptions};
 
 /// List page size for CloudProfiles and Shoots.
@@ -24,8 +25,8 @@ pub(crate) const PRIVATE_PAGE_SIZE: u32 = 100;
 /// Delay before retrying the refresh of a profile's dependents when the cache is too stale.
 const REFRESH_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(crate) fn register(registry: &mut Registry) {
-    let cache = registry.add_cache(State::default());
+pub(crate) fn register(registry: &mut Registry, trust: Trust) {
+    let cache = registry.add_cache(State::new(trust));
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<IndexedCloudProfile>::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), Entry::<CachedProfile>::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<CachedShoot>::new);

@@ -67,8 +67,12 @@ impl Registry {
     ///
     /// Watches of the same `K` with equal options share one connection, even across areas. Register only one watch
     /// per cached type `C` and cache, because a relist replaces all objects of that type.
-    pub(crate) fn watch_with<K, C, S>(&mut self, cache: &Arc<Cache<S>>, options: WatchOptions<K>, convert: fn(K) -> C)
-    where
+    pub(crate) fn watch_with<K, C, S>(
+        &mut self,
+        cache: &Arc<Cache<S>>,
+        options: WatchOptions<K>,
+        convert: impl Fn(K) -> C + Send + 'static,
+    ) where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
         C: Cached<S>,
         S: CacheState,

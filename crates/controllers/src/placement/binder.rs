@@ -96,7 +96,8 @@ impl Binder<'_> {
         };
         // The record may still count Shoots that have left, and binds that have completed.
         if seed.capacity().is_some_and(|limit| usage.shoots + shoots.len() > limit) || !usage.can_track(shoots.len()) {
-            usage.recount(&bound_shoots(self.client, &seed).await?);
+            let trust = self.cache.read().trust.clone();
+            usage.recount(&bound_shoots(self.client, &seed, &trust).await?);
         }
         if !usage.can_track(shoots.len()) {
             return Err(BindError::Busy(name.to_owned()));

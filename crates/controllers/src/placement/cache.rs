@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use tracing::warn;
 
+use crate::admission_check::Trust;
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
 
 /// Delay that lets one check of all bound Shoots cover a burst of policy changes.
@@ -31,6 +32,9 @@ pub(super) struct State {
     pub(super) refreshes_requested: u64,
     /// The number of those requests that are served. It is locked during a refresh.
     pub(super) refreshes_served: Arc<tokio::sync::Mutex<u64>>,
+    pub(super) trust: Trust,
+    /// The revision of `trust` at which all groups and bindings were last checked.
+    checked_revision: Option<i64>,
     default_strategy: Strategy,
     /// The Shoots that have no Seed.
     pending: ByAge,
@@ -89,10 +93,34 @@ pub(super) fn all_shoots() -> ObjectKey {
 }
 
 impl State {
-    pub(super) fn new(default_strategy: Strategy) -> Self {
-        let mut state = State { default_strategy, ..State::default() };
+    pub(super) fn new(default_strategy: Strategy, trust: Trust) -> Self {
+        let mut state = State { default_strategy, trust, ..State::default() };
         state.snapshot.config.strategy = default_strategy;
         state
+    }
+
+    /// Checks all groups and bindings again if the key has changed. A standby can see them before it sees the key.
+    pub(super) fn check_policy(&mut self) {
+        let revision = self.trust.revision();
+        if std::mem::replace(&mut self.checked_revision, revision) == revision {
+            return;
+        }
+        for (key, group) in Vec::from_iter(self.groups.iter().map(|(key, it)| (key.clone(), it.clone()))) {
+            self.set_group(&key, Some(&group));
+        }
+        for (key, binding) in Vec::from_iter(self.bindings.iter().map(|(key, it)| (key.clone(), it.clone()))) {
+            self.set_binding(&key, Some(&binding));
+        }
+    }
+
+    fn set_group(&mut self, key: &ObjectKey, group: Option<&ProjectGroup>) {
+        let is_admitted = self.trust.admits("projectgroups", group);
+        self.rule_changed |= self.snapshot.policy.set_checked_group(&key.name, group, is_admitted);
+    }
+
+    fn set_binding(&mut self, key: &ObjectKey, binding: Option<&SeedBinding>) {
+        let is_admitted = self.trust.admits("seedbindings", binding);
+        self.rule_changed |= self.snapshot.policy.set_checked_binding(key, binding, is_admitted);
     }
 
     pub(super) fn mark_due(&mut self, shoot: &ShootEntry) {
@@ -157,7 +185,7 @@ impl Cached<State> for ReducedShoot {
     }
 
     fn enqueue(_: &State, queues: &Queues, change: &Change<Self>) {
-        if change.after.as_ref().is_some_and(|shoot| shoot.entry.seed.is_some()) {
+        if change.after.as_ref().is_some_and(|shoot| shoot.entry.seed.is_some() || shoot.entry.is_held()) {
             queues.shoots.add(change.key.clone());
         }
         let [before, after] = [&change.before, &change.after]
@@ -201,7 +229,7 @@ impl Cached<State> for ProjectGroup {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.rule_changed |= state.snapshot.policy.set_group(&change.key.name, change.after.as_deref());
+        state.set_group(&change.key, change.after.as_deref());
     }
 }
 
@@ -211,7 +239,7 @@ impl Cached<State> for SeedBinding {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.rule_changed |= state.snapshot.policy.set_binding(&change.key, change.after.as_deref());
+        state.set_binding(&change.key, change.after.as_deref());
     }
 }
 
@@ -257,8 +285,18 @@ impl Cached<State> for ConfigMap {
 }
 
 impl ReducedShoot {
+    pub(super) fn checked(shoot: Stored<Shoot>, trust: &Trust) -> Self {
+        ReducedShoot { metadata: identity(shoot.meta()), entry: Arc::new(trust.shoot_entry(shoot)) }
+    }
+
+    /// Converts the response to a conditional write of a Shoot that was admitted.
     pub(super) fn new(shoot: Stored<Shoot>) -> Self {
-        ReducedShoot { metadata: identity(shoot.meta()), entry: Arc::new(shoot.into()) }
+        ReducedShoot::checked(shoot, &Trust::default())
+    }
+
+    /// Converts the response to a conditional write of a Shoot that bypassed admission.
+    pub(super) fn held(shoot: Stored<Shoot>) -> Self {
+        ReducedShoot { metadata: identity(shoot.meta()), entry: Arc::new(ShootEntry::from(shoot).held()) }
     }
 }
 

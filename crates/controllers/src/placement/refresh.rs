@@ -15,6 +15,7 @@ use kube::{Api, Client, ResourceExt};
 
 use super::Binder;
 use super::cache::{ReducedPrivateProfile, ReducedProfile, State};
+use crate::admission_check::Trust;
 use crate::framework::{ObjectKey, Refresher, with_timeout};
 
 /// Returns the label selector for SeedBindings that are not copies.
@@ -25,29 +26,30 @@ pub(super) fn originals() -> String {
 /// Returns whether a Shoot is bound to the Seed or still has its data there, according to the API server.
 pub async fn hosts_shoots(client: &Client, seed: &str) -> Result<bool, kube::Error> {
     let has_data = |shoot: &ShootEntry| shoot.status.seed_name.as_deref() == Some(seed);
-    let is_bound = list_shoots(client, "spec", seed).await?.iter().any(|shoot| shoot.occupies(seed));
-    Ok(is_bound || list_shoots(client, "status", seed).await?.iter().any(has_data))
+    let trust = &Trust::default();
+    let is_bound = list_shoots(client, "spec", seed, trust).await?.iter().any(|shoot| shoot.occupies(seed));
+    Ok(is_bound || list_shoots(client, "status", seed, trust).await?.iter().any(has_data))
 }
 
 /// Lists the UIDs of the Shoots that use the capacity of a Seed.
-pub(super) async fn bound_shoots(client: &Client, seed: &Seed) -> Result<BTreeSet<String>, kube::Error> {
+pub(super) async fn bound_shoots(client: &Client, seed: &Seed, trust: &Trust) -> Result<BTreeSet<String>, kube::Error> {
     let name = seed.name_any();
-    let mut shoots = list_shoots(client, "spec", &name).await?;
+    let mut shoots = list_shoots(client, "spec", &name, trust).await?;
     if !seed.is_externally_managed() {
-        shoots.extend(list_shoots(client, "status", &name).await?);
+        shoots.extend(list_shoots(client, "status", &name, trust).await?);
     }
     Ok(shoots.into_iter().filter(|shoot| shoot.occupies(&name)).map(|shoot| shoot.uid).collect())
 }
 
 /// Lists at least the Shoots whose `spec` or `status` names the Seed.
-async fn list_shoots(client: &Client, part: &str, seed: &str) -> Result<Vec<ShootEntry>, kube::Error> {
+async fn list_shoots(client: &Client, part: &str, seed: &str, trust: &Trust) -> Result<Vec<ShootEntry>, kube::Error> {
     let api = Api::<Stored<Shoot>>::all(client.clone());
     let list = match with_timeout(api.list(&ListParams::default().fields(&format!("{part}.seedName={seed}")))).await {
         // Older API servers have no field selectors for custom resources.
         Err(kube::Error::Api(status)) if status.code == 400 => with_timeout(api.list(&ListParams::default())).await,
         list => list,
     };
-    Ok(list?.items.into_iter().map(ShootEntry::from).collect())
+    Ok(list?.items.into_iter().map(|shoot| trust.shoot_entry(shoot)).collect())
 }
 
 impl Binder<'_> {
@@ -81,6 +83,7 @@ impl Binder<'_> {
     async fn refresh_shared_policy(&self) -> Result<(), kube::Error> {
         let (ticket, served) = {
             let mut state = self.cache.write();
+            state.check_policy();
             state.refreshes_requested += 1;
             (state.refreshes_requested, state.refreshes_served.clone())
         };

@@ -47,7 +47,8 @@ impl Reconcile for SeedController {
         let usage = match plan {
             SeedPlan::Record(usage) => usage,
             SeedPlan::Recount(mut usage) => {
-                usage.recount(&bound_shoots(&self.client, &seed).await?);
+                let trust = self.cache.read().trust.clone();
+                usage.recount(&bound_shoots(&self.client, &seed, &trust).await?);
                 usage
             }
             SeedPlan::Release => {

@@ -2,6 +2,7 @@
 
 use std::convert::identity;
 
+use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::{GARDEN_NAMESPACE, Seed};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Snapshot, Strategy};
@@ -15,12 +16,13 @@ use super::scheduler::ShootScheduler;
 use super::seeds::SeedController;
 use super::shoots::{PolicyAudit, ShootStatusController};
 use super::{Binder, FIELD_MANAGER};
+use crate::admission_check::Trust;
 use crate::catalog::{PAGE_SIZE, PRIVATE_PAGE_SIZE};
 use crate::framework::{Cache, Controllers, Executor, LogThrottle, Registry, WatchOptions};
 use crate::requests::cache::watch_placement;
 
-pub(crate) fn register(registry: &mut Registry, strategy: Strategy) {
-    let cache = registry.add_cache(State::new(strategy));
+pub(crate) fn register(registry: &mut Registry, strategy: Strategy, trust: Trust) {
+    let cache = registry.add_cache(State::new(strategy, trust.clone()));
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
@@ -30,8 +32,9 @@ pub(crate) fn register(registry: &mut Registry, strategy: Strategy) {
     // With the catalog's options, these three share its connections.
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), ReducedProfile::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), ReducedPrivateProfile::new);
-    registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), ReducedShoot::new);
-    let requests = watch_placement(registry, bindings(), WatchOptions::default().page_size(PAGE_SIZE));
+    let (shoots, checker) = (|| WatchOptions::<Stored<Shoot>>::default().page_size(PAGE_SIZE), trust.clone());
+    registry.watch_with(&cache, shoots(), move |shoot| ReducedShoot::checked(shoot, &checker));
+    let requests = watch_placement(registry, bindings(), shoots(), trust);
 
     let Some(env) = registry.env.clone() else { return };
     let (client, queues) = (registry.client.clone(), &cache.queues);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, ShootSpec};
 use allotment_api::placement::ShootStatus;
-use allotment_core::placement::{Scheduler, ShootEntry, bound_status, pending_status, status_events};
+use allotment_core::placement::{Scheduler, ShootEntry, bound_status, held_status, pending_status, status_events};
 use allotment_macros::async_impl;
 use kube::core::ObjectMeta;
 use kube::{Client, Resource};
@@ -35,7 +35,7 @@ impl Reconcile for ShootStatusController {
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let shoot = self.cache.read().snapshot.shoot(key).cloned();
-        let shoot = shoot.filter(|shoot| shoot.is_pending() || (shoot.is_active && shoot.seed.is_some()));
+        let shoot = shoot.filter(|it| it.is_pending() || (it.is_active && (it.seed.is_some() || it.is_held())));
         let Some(shoot) = shoot else { return Ok(Next::Change) };
         match self.desired_status(&shoot) {
             Some(status) if status == shoot.status => {}
@@ -55,6 +55,7 @@ impl ShootStatusController {
         let (state, now) = (self.cache.read(), self.env.now());
         Some(match &shoot.seed {
             Some(seed) => bound_status(&state.snapshot, shoot, seed, now),
+            None if shoot.is_held() => held_status(shoot, now),
             None => pending_status(shoot, &Scheduler::new(&state.snapshot, now).place(shoot).err()?, now),
         })
     }
@@ -66,7 +67,8 @@ impl ShootStatusController {
             status: Some(status.clone()),
         });
         let Some(operation) = Operation::update_status(&before, &after)? else { return Ok(()) };
-        self.executor.write_with(&shoot.key, &operation, ReducedShoot::new).await?;
+        let convert = if shoot.is_held() { ReducedShoot::held } else { ReducedShoot::new };
+        self.executor.write_with(&shoot.key, &operation, convert).await?;
         for (type_, condition) in status_events(&shoot.status, status) {
             let event = new_event(self.env.now(), after.object_ref(&()), type_, &condition.reason, &condition.message);
             with_timeout(emit(&self.client, &event)).await?;

@@ -22,6 +22,7 @@ use allotment_api::requests::{OidcIssuer, Profile};
 pub use allotment_core::providers::{Health, Readiness, Removal};
 use async_trait::async_trait;
 
+pub use crate::admission_check::AdmissionCheck;
 pub use crate::contract::{AdminAccess, ClusterContext, Endpoint, IsManaged};
 pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
@@ -32,7 +33,7 @@ pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
 #[doc(hidden)]
 pub use kubeconfig::untrusted_client;
-pub use registry::{AdmissionCheck, ProviderRegistry};
+pub use registry::ProviderRegistry;
 pub(crate) use remote_client::{KubeconfigSecret, RemoteClient};
 pub use status::ProviderController;
 

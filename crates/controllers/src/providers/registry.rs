@@ -9,20 +9,11 @@ use kube::ResourceExt;
 use super::gardener::Gardener;
 use super::nested::Nested;
 use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
+use crate::admission_check::AdmissionCheck;
 use crate::controlplanes::ControlPlaneOptions;
 use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::requests::cache::RequestsCache;
-
-/// A check for objects on an API server that can store objects without the platform's admission.
-#[doc(hidden)]
-pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
-    /// Returns whether admission has seen the request's current spec.
-    fn was_admitted(&self, request: &AccessRequest) -> bool;
-
-    /// Returns whether admission has seen the current members of a Project or ProjectGroup.
-    fn was_team_admitted(&self, resource: &str, object: &serde_json::Value) -> bool;
-}
 
 /// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
@@ -69,7 +60,7 @@ impl ProviderRegistry {
         ProviderRegistry { runner, ..self }
     }
 
-    /// Grants no access and no roles for the objects that fail `check`.
+    /// Makes the controllers distrust the objects that fail `check`.
     #[doc(hidden)]
     pub fn with_admission_check(self, check: Arc<dyn AdmissionCheck>) -> Self {
         ProviderRegistry { admission_check: Some(check), ..self }

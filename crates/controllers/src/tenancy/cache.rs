@@ -11,10 +11,9 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 use kube::api::ObjectMeta;
 use serde::Serialize;
-use serde_json::json;
 
+use crate::admission_check::Trust;
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
-use crate::providers::AdmissionCheck;
 
 /// Delay before a status that summarizes many objects is updated, so that one write covers a burst of changes.
 const STATUS_DELAY: Duration = Duration::from_millis(200);
@@ -22,7 +21,7 @@ const STATUS_DELAY: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) snapshot: Snapshot,
-    admission_check: Option<Arc<dyn AdmissionCheck>>,
+    trust: Trust,
     projects: ObjectCache<Project>,
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
@@ -61,14 +60,12 @@ impl From<Stored<Shoot>> for ShootLocation {
 }
 
 impl State {
-    pub(super) fn new(admission_check: Option<Arc<dyn AdmissionCheck>>) -> Self {
-        State { admission_check, ..State::default() }
+    pub(super) fn new(trust: Trust) -> Self {
+        State { trust, ..State::default() }
     }
 
     fn check_admission(&mut self, kind: TeamKind, name: &str, team: Option<&impl Serialize>) {
-        let checked = self.admission_check.as_ref().zip(team);
-        let is_admitted = checked.is_none_or(|(check, team)| check.was_team_admitted(kind.plural(), &json!(team)));
-        self.snapshot.set_admitted(kind.named(name), is_admitted);
+        self.snapshot.set_admitted(kind.named(name), self.trust.admits(kind.plural(), team));
     }
 }
 
@@ -124,7 +121,8 @@ impl Cached<State> for SeedBinding {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.set_binding(&change.key, change.after.clone());
+        let is_admitted = state.trust.admits("seedbindings", change.after.as_deref());
+        state.snapshot.set_checked_binding(&change.key, change.after.clone(), is_admitted);
     }
 }
 

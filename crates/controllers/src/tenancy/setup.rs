@@ -1,7 +1,6 @@
 //! Registers the watches and controllers of the tenancy area.
 
 use std::convert::identity;
-use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::Seed;
@@ -13,16 +12,16 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 
 use super::cache::{ShootLocation, State};
 use super::controller::{Controller, Decide};
+use crate::admission_check::Trust;
 use crate::framework::{Executor, Registry, WatchOptions};
-use crate::providers::AdmissionCheck;
 
 /// The catalog's page size, so that both areas share one watch.
 const SHOOT_PAGE_SIZE: u32 = 500;
 
-pub(crate) fn register(registry: &mut Registry, admission_check: Option<Arc<dyn AdmissionCheck>>) {
+pub(crate) fn register(registry: &mut Registry, trust: Trust) {
     // Admission does not read this cache, so a standby replica needs none.
     let Some(env) = registry.env.clone() else { return };
-    let cache = registry.add_cache(State::new(admission_check));
+    let cache = registry.add_cache(State::new(trust));
     registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch::<SeedBinding, _>(&cache);

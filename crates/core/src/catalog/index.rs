@@ -10,7 +10,7 @@ use std::sync::Arc;
 use allotment_api::catalog::{
     CachedProfile, CachedStatus, CloudProfile, CloudProfileStatus, Shoot, ShootSpec, Stored, Undecodable,
 };
-use allotment_api::reasons::{CatalogReason, ConditionType};
+use allotment_api::reasons::{AdmissionReason, CatalogReason, ConditionType};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::image_request::Prefix;
@@ -260,6 +260,8 @@ pub struct Catalog {
     children: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Undecodable objects are rare, so queries scan this set and `undecodable_shoots`.
     undecodable_private: BTreeSet<ObjectKey>,
+    /// The private profiles whose versions or images were written without admission.
+    pub(super) unadmitted: BTreeSet<ObjectKey>,
     /// Shoots by their profile, which might not exist.
     shoots_by_profile: BTreeMap<ProfileKey, BTreeSet<ObjectKey>>,
     undecodable_shoots: BTreeSet<ObjectKey>,
@@ -288,10 +290,14 @@ pub(super) struct DependentCounts {
     pub(super) undecodable: usize,
 }
 
-/// Returns whether the stored status reports the private profile as invalid or too large.
+/// Returns whether the stored status reports the private profile as invalid, too large or not admitted.
 fn is_invalid(status: &CachedStatus) -> bool {
     let rendered = conditions::find(&status.conditions, ConditionType::Rendered);
-    let reasons = [CatalogReason::Invalid, CatalogReason::TooLarge].map(CatalogReason::as_str);
+    let reasons = [
+        CatalogReason::Invalid.as_str(),
+        CatalogReason::TooLarge.as_str(),
+        AdmissionReason::AdmissionBypassed.as_str(),
+    ];
     rendered.is_some_and(|condition| reasons.contains(&condition.reason.as_str()))
 }
 
@@ -323,6 +329,12 @@ impl Catalog {
     /// Inserts or replaces a CloudProfile as undecodable.
     pub fn set_undecodable_profile(&mut self, name: &str, profile: Arc<UndecodableProfile>) {
         self.profiles.insert(name.to_owned(), Entry::Undecodable(profile));
+    }
+
+    /// Records whether admission has seen a private profile. If not, it is not rendered and loses no expired versions.
+    #[doc(hidden)]
+    pub fn set_admitted(&mut self, key: &ObjectKey, is_admitted: bool) {
+        _ = if is_admitted { self.unadmitted.remove(key) } else { self.unadmitted.insert(key.clone()) };
     }
 
     /// Inserts or replaces a PrivateCloudProfile. `None` removes it.

@@ -20,8 +20,8 @@ use super::expiry::{Expiry, expire_cloud_profile, expire_private_profile, remove
 use super::index::{CachedShoot, Catalog, DependentCounts, IndexedCloudProfile, ProfileKey};
 use super::internal_refs::bastion_version;
 use super::status::{
-    CloudView, ParentView, PrivateView, cached_status, cloud_status, private_status, recorded_removals,
-    undecodable_private_status,
+    CloudView, ParentView, PrivateView, cached_status, cloud_status, held_private_status, private_status,
+    recorded_removals, undecodable_private_status,
 };
 use super::undecodable::UndecodableProfile;
 use super::usage::last_matching_versions;
@@ -150,8 +150,9 @@ fn decide_private(catalog: &Catalog, key: &ObjectKey, now: Timestamp) -> Option<
     if let Some(plan) = decide_finalizer(&id, &profile.metadata, shoots.is_empty()) {
         return Some(plan);
     }
+    let is_held = catalog.unadmitted.contains(key);
     // Effective dates depend on the parent, so nothing expires without it.
-    let parent = view.parent.filter(|_| view.refers_to_cloud_profile());
+    let parent = view.parent.filter(|_| view.refers_to_cloud_profile() && !is_held);
     let shoots_using = |image: &str, version: &str| view.shoots_using_image(image, version);
     let expiry = parent.map(|parent| expire_private_profile(view.spec, parent.parent, shoots_using, now));
     if let Some((expiry, spec)) = expiry.as_ref().and_then(|expiry| Some((expiry, expiry.spec.as_ref()?))) {
@@ -170,7 +171,8 @@ fn decide_private(catalog: &Catalog, key: &ObjectKey, now: Timestamp) -> Option<
         });
     }
     let requeue_at = expiry.and_then(|expiry| expiry.next);
-    Some(match private_status_write(&view, id, profile) {
+    let status = if is_held { held_private_status(&view) } else { private_status(&view) };
+    Some(match private_status_write(status, id, profile) {
         Some(write) => {
             ProfilePlan::WriteStatus { told: transition_events(view.conditions, &write), write, again: requeue_at }
         }
@@ -179,11 +181,10 @@ fn decide_private(catalog: &Catalog, key: &ObjectKey, now: Timestamp) -> Option<
 }
 
 fn private_status_write(
-    view: &PrivateView<'_>,
+    status: PrivateCloudProfileStatus,
     profile: ProfileKey,
     current: &CachedProfile,
 ) -> Option<Box<StatusWrite>> {
-    let status = private_status(view);
     let rendered = status.cloud_profile.as_ref().and_then(|rendered| serde_json::to_string(rendered).ok());
     let cached = cached_status(&status, rendered.as_deref());
     if cached == current.status {

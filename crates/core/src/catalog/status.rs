@@ -5,7 +5,7 @@ use allotment_api::catalog::{
     CachedStatus, CloudProfileStatus, Digest, ExpiredInUse, PrivateCloudProfileSpec, PrivateCloudProfileStatus,
     REMOVED_VERSIONS, RemovedVersion, RenderedProfile,
 };
-use allotment_api::reasons::{CatalogReason, ConditionType};
+use allotment_api::reasons::{AdmissionReason, CatalogReason, ConditionType};
 use allotment_machinery::field::FieldError;
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -19,6 +19,7 @@ use super::private::invalid_values;
 use super::render::render;
 use super::size_limit::{MAX_CONFLICTS, Size, fits_worst_case, json_size};
 use super::undecodable::UndecodableProfile;
+use crate::bypass::bypass_message;
 use crate::conditions::DesiredCondition;
 
 /// Maximum number of names or errors in a condition message. The rest are counted.
@@ -127,6 +128,21 @@ pub fn private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
     let write = |condition: DesiredCondition| condition.to_condition(view.conditions, view.generation, view.now);
     status.conditions = [rendered, found, used_by(view.metadata, view.shoots)].map(write).into();
     status
+}
+
+/// Returns the status of a private profile whose versions or images bypassed admission. It has no rendered profile.
+pub(super) fn held_private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
+    let cause = bypass_message("spec.kubernetes or spec.machineImages");
+    let message = format!("Shoots cannot start to use the profile or its versions, because {cause}");
+    let reason = AdmissionReason::AdmissionBypassed.as_str();
+    let held = DesiredCondition::new(ConditionType::Rendered, false, reason, message);
+    let desired = [held, view.parent_found(), used_by(view.metadata, view.shoots)];
+    PrivateCloudProfileStatus {
+        observed_generation: view.generation,
+        removed: recorded_removals(view.metadata),
+        conditions: desired.map(|condition| condition.to_condition(view.conditions, view.generation, view.now)).into(),
+        ..PrivateCloudProfileStatus::default()
+    }
 }
 
 /// Returns the status of an undecodable private profile: its removals, its dependents and the decoding error.

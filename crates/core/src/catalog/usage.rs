@@ -142,7 +142,8 @@ impl PartialVersion {
 }
 
 /// Returns whether `key` matches `requested`, which may be partial.
-fn version_matches(requested: &VersionKey<'_>, key: &VersionKey<'_>) -> bool {
+#[doc(hidden)]
+pub fn version_matches(requested: &VersionKey<'_>, key: &VersionKey<'_>) -> bool {
     match (requested, key) {
         (VersionKey::Kubernetes(requested), VersionKey::Kubernetes(version)) => {
             requested == version || PartialVersion::parse(requested).is_some_and(|partial| partial.matches(version))

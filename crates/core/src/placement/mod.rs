@@ -24,5 +24,5 @@ pub use seed::{SeedPlan, decide_seed, seed_labels, seed_metadata};
 pub use selector::{selector_errors, selects};
 pub use shoot::ShootEntry;
 pub use snapshot::Snapshot;
-pub use status::{bound_status, pending_status, status_events};
+pub use status::{bound_status, held_status, pending_status, status_events};
 pub use usage::Usage;

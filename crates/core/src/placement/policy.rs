@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use allotment_api::catalog::SeedSelector;
 use allotment_api::placement::Seed;
-use allotment_api::tenancy::names::TAINT_PREFIX;
+use allotment_api::tenancy::names::{TAINT_PREFIX, taint_key};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -49,7 +49,7 @@ pub struct Binding {
     pub created: Option<Timestamp>,
     /// Whether the binding reserves the Seeds that it selects.
     pub tainting: bool,
-    /// The selector. A binding without one selects no Seed.
+    /// The selector. A binding without one selects no Seed, and can only keep the Seeds that have its taint.
     pub selector: Option<SeedSelector>,
 }
 
@@ -88,6 +88,8 @@ struct GroupEntry {
     namespace: String,
     created: Option<Timestamp>,
     terminating: bool,
+    /// Whether the list of projects bypassed admission.
+    is_held: bool,
     /// The time at which each project joined, by its UID.
     members: BTreeMap<String, Timestamp>,
 }
@@ -127,6 +129,12 @@ impl Policy {
 
     /// Stores a ProjectGroup.
     pub fn set_group(&mut self, name: &str, group: Option<&ProjectGroup>) -> bool {
+        self.set_checked_group(name, group, true)
+    }
+
+    /// Stores a ProjectGroup. If it has bindings and bypassed admission, its projects can use no further Seed.
+    #[doc(hidden)]
+    pub fn set_checked_group(&mut self, name: &str, group: Option<&ProjectGroup>, is_admitted: bool) -> bool {
         let entry = group.map(|group| {
             let mut records = group.memberships();
             let listed = group.spec.projects.iter().filter_map(|project| records.remove(project));
@@ -134,6 +142,7 @@ impl Policy {
                 namespace: group.namespace_name(),
                 created: created(&group.metadata),
                 terminating: group.metadata.deletion_timestamp.is_some(),
+                is_held: !is_admitted,
                 members: listed.map(|record| (record.uid, record.since.0)).collect(),
             }
         });
@@ -142,9 +151,18 @@ impl Policy {
 
     /// Stores a SeedBinding. Copies and terminating bindings count as absent.
     pub fn set_binding(&mut self, key: &ObjectKey, binding: Option<&SeedBinding>) -> bool {
+        self.set_checked_binding(key, binding, true)
+    }
+
+    /// Stores a SeedBinding. If it bypassed admission, its earlier content is unknown. It then counts as locked, allows
+    /// no Seed, and reserves only the Seeds that already have its taint.
+    #[doc(hidden)]
+    pub fn set_checked_binding(&mut self, key: &ObjectKey, binding: Option<&SeedBinding>, is_admitted: bool) -> bool {
         let original = binding.filter(|binding| !binding.is_copy() && binding.metadata.deletion_timestamp.is_none());
         let entry = original.map(|binding| Binding::new(key, binding, created(&binding.metadata)));
-        self.set_locked(key, original.is_some_and(SeedBinding::is_locked)) | self.set_binding_entry(key, entry)
+        let entry = entry.map(|it| if is_admitted { it } else { Binding { tainting: true, selector: None, ..it } });
+        let is_locked = original.is_some_and(|binding| !is_admitted || binding.is_locked());
+        self.set_locked(key, is_locked) | self.set_binding_entry(key, entry)
     }
 
     /// Stores a group as if its manifest were applied now. Unknown projects do not become members.
@@ -153,6 +171,7 @@ impl Policy {
             namespace: group.namespace_name(),
             created: Some(Timestamp::MAX),
             terminating: false,
+            is_held: false,
             members: BTreeMap::new(),
         });
         let uids = group.spec.projects.iter().filter_map(|project| Some(&self.projects.get(project)?.uid));
@@ -243,7 +262,11 @@ impl Policy {
         let group = project.and_then(|project| {
             let name = self.group_of(project)?;
             let namespace = self.group_namespace(name).filter(|namespace| self.group_in(namespace) == Some(name))?;
-            Some(self.sources_in("ProjectGroup", name, namespace))
+            let mut sources = self.sources_in("ProjectGroup", name, namespace);
+            if self.groups.get(name)?.is_held {
+                sources.iter_mut().for_each(|source| source.bindings.clear());
+            }
+            Some(sources)
         });
         let project =
             project.and_then(|name| Some(self.sources_in("Project", name, &self.projects.get(name)?.namespace)));
@@ -252,7 +275,8 @@ impl Policy {
 
     /// Returns whether `namespace` belongs to the project or group that keeps its bindings in `source`.
     pub(crate) fn is_within(&self, namespace: &str, source: &str) -> bool {
-        namespace == source || self.sources(namespace).iter().any(|it| it.namespace == source)
+        namespace == source
+            || self.sources(namespace).iter().any(|it| it.namespace == source && !it.bindings.is_empty())
     }
 
     /// Iterates over the bindings of a namespace that have an effect.
@@ -311,7 +335,8 @@ impl Binding {
     }
 
     fn reserves(&self, seed: &Seed) -> bool {
-        self.tainting && self.selects(seed)
+        let has_taint = || seed.spec.taints.iter().any(|taint| taint.key == taint_key(&self.key.name));
+        self.tainting && self.selector.as_ref().map_or_else(has_taint, |selector| selects(selector, seed))
     }
 
     fn rank(&self) -> (String, ObjectKey) {
@@ -350,6 +375,11 @@ impl<'a> Sources<'a> {
 }
 
 impl Source<'_> {
+    /// Returns whether the source allows no Seed because its group or its bindings bypassed admission.
+    pub(super) fn is_held(&self) -> bool {
+        self.bindings.iter().all(|binding| binding.tainting && binding.selector.is_none())
+    }
+
     pub(super) fn excludes(&self, seed: &Seed) -> bool {
         !self.bindings.iter().any(|binding| binding.selects(seed))
     }

@@ -86,6 +86,12 @@ impl Rejection<'_> {
             Self::Terminating => "is being deleted".to_owned(),
             Self::NotVisible => "is hidden from scheduling".to_owned(),
             Self::NotReady => "is not ready".to_owned(),
+            Self::Excluded(source) | Self::Locked(source) if source.is_held() => {
+                format!(
+                    "is closed to {} {}, because it or its SeedBindings bypassed admission",
+                    source.kind, source.name
+                )
+            }
             Self::Excluded(source) | Self::Locked(source) => {
                 let names = join_truncated(source.bindings.iter().map(|binding| &binding.key.name), MAX_NAMES);
                 format!("is not selected by the SeedBindings of {} {} ({names})", source.kind, source.name)
@@ -111,6 +117,9 @@ impl Rejection<'_> {
             Self::Terminating => "choose another Seed".to_owned(),
             Self::NotVisible => "ask an operator to set its spec.settings.scheduling.visible".to_owned(),
             Self::NotReady => "see its Ready condition, which an externally managed Seed's operator writes".to_owned(),
+            Self::Excluded(source) | Self::Locked(source) if source.is_held() => {
+                "see their Ready conditions".to_owned()
+            }
             Self::Excluded(source) => format!("select it with a SeedBinding in namespace {}", source.namespace),
             Self::Locked(_) => "use a selected Seed, or ask an operator to change the locked binding".to_owned(),
             Self::Reserved(_) => "use a project to which that binding applies".to_owned(),

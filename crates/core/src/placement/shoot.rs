@@ -27,6 +27,7 @@ pub struct ShootEntry {
     pub status: ShootStatus,
     /// Whether the platform maintains the placement. It leaves terminating and undecodable Shoots alone.
     pub is_active: bool,
+    pub(super) is_held: bool,
     /// The scheduler that places the Shoot, unless it is the built-in one.
     pub(super) other_scheduler: Option<String>,
     pub(super) region: String,
@@ -41,7 +42,20 @@ pub struct ShootEntry {
 impl ShootEntry {
     /// Returns whether the Shoot is waiting for the built-in scheduler.
     pub fn is_pending(&self) -> bool {
-        self.is_active && self.seed.is_none() && self.other_scheduler.is_none()
+        self.is_active && !self.is_held && self.seed.is_none() && self.other_scheduler.is_none()
+    }
+
+    /// Marks a Shoot whose spec bypassed admission. It is not placed, and occupies only the Seed in its status.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn held(self) -> Self {
+        ShootEntry { is_held: true, seed: self.status.seed_name.clone(), ..self }
+    }
+
+    /// Returns whether the spec bypassed admission.
+    #[doc(hidden)]
+    pub fn is_held(&self) -> bool {
+        self.is_held
     }
 
     /// Returns the Seed that the seed agent has yet to move the data from.
@@ -76,6 +90,7 @@ impl From<Shoot> for ShootEntry {
             seed: spec.seed_name.filter(|name| !name.is_empty()),
             status: status.unwrap_or_default(),
             is_active: metadata.deletion_timestamp.is_none(),
+            is_held: false,
             other_scheduler: spec.scheduler_name.filter(|name| !name.is_empty() && name != DEFAULT_SCHEDULER),
             region: spec.region.unwrap_or_default(),
             provider: spec.provider.map(|provider| provider.type_).unwrap_or_default(),

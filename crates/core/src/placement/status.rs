@@ -1,13 +1,14 @@
 //! The placement conditions of a Shoot. The seed agent writes the rest of its status.
 
 use allotment_api::placement::{LastOperation, Seed, ShootStatus};
-use allotment_api::reasons::{ConditionType, PlacementReason};
+use allotment_api::reasons::{AdmissionReason, ConditionType, PlacementReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
 use super::filters::{Candidate, Choice, Rule};
 use super::rejection::Rejection;
 use super::{Refusal, ShootEntry, Snapshot, Usage};
+use crate::bypass::held_shoot_message;
 use crate::conditions::{self, DesiredCondition};
 use crate::metadata::whole_seconds;
 
@@ -26,8 +27,19 @@ pub fn pending_status(shoot: &ShootEntry, refusal: &Refusal, now: Timestamp) -> 
     status
 }
 
+/// Returns the status of a Shoot whose spec bypassed admission.
+#[doc(hidden)]
+pub fn held_status(shoot: &ShootEntry, now: Timestamp) -> ShootStatus {
+    let (mut status, reason) = (shoot.status.clone(), AdmissionReason::AdmissionBypassed.as_str());
+    set(&mut status, &DesiredCondition::new(ConditionType::Scheduled, false, reason, held_shoot_message()), now);
+    status
+}
+
 /// Returns the status of a Shoot that is bound to the Seed `name`.
 pub fn bound_status(snapshot: &Snapshot, shoot: &ShootEntry, name: &str, now: Timestamp) -> ShootStatus {
+    if shoot.is_held {
+        return held_status(shoot, now);
+    }
     let mut status = shoot.status.clone();
     if let Some(scheduled) = conditions::find(&shoot.status.conditions, ConditionType::Scheduled) {
         let waiting = || waiting_description(&shoot.key.name, &scheduled.message);

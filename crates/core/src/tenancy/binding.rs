@@ -1,13 +1,14 @@
 //! The status of an original SeedBinding, as the placement rule sees it.
 
 use allotment_api::placement::Seed;
-use allotment_api::reasons::{ConditionType, TenancyReason};
+use allotment_api::reasons::{AdmissionReason, ConditionType, TenancyReason};
 use allotment_api::tenancy::{NameList, SeedBinding, SeedBindingStatus, names};
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 
 use super::plan::{MAX_MESSAGE_NAMES, problem, ready};
 use super::{Plan, Resource, Snapshot};
+use crate::bypass::bypass_message;
 use crate::conditions::DesiredCondition;
 use crate::placement::selects;
 use crate::write::ObjectKey;
@@ -19,7 +20,12 @@ const MAX_LISTED_NAMES: usize = 50;
 pub fn decide_binding(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> Option<Plan> {
     let binding = snapshot.bindings.get(key).filter(|it| !it.is_copy() && it.metadata.deletion_timestamp.is_none())?;
     let owner = &snapshot.policy.name_owner(&key.name)?.key;
-    let (mut status, conditions) = if owner == key {
+    let (mut status, conditions) = if snapshot.unadmitted_bindings.contains(key) {
+        let cause = bypass_message("taintSeed, seedSelector or the lock");
+        let message = format!("this binding allows no Seed and reserves no further one, because {cause}");
+        let reason = AdmissionReason::AdmissionBypassed.as_str();
+        (SeedBindingStatus::default(), vec![DesiredCondition::new(ConditionType::Ready, false, reason, message)])
+    } else if owner == key {
         let effects = Effects::observe(snapshot, key, binding);
         (effects.status(), effects.conditions(binding.is_tainting()))
     } else {

@@ -35,6 +35,8 @@ trait Shareable: Serialize + Sized + 'static {
     fn metadata(&self) -> &ObjectMeta;
     /// Returns whether an original is in effect, and so should be copied.
     fn is_effective(snapshot: &Snapshot, key: &ObjectKey) -> bool;
+    /// Returns whether admission has seen an original. If not, its copies keep their content.
+    fn is_admitted(snapshot: &Snapshot, key: &ObjectKey) -> bool;
     /// Returns the annotations that affect the object's meaning, which a copy has too.
     fn shared_annotations(&self) -> Option<BTreeMap<String, String>>;
     /// Returns whether two objects are equal except for their metadata and status.
@@ -57,6 +59,10 @@ impl Shareable for SeedBinding {
 
     fn is_effective(snapshot: &Snapshot, key: &ObjectKey) -> bool {
         snapshot.policy.name_owner(&key.name).is_some_and(|owner| owner.key == *key)
+    }
+
+    fn is_admitted(snapshot: &Snapshot, key: &ObjectKey) -> bool {
+        !snapshot.unadmitted_bindings.contains(key)
     }
 
     fn shared_annotations(&self) -> Option<BTreeMap<String, String>> {
@@ -97,7 +103,7 @@ impl Copies {
             let existing = objects.get(&target).map(Arc::as_ref);
             if existing.is_some_and(|object| source_group(object.metadata()).is_none()) {
                 self.conflicts.push(target);
-            } else if self.next_write.is_none() && K::is_effective(snapshot, key) {
+            } else if self.next_write.is_none() && K::is_effective(snapshot, key) && K::is_admitted(snapshot, key) {
                 self.next_write = decide_copy(group, project, original.as_ref(), existing);
             }
         }

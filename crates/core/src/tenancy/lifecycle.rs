@@ -1,6 +1,5 @@
 //! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
 
-use allotment_api::names::ADMISSION_SIGNATURE;
 use allotment_api::reasons::{AdmissionReason, ConditionType, ProjectPhase, TenancyReason};
 use allotment_api::tenancy::SeedBinding;
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
@@ -16,6 +15,7 @@ use super::roles::{
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
+use crate::bypass::bypass_message;
 use crate::conditions::DesiredCondition;
 use crate::metadata::{annotation, has_finalizer};
 use crate::write::ObjectKey;
@@ -41,15 +41,6 @@ enum NamespaceState<'a> {
 #[doc(hidden)]
 pub fn asks_to_be_kept(namespace: &ObjectMeta) -> Option<bool> {
     annotation(namespace, KEEP_NAMESPACE).map(|value| matches!(value, "1" | "t" | "T" | "true" | "True" | "TRUE"))
-}
-
-/// Returns the message for an object whose signed fields were written without admission.
-#[doc(hidden)]
-pub fn bypass_message(fields: &str) -> String {
-    format!(
-        "{fields} may have been written without the platform's admission webhooks; revert the change, or ask an \
-         administrator to review it and to set the annotation {ADMISSION_SIGNATURE}=accept"
-    )
 }
 
 impl<'a> Lifecycle<'a> {

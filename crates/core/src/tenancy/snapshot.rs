@@ -29,6 +29,8 @@ pub struct Snapshot {
     pub(super) rbac: BTreeMap<TeamKey, BTreeMap<(Resource, ObjectKey), RbacObject>>,
     /// The teams whose members were written without admission.
     pub(super) unadmitted: BTreeSet<TeamKey>,
+    /// The SeedBindings that were written without admission.
+    pub(super) unadmitted_bindings: BTreeSet<ObjectKey>,
     /// The Seed of each Shoot.
     shoots: BTreeMap<ObjectKey, Option<String>>,
     shoots_by_seed: Index<ObjectKey>,
@@ -123,7 +125,15 @@ impl Snapshot {
 
     /// Records a SeedBinding, which may be a copy.
     pub fn set_binding(&mut self, key: &ObjectKey, binding: Option<Arc<SeedBinding>>) {
-        let changes_policy = self.policy.set_binding(key, binding.as_deref());
+        self.set_checked_binding(key, binding, true);
+    }
+
+    /// Records a SeedBinding, and whether admission has seen it.
+    #[doc(hidden)]
+    pub fn set_checked_binding(&mut self, key: &ObjectKey, binding: Option<Arc<SeedBinding>>, is_admitted: bool) {
+        let held = &mut self.unadmitted_bindings;
+        let changes_trust = if is_admitted { held.remove(key) } else { held.insert(key.clone()) };
+        let changes_policy = self.policy.set_checked_binding(key, binding.as_deref(), is_admitted);
         let old = replace(&mut self.bindings, key.clone(), binding.clone());
         let is_original = binding.as_ref().is_some_and(|binding| !binding.is_copy());
         update(&mut self.originals_by_name, &key.name, key.clone(), is_original);
@@ -135,7 +145,8 @@ impl Snapshot {
             let mut keys = self.originals_by_name.get(&key.name).cloned().unwrap_or_default();
             keys.insert(key.clone());
             keys.iter().for_each(|key| self.touch_source(&key.namespace));
-            if keys.iter().filter_map(|key| self.bindings.get(key)).chain(&old).any(|it| it.is_tainting()) {
+            let mut rivals = keys.iter().filter_map(|key| self.bindings.get(key)).chain(&old);
+            if changes_trust || !is_admitted || rivals.any(|it| it.is_tainting()) {
                 self.affected.seeds.extend(self.policy.seeds().map(|(name, _)| name.to_owned()));
                 self.affected.bindings.extend(self.originals_by_name.values().flatten().cloned());
             }

@@ -13,14 +13,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_admission::Stage;
 use allotment_admission::catalog::{
     DependentShoots, Dependents, Found, Lookup, LookupResults, ParsedRequest, RequiredLocks, dependent_shoots,
 };
+use allotment_admission::{Denial, Stage};
 use allotment_api::catalog::{CachedProfile, CloudProfile, GROUP, Shoot, Stored};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_core::bypass::bypass_message;
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
 use allotment_core::write::ObjectKey;
 use allotment_macros::async_impl;
@@ -29,6 +30,7 @@ use kube::api::{ListParams, ObjectMeta};
 use kube::{Api, Client};
 use tokio::sync::Mutex;
 
+use super::catalog_claim::new_usage;
 use super::context::{Context, caller, denial_error, to_json};
 use super::locks::{self, KeyedLocks};
 use super::lookup::{
@@ -82,6 +84,10 @@ impl InProcessAdmission for CatalogAdmission {
         let parsed = ParsedRequest::parse(&self.context.config, &write);
         let Some(parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
         let results = self.look_up(request, &parsed, Stage::Validate).await?;
+        if let Some(name) = self.unsigned_profile(request, &results) {
+            let cause = bypass_message(&format!("the versions or images of PrivateCloudProfile {name:?}"));
+            return Err(denial_error(Denial::Forbidden(format!("spec.cloudProfile: {cause}")), request));
+        }
         parsed.validate(&results).map_err(|denial| denial_error(denial, request))
     }
 
@@ -100,6 +106,14 @@ impl InProcessAdmission for CatalogAdmission {
 impl CatalogAdmission {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         CatalogAdmission { context, locks: KeyedLocks::new(), full_list: Mutex::default() }
+    }
+
+    /// Returns the name of a private profile that has bypassed admission, if a Shoot starts to use it or a version of it.
+    fn unsigned_profile(&self, request: &AdmissionRequest<'_>, results: &LookupResults) -> Option<String> {
+        self.context.key.get()?;
+        let ProfileKey::Private(key) = new_usage(request)?.0 else { return None };
+        let Found::Private(Some(profile)) = results.get(&Lookup::Private(key.name.clone()))? else { return None };
+        self.context.is_unsigned(RESOURCE, &**profile).then_some(key.name)
     }
 
     /// Acquires a write's locks. A private profile is always locked before its parent, which prevents deadlocks.
@@ -206,7 +220,7 @@ impl CatalogAdmission {
         })
     }
 
-    async fn private_profile(&self, key: &ObjectKey) -> Result<Found, LookupError> {
+    pub(super) async fn private_profile(&self, key: &ObjectKey) -> Result<Found, LookupError> {
         let cached = self.read_cache(|catalog| catalog.private(key).cloned()).flatten();
         let api = Api::<Stored<CachedProfile>>::namespaced(self.client()?, &key.namespace);
         let latest = get_latest(&api, &key.name, cached.as_ref().map(|profile| &profile.metadata)).await;
@@ -218,7 +232,7 @@ impl CatalogAdmission {
         })
     }
 
-    async fn shoots_of(&self, profile: &ObjectKey) -> Result<DependentShoots, LookupError> {
+    pub(super) async fn shoots_of(&self, profile: &ObjectKey) -> Result<DependentShoots, LookupError> {
         let read = |catalog: &Catalog| dependent_shoots(catalog, profile);
         if let Some(shoots) = self.read_refreshed(&ProfileKey::Private(profile.clone()), read).await {
             return Ok(shoots);
@@ -228,7 +242,7 @@ impl CatalogAdmission {
         Ok(read(&catalog))
     }
 
-    async fn dependents_of(&self, parent: &str) -> Result<Dependents, LookupError> {
+    pub(super) async fn dependents_of(&self, parent: &str) -> Result<Dependents, LookupError> {
         let key = ProfileKey::Cloud(parent.to_owned());
         let read = |catalog: &Catalog| Dependents::of(catalog, parent);
         let was_synced = self.read_cache(|_| ()).is_some();

@@ -15,6 +15,8 @@ use allotment_store::Store;
 use kube::Client;
 use serde::Serialize;
 
+use super::signatures::is_signed;
+use crate::admission_key::CurrentKey;
 use crate::controllers::CurrentControllers;
 
 /// The dependencies of an admission plugin.
@@ -29,6 +31,8 @@ pub(crate) struct Context {
     pub(super) shared_store: Option<Arc<dyn Store>>,
     /// Whether another replica may be running the controllers, in embedded mode.
     pub(crate) is_standby: AtomicBool,
+    /// The key that signs objects, in external mode.
+    pub(crate) key: CurrentKey,
     client: OnceLock<Client>,
     channels: OnceLock<Arc<Channels>>,
 }
@@ -50,6 +54,7 @@ impl Context {
             store: None,
             shared_store: None,
             is_standby: AtomicBool::new(false),
+            key: CurrentKey::default(),
             client: OnceLock::new(),
             channels: OnceLock::new(),
         }
@@ -74,6 +79,11 @@ impl Context {
 
     pub(super) fn channels(&self) -> Arc<Channels> {
         self.channels.get().cloned().unwrap_or_else(Channels::embedded)
+    }
+
+    /// Returns whether a stored object of Gardener's API group has bypassed admission.
+    pub(super) fn is_unsigned(&self, resource: &str, object: &impl Serialize) -> bool {
+        self.key.get().is_some_and(|key| key.is_complete && !is_signed(&key, resource, &serde_json::json!(object)))
     }
 
     pub(super) fn client(&self) -> Option<&Client> {

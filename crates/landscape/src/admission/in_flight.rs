@@ -1,186 +1,294 @@
-//! Holds the catalog's locks for a write until an external API server has stored it.
+//! Keeps an external API server from storing two catalog writes that conflict.
 //!
-//! The API server does not tell a webhook how a write ended, so the replica reads the object until it has changed. The
-//! locks do not cover other replicas, and expire. Each stored write is therefore validated again: of two writes that
-//! conflict, the later one then sees the other, and is reported.
+//! A write that starts to use a profile or version, or takes one away, adds its claim to a ConfigMap that all replicas
+//! share. The response shows the earlier claims. The write waits for those that conflict with it, and is then validated
+//! again. Of two conflicting writes, the later one therefore sees either the other's claim or its result.
+//!
+//! The API server does not tell a webhook how a write ended, so the replica removes a claim once the object has changed,
+//! or the write can no longer succeed.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_api::catalog::GROUP;
-use allotment_api::reasons::AdmissionReason;
-use allotment_apiserver::auth::UserInfo;
-use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission as _};
-use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::{Tasks, emit, error_chain, new_event};
+use allotment_admission::catalog::{Found, handles_kind};
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission as _};
+use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_controllers::framework::{Env, LogThrottle, Tasks, is_conflict, is_not_found, log_failure};
+use allotment_core::catalog::{ProfileKey, withdraws};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::Tenant;
-use kube::api::{ApiResource, DynamicObject};
-use kube::{Api, Client, Resource};
-use tokio::sync::Semaphore;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{DynamicObject, ObjectMeta, Patch, PatchParams, PostParams};
+use kube::{Api, Client};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
-use tracing::warn;
+use tokio_util::sync::CancellationToken;
 
 use super::bypass_audit::garden_resource;
 use super::catalog::CatalogAdmission;
-use super::context::{Context, to_json};
+use super::catalog_claim::{Claim, Effect};
+use super::context::Context;
+use super::lookup::{LookupError, failed, with_timeout};
 
-/// Time after which a write loses its locks, because it has probably failed. Other writes wait five seconds for them.
-const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
+/// Name of the ConfigMap with the claims, in the system namespace.
+const CLAIMS: &str = "catalog-writes";
 /// Time after which kube-apiserver has abandoned a write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(35);
+/// Lifetime of a claim whose replica has stopped. The time beyond [`WRITE_TIMEOUT`] covers clock skew.
+const CLAIM_TIMEOUT_SECS: i64 = 90;
+/// Time that a write waits for conflicting ones.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of writes that wait. Each occupies one of the four review slots.
+const MAX_WAITING: usize = 2;
+/// Size of one namespace's claims, a sixteenth of what the ConfigMap can hold. It fits about 300 Shoots.
+const MAX_NAMESPACE_BYTES: usize = 64 * 1024;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
-const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// Memory for the objects of the watched writes, in KiB of their text. A write that exceeds it is not watched.
-const MAX_WATCHED_KIB: usize = 16 * 1024;
-/// The least that a write is charged, which also limits the rate of reads.
-const MIN_WRITE_KIB: usize = 32;
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The catalog writes that this replica has admitted, and that may not be stored yet.
+/// The catalog writes that have been admitted, and that may not be stored yet.
 #[derive(Debug)]
 pub(crate) struct InFlightWrites {
     context: Arc<Context>,
+    env: Env,
     catalog: CatalogAdmission,
     tasks: Mutex<Option<Tasks>>,
-    memory: Arc<Semaphore>,
+    waiting: Semaphore,
+    throttle: LogThrottle,
 }
 
-/// A copy of an admitted request.
-struct Write {
-    user: UserInfo,
-    operation: AdmissionOperation,
-    resource: ApiResource,
+/// A value in the ConfigMap.
+#[derive(Debug, Serialize, Deserialize)]
+struct Entry {
+    /// Seconds since the Unix epoch.
+    expires: i64,
     namespace: String,
-    name: String,
-    object: Value,
-    old: Value,
+    #[serde(flatten)]
+    claim: Claim,
 }
+
+/// The object that a write changes.
+struct Target {
+    api: Api<DynamicObject>,
+    name: String,
+    /// The resourceVersion that the write replaces, unless it creates the object.
+    replaces: Option<String>,
+}
+
+type Claims = BTreeMap<String, String>;
 
 impl InFlightWrites {
-    pub(crate) fn new(context: Arc<Context>) -> Self {
-        let (catalog, memory) = (CatalogAdmission::new(context.clone()), Arc::new(Semaphore::new(MAX_WATCHED_KIB)));
-        InFlightWrites { context, catalog, tasks: Mutex::default(), memory }
+    pub(crate) fn new(context: Arc<Context>, env: Env) -> Self {
+        let (catalog, waiting) = (CatalogAdmission::new(context.clone()), Semaphore::new(MAX_WAITING));
+        InFlightWrites { context, env, catalog, tasks: Mutex::default(), waiting, throttle: LogThrottle::default() }
     }
 
-    /// Sets the tasks that watch the writes. Without them, a lock ends with its review.
+    /// Sets the tasks that maintain the claims. Without them, writes claim nothing.
     pub(crate) fn run_in(&self, tasks: &Tasks) {
         *self.tasks.lock().ignore_poison() = Some(tasks.clone());
     }
 
-    /// Acquires the locks of a write that can conflict with another. Call it before validating the write.
-    pub(crate) async fn lock(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
-        if request.group != GROUP || request.dry_run || !can_conflict(request) {
-            return Ok(None);
+    /// Admits a valid write, unless it conflicts with a concurrent one.
+    pub(crate) async fn admit(self: &Arc<Self>, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let tasks = self.tasks.lock().ignore_poison().clone();
+        let applies = handles_kind(request.group, request.kind) && !request.dry_run;
+        let Some((tasks, client)) = tasks.zip(self.context.client()).filter(|_| applies) else { return Ok(()) };
+        let maps = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
+        if let Some(key) = self.creation_claim(request) {
+            let this = self.clone();
+            tasks.spawn(async move { this.remove(&maps, vec![key]).await });
+            return Ok(());
         }
-        self.catalog.turn(request).await
+        let Some(mut effect) = Effect::of(request) else { return Ok(()) };
+        let Some(target) = Target::of(client, request) else { return Ok(()) };
+        // The existing object would be taken for the result of this write.
+        if target.replaces.is_none() && with_timeout(target.version()).await?.is_some() {
+            let (group, resource) = (request.group, request.resource);
+            return Err(ApiError::already_exists(ErrorSubject { group, resource, name: &target.name }));
+        }
+        if let Some(ProfileKey::Private(key)) = &effect.used
+            && let Found::Private(Some(profile)) = with_timeout(self.catalog.private_profile(key)).await?
+        {
+            effect.claim.profiles.push(ProfileKey::Cloud(profile.spec.parent.name.clone()).to_string());
+        }
+        let uid = text(request.object, "uid").filter(|_| target.replaces.is_none());
+        let key = uid.map_or_else(|| self.env.entropy.uid(), str::to_owned);
+        let expires = self.env.now().as_second() + CLAIM_TIMEOUT_SECS;
+        let entry = Entry { expires, namespace: request.namespace.to_owned(), claim: effect.claim.clone() };
+
+        // The task removes the claim even if the API server cancels this review.
+        let (denied, (sender, receiver)) = (CancellationToken::new(), oneshot::channel());
+        let denial = denied.clone().drop_guard();
+        tasks.spawn(self.clone().hold(maps.clone(), (key.clone(), entry), target, sender, denied));
+        let mut earlier = receiver.await.unwrap_or(Err(LookupError::NoClient))?;
+        earlier.remove(&key);
+        self.wait_for_conflicts(&maps, request.namespace, &effect, &earlier).await?;
+        self.catalog.validate(request).await?;
+        if self.context.config.platform_users.contains(&request.user.name)
+            && with_timeout(self.has_new_dependents(request.name, &effect)).await?
+        {
+            let message = "the profile has a new dependent that needs what this write removes; no changes were saved";
+            return Err(ApiError::unavailable(message));
+        }
+        denial.disarm();
+        Ok(())
     }
 
-    /// Keeps the locks of an admitted write until it is stored.
-    pub(crate) fn hold(self: &Arc<Self>, request: &AdmissionRequest<'_>, locks: AdmissionGuard) {
-        let kib = ((request.object.to_vec().len() + request.old.to_vec().len()) / 1024).max(MIN_WRITE_KIB);
-        let Ok(memory) = self.memory.clone().try_acquire_many_owned(kib.try_into().unwrap_or(u32::MAX)) else { return };
-        let (Some(write), Some(client)) = (Write::of(request), self.context.client().cloned()) else { return };
-        let Some(tasks) = self.tasks.lock().ignore_poison().clone() else { return };
-        let this = self.clone();
-        tasks.spawn(async move {
-            let mut locks = Some(locks);
-            let mut stored = timeout(HOLD_TIMEOUT, write.outcome(&client, 0)).await;
-            if stored.is_err() {
-                locks = None;
-                stored = timeout(WRITE_TIMEOUT, write.outcome(&client, 7)).await;
-            }
-            if let Ok(Some(stored)) = stored {
-                this.validate_again(&client, write, &stored).await;
-            }
-            drop((locks, memory));
-        });
+    /// Returns the key of the claim that created a deleted object. Its replica may never have seen the object.
+    fn creation_claim(&self, request: &AdmissionRequest<'_>) -> Option<String> {
+        let created: Timestamp = text(request.old, "creationTimestamp")?.parse().ok()?;
+        let is_recent = self.env.now().as_second() < created.as_second() + CLAIM_TIMEOUT_SECS;
+        let applies = is_recent && request.operation == AdmissionOperation::Delete && request.kind != "CloudProfile";
+        text(request.old, "uid").filter(|_| applies).map(str::to_owned)
     }
 
-    async fn validate_again(&self, client: &Client, mut write: Write, stored: &DynamicObject) {
-        let is_this_write = stored.metadata.uid.as_deref() == text(&write.object, "uid")
-            && to_json(&stored.data["spec"]).ok().as_ref() == write.object.get("spec");
-        if !is_this_write {
-            return;
+    /// Adds a claim, reports all claims, and removes it when its write has ended. It removes the expired ones too.
+    async fn hold(
+        self: Arc<Self>,
+        maps: Api<ConfigMap>,
+        (key, entry): (String, Entry),
+        target: Target,
+        report: oneshot::Sender<Result<Claims, LookupError>>,
+        denied: CancellationToken,
+    ) {
+        let add = async { add(&maps, &key, &entry).await.map_err(failed("the concurrent writes")) };
+        let claims = with_timeout(add).await;
+        let expired = claims.iter().flatten().filter(|(_, value)| self.decode(value).is_none());
+        let mut ended = Vec::from_iter(expired.map(|(key, _)| key.clone()));
+        ended.push(key);
+        // A cancelled review has cancelled `denied` too.
+        let _ = report.send(claims);
+        denied.run_until_cancelled(timeout(WRITE_TIMEOUT, target.changed())).await;
+        self.remove(&maps, ended).await;
+    }
+
+    async fn remove(&self, maps: &Api<ConfigMap>, keys: Vec<String>) {
+        let data = BTreeMap::from_iter(keys.into_iter().map(|key| (key, ())));
+        let (params, patch) = (PatchParams::default(), Patch::Merge(json!({"data": data})));
+        if let Ok(Err(error)) = timeout(WRITE_TIMEOUT, maps.patch_metadata(CLAIMS, &params, &patch)).await
+            && !is_not_found(&error)
+        {
+            log_failure(&self.throttle, "failed to remove the claim of a catalog write, which will expire", &error);
         }
-        let request = AdmissionRequest {
-            tenant: &Tenant::platform(),
-            user: &write.user,
-            operation: write.operation,
-            group: GROUP,
-            version: &write.resource.version,
-            kind: &write.resource.kind,
-            resource: &write.resource.plural,
-            subresource: "",
-            namespace: &write.namespace,
-            name: &write.name,
-            dry_run: true,
-            object: &mut write.object,
-            old: &write.old,
+    }
+
+    /// Decodes a value of the ConfigMap, unless it has expired.
+    fn decode(&self, value: &str) -> Option<Entry> {
+        serde_json::from_str::<Entry>(value).ok().filter(|entry| entry.expires > self.env.now().as_second())
+    }
+
+    async fn wait_for_conflicts(
+        &self,
+        maps: &Api<ConfigMap>,
+        namespace: &str,
+        effect: &Effect,
+        earlier: &Claims,
+    ) -> Result<(), ApiError> {
+        let (mut conflicts, mut bytes) = (Vec::new(), 0);
+        for (key, value) in earlier {
+            let Some(entry) = self.decode(value) else { continue };
+            bytes += if entry.namespace == namespace { key.len() + value.len() } else { 0 };
+            conflicts.extend(effect.conflicts_with(&entry.claim).then_some(key));
+        }
+        if bytes > MAX_NAMESPACE_BYTES && !namespace.is_empty() {
+            let message = format!(
+                "the unfinished writes of Shoots and profiles in namespace {namespace} exceed {MAX_NAMESPACE_BYTES} \
+                 bytes; no changes were saved, retry the request"
+            );
+            return Err(ApiError::new(429, "TooManyRequests", message));
+        }
+        if conflicts.is_empty() {
+            return Ok(());
+        }
+        let have_ended = || async {
+            let Ok(stored) = maps.get(CLAIMS).await else { return false };
+            !stored.data.iter().flatten().any(|(key, _)| conflicts.contains(&key))
         };
-        let Some(denial) = self.catalog.validate(&request).await.err().filter(|error| error.code < 500) else { return };
-        let summary = "the last change conflicts with a concurrent change of a profile or Shoot";
-        warn!(kind = request.kind, namespace = request.namespace, name = request.name, cause = %denial.message, "{summary}");
-        // The Events of a CloudProfile are in the namespace `default`, and must not name the objects of other teams.
-        let cause = if request.namespace.is_empty() { "the controllers' log has the cause" } else { &denial.message };
-        let (now, object) = (self.context.clock.now(), stored.object_ref(&write.resource));
-        let event =
-            new_event(now, object, "Warning", AdmissionReason::ConcurrentChange, &format!("{summary}: {cause}"));
-        if let Ok(Err(error)) = timeout(HOLD_TIMEOUT, emit(client, &event)).await {
-            warn!(error = %error_chain(&error), "failed to emit an Event");
+        if let Ok(_slot) = self.waiting.try_acquire()
+            && timeout(WAIT_TIMEOUT, poll(have_ended)).await.is_ok()
+        {
+            return Ok(());
         }
+        Err(ApiError::unavailable(format!(
+            "spec: a concurrent write uses or removes the same profile or version, and may still be stored; no changes \
+             were saved, retry the request, which can be blocked for {CLAIM_TIMEOUT_SECS} s if that write has failed"
+        )))
     }
-}
 
-impl Write {
-    fn of(request: &AdmissionRequest<'_>) -> Option<Self> {
-        let name = text(request.object, "name").or_else(|| text(request.old, "name"))?;
-        // In a URL path, an invalid name could resolve to another object.
-        let is_valid = |segment: &str| segment.is_empty() || dns1123_subdomain(segment).is_empty();
-        [name, request.namespace, request.resource].into_iter().all(is_valid).then(|| Write {
-            user: request.user.clone(),
-            operation: request.operation,
-            resource: garden_resource(request.kind, request.resource),
-            namespace: request.namespace.to_owned(),
-            name: name.to_owned(),
-            object: request.object.clone(),
-            old: request.old.clone(),
+    /// Returns whether a dependent needs what the write removes. The rules do not check this for the controller's
+    /// writes, and a dependent may have been stored since its decision.
+    async fn has_new_dependents(&self, name: &str, effect: &Effect) -> Result<bool, LookupError> {
+        Ok(match (&effect.released, &effect.specs) {
+            (Some(ProfileKey::Private(key)), _) => !self.catalog.shoots_of(key).await?.is_empty(),
+            (Some(ProfileKey::Cloud(name)), _) => {
+                let all = self.catalog.dependents_of(name).await?;
+                !all.children.is_empty() || !all.unread.is_empty() || !all.shoots.is_empty()
+            }
+            (None, Some((old, new))) => {
+                let shoots = self.catalog.dependents_of(name).await?.shoots;
+                let mut live = shoots.iter().map(|(_, shoot)| shoot).filter(|shoot| shoot.is_live());
+                live.any(|shoot| shoot.versions().any(|key| withdraws(old, new, &key)))
+            }
+            (None, None) => false,
         })
     }
+}
 
-    /// Waits until the object has changed, and returns it. If another write changed it, the API server either rejects
-    /// this one or sends a new review. The backoff between reads starts at attempt `first`.
-    async fn outcome(&self, client: &Client, first: u32) -> Option<DynamicObject> {
-        let api: Api<DynamicObject> = match self.namespace.as_str() {
-            "" => Api::all_with(client.clone(), &self.resource),
-            namespace => Api::namespaced_with(client.clone(), namespace, &self.resource),
+impl Target {
+    fn of(client: &Client, request: &AdmissionRequest<'_>) -> Option<Self> {
+        let (name, resource) = (text(request.object, "name")?, garden_resource(request.kind, request.resource));
+        let api = match request.namespace {
+            "" => Api::all_with(client.clone(), &resource),
+            namespace => Api::namespaced_with(client.clone(), namespace, &resource),
         };
-        let mut attempt = first;
-        loop {
-            sleep(exponential(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL, attempt)).await;
-            attempt += 1;
-            let Ok(stored) = api.get_opt(&self.name).await else { continue };
-            let version = stored.as_ref().and_then(|stored| stored.metadata.resource_version.as_deref());
-            if version != text(&self.old, "resourceVersion") {
-                return stored;
-            }
-        }
+        let replaces = text(request.old, "resourceVersion").map(str::to_owned);
+        // In a URL path, an invalid name could resolve to another object.
+        let is_valid = |segment: &str| segment.is_empty() || dns1123_subdomain(segment).is_empty();
+        let is_valid = [name, request.namespace, request.resource].into_iter().all(is_valid);
+        is_valid.then(|| Target { api, name: name.to_owned(), replaces })
+    }
+
+    async fn version(&self) -> Result<Option<String>, LookupError> {
+        let stored = self.api.get_metadata_opt(&self.name).await.map_err(failed("the stored object"))?;
+        Ok(stored.and_then(|stored| stored.metadata.resource_version))
+    }
+
+    /// Waits until the object has changed. If another write changed it, the API server either rejects this one or sends
+    /// a new review.
+    async fn changed(&self) {
+        poll(|| async { self.version().await.is_ok_and(|version| version != self.replaces) }).await;
     }
 }
 
-/// Returns whether a write starts a deletion, or changes more of the spec than a Shoot's Seed. Other writes may store
-/// nothing, and would then hold their locks until the timeout.
-fn can_conflict(request: &AdmissionRequest<'_>) -> bool {
-    let spec = |object: &Value| {
-        let mut spec = object.get("spec")?.as_object()?.clone();
-        spec.remove("seedName");
-        Some(spec)
+/// Adds a claim, and returns all claims.
+async fn add(maps: &Api<ConfigMap>, key: &str, entry: &Entry) -> Result<Claims, kube::Error> {
+    let (params, patch) = (PatchParams::default(), Patch::Merge(json!({"data": {key: json!(entry).to_string()}})));
+    let stored = match maps.patch(CLAIMS, &params, &patch).await {
+        Err(error) if is_not_found(&error) => {
+            let metadata = ObjectMeta { name: Some(CLAIMS.to_owned()), ..ObjectMeta::default() };
+            match maps.create(&PostParams::default(), &ConfigMap { metadata, ..ConfigMap::default() }).await {
+                Err(error) if !is_conflict(&error) => return Err(error),
+                _ => maps.patch(CLAIMS, &params, &patch).await?,
+            }
+        }
+        stored => stored?,
     };
-    match request.operation {
-        AdmissionOperation::Delete => text(request.old, "deletionTimestamp").is_none(),
-        _ => spec(request.object) != spec(request.old),
+    Ok(stored.data.unwrap_or_default())
+}
+
+/// Waits until a condition holds, with exponential backoff.
+async fn poll<F: Future<Output = bool>>(condition: impl Fn() -> F) {
+    for attempt in 0.. {
+        sleep(exponential(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL, attempt)).await;
+        if condition().await {
+            return;
+        }
     }
 }
 

@@ -1,6 +1,8 @@
 //! Locks that keep an object from changing between the validation and storage of a dependent object.
 //!
-//! The embedded server holds them until it has stored the write. For an external one, `in_flight` does so for the catalog.
+//! The embedded server holds them until it has stored the write. For an external one, `in_flight` orders the
+//! writes of the catalog instead.
+//!
 //! [`KeyedLocks`] are local to this process. On a shared store, plugins use the store's locks instead.
 
 use std::collections::HashMap;

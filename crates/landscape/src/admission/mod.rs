@@ -6,6 +6,7 @@
 mod bundled_roles;
 pub(crate) mod bypass_audit;
 pub(crate) mod catalog;
+mod catalog_claim;
 mod chain;
 mod claims;
 mod context;

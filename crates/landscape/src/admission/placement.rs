@@ -5,6 +5,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use allotment_admission::Denial;
 use allotment_admission::placement::shoot::{Admitted, MigrationRoute, seed_name};
 use allotment_admission::placement::{
     Found, Halt, Lookup, LookupResults, check_namespace, misspelled_fields, seed, shoot,
@@ -18,6 +19,7 @@ use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::placement::{BindError, hosts_shoots};
+use allotment_core::bypass::bypass_message;
 use allotment_core::placement::{ShootEntry, Snapshot, bound_status};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
@@ -30,7 +32,9 @@ use serde::de::DeserializeOwned;
 use super::CONTROLLERS;
 use super::context::{Context, caller, denial_error, to_json};
 use super::locks::{self, KeyedLocks};
-use super::lookup::{LookupError, Permission, Resolver, failed, for_each_object, is_allowed, resolve_all};
+use super::lookup::{
+    LookupError, Permission, Resolver, failed, for_each_object, is_allowed, resolve_all, with_timeout,
+};
 
 /// Admission for Seeds and Shoots. It also keeps private profiles out of the namespaces of groups.
 #[derive(Debug)]
@@ -85,6 +89,7 @@ impl InProcessAdmission for PlacementAdmission {
         {
             return Ok(Vec::new());
         }
+        self.check_whitelist_is_signed(request).await?;
         let mut warnings = misspelled_fields(&write);
         match self.run(request, |results| shoot::validate(&write, self.route, results)).await? {
             Admitted::Now(more) => warnings.extend(more),
@@ -133,6 +138,23 @@ impl PlacementAdmission {
             Halt::Denied(denial) => denial_error(denial, request),
             Halt::Needs(_) => LookupError::TooManyRounds.into(),
         })
+    }
+
+    /// Denies new tolerations in a Project that has bypassed admission, because its whitelist cannot be trusted.
+    async fn check_whitelist_is_signed(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let [new, old] = [&*request.object, request.old]
+            .map(|shoot| shoot.at(&["spec", "tolerations"]).and_then(Value::as_array).unwrap_or_default());
+        if self.context.key.get().is_none() || new.iter().all(|toleration| old.contains(toleration)) {
+            return Ok(());
+        }
+        let resolver = PlacementResolver { context: &self.context, request };
+        match with_timeout(resolver.resolve(&Lookup::Project)).await? {
+            Found::Project(project) if self.context.is_unsigned("projects", &project) => {
+                let cause = bypass_message(&format!("the whitelist of Project {}", project.name_any()));
+                Err(denial_error(Denial::Forbidden(format!("spec.tolerations: {cause}")), request))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn maintain_seed(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {

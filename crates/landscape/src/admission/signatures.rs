@@ -4,6 +4,7 @@
 //! object does not show whether its author had a custom verb, or is the user in `spec.requestedBy`. Admission therefore
 //! signs the fields that depend on the author.
 
+use allotment_api::catalog::{PrivateCloudProfileSpec, ShootSpec};
 use allotment_api::names::ADMISSION_SIGNATURE;
 use allotment_api::requests::{AccessRequest, AccessRequestSpec};
 use allotment_api::tenancy::names::PROJECT_UIDS;
@@ -21,14 +22,14 @@ pub(crate) const SIGNED_KINDS: [(&str, &str, &str); 5] = [
     ("projects", "Project", "the owner, members or toleration whitelist"),
     ("projectgroups", "ProjectGroup", "the owner, members or projects"),
     ("seedbindings", "SeedBinding", "taintSeed, seedSelector or the lock"),
-    ("shoots", "Shoot", "spec.seedName or spec.tolerations"),
+    ("shoots", "Shoot", "the spec"),
     ("privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
 ];
 
 /// Returns the signed fields of an object of [`SIGNED_KINDS`], or `None` if it needs no signature.
 pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
     let spec = &object["spec"];
-    // The controllers check teams after decoding them, which drops empty and unknown fields.
+    // The controllers check objects after decoding them, which drops empty and unknown fields.
     let mut fields = match resource {
         "projects" => {
             let spec = ProjectSpec::deserialize(spec).unwrap_or_default();
@@ -42,8 +43,13 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
             let binding = SeedBinding::deserialize(object).ok().filter(|binding| !binding.is_copy())?;
             json!([binding.is_tainting(), binding.is_locked(), binding.selector()])
         }
-        "shoots" => json!([spec["seedName"], spec["tolerations"]]),
-        "privatecloudprofiles" => json!([spec["kubernetes"], spec["machineImages"]]),
+        "shoots" => ShootSpec::deserialize(spec).map_or_else(|_| spec.clone(), |spec| json!(spec)),
+        "privatecloudprofiles" => {
+            let protected = ["kubernetes", "machineImages"].map(|name| Some((name, spec.get(name)?.clone())));
+            let protected = Value::from_iter(protected.into_iter().flatten());
+            let decoded = PrivateCloudProfileSpec::deserialize(&protected).ok();
+            decoded.map_or(protected, |spec| json!([spec.kubernetes, spec.machine_images]))
+        }
         _ => return None,
     };
     fields.sort_all_objects();
@@ -130,10 +136,11 @@ mod tests {
     }
 
     #[test]
-    fn signature_covers_the_name_and_only_the_protected_fields() {
+    fn signature_covers_the_name_and_the_decoded_spec() {
         let key = AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0, is_complete: true };
         for (signed_name, patch, expected) in [
-            ("s-1", json!({"metadata": {"generation": 2}, "spec": {"region": "there"}}), true),
+            ("s-1", json!({"metadata": {"generation": 2, "labels": {"a": "b"}}, "spec": {"tolerations": []}}), true),
+            ("s-1", json!({"spec": {"kubernetes": {"version": "1.0.0"}}}), false),
             ("s-1", json!({"spec": {"seedName": "vault"}}), false),
             ("s-1", json!({"spec": {"seedName": null}}), false),
             ("s-1", json!({"metadata": {"namespace": "other"}}), false),

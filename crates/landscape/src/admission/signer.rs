@@ -1,7 +1,7 @@
 //! The plugins that sign objects, and that reject a write whose signature is missing.
 //!
-//! The signer has its own webhook, which fails open. The API server shows the URL of a failed webhook to the user only if
-//! it fails closed, so no user learns the token with which signatures are obtained.
+//! The signer runs last in the mutating webhook, which fails open. The API server shows the URL of a failed webhook to the
+//! user only if it fails closed, so no user learns the token with which signatures are obtained.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::admission_key::{AdmissionKey, CurrentKey};
 /// The value of the signature's annotation with which an administrator asks for a new signature.
 const ACCEPT: &str = "accept";
 
-/// The plugin of the signing webhook.
+/// The plugin of the mutating webhook that signs objects. It must run after all others.
 #[derive(Debug)]
 pub(crate) struct Signer {
     pub(crate) key: CurrentKey,
@@ -129,7 +129,7 @@ impl InProcessAdmission for SignatureCheck {
         }
         // The stored object would look as if it had bypassed admission.
         Err(ApiError::unavailable(format!(
-            "metadata.annotations[{ADMISSION_SIGNATURE}] was not set by the platform's signing webhook, or another \
+            "metadata.annotations[{ADMISSION_SIGNATURE}] was not set by the platform's mutating webhook, or another \
              webhook changed the object afterwards; no changes were saved, retry the request"
         )))
     }

@@ -36,7 +36,6 @@ pub(crate) const AREA: Area = Area {
     defaults: None,
     permissions: &[MANAGE_KINDS, REVIEW_ACCESS],
     admission: |context| Box::new(CatalogAdmission::new(context)),
-    mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),
 };
 

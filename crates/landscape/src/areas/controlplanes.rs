@@ -81,7 +81,6 @@ pub(crate) const AREA: Area = Area {
         },
     ],
     admission: |context| Box::new(ControlPlaneAdmission::new(context)),
-    mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),
 };
 

@@ -38,8 +38,6 @@ pub(crate) struct Area {
     pub(crate) permissions: &'static [RequiredRule],
     /// Creates the area's admission plugin.
     pub(crate) admission: fn(Arc<Context>) -> Box<dyn InProcessAdmission>,
-    /// Resources for which the mutating webhook also receives the platform's own writes.
-    pub(crate) mutates_platform_writes: &'static [&'static str],
     /// Returns webhooks for resources that no area defines. The argument is the main webhook, as a template.
     pub(crate) extra_webhooks: fn(&ValidatingWebhook) -> Vec<ValidatingWebhook>,
 }

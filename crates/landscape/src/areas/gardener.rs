@@ -25,6 +25,5 @@ pub(crate) const AREA: Area = Area {
         verbs: ANY,
     }],
     admission: |context| Box::new(GardenerAdmission::new(context)),
-    mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),
 };

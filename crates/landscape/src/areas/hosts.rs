@@ -25,6 +25,5 @@ pub(crate) const AREA: Area = Area {
         verbs: ANY,
     }],
     admission: |_| Box::new(HostAdmission),
-    mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),
 };

@@ -19,7 +19,6 @@ pub(crate) const AREA: Area = Area {
     defaults: Some(Defaults { marker: "cluster-version-crd-created", objects: default_objects }),
     permissions: &[],
     admission: |_| Box::new(ReleaseAdmission),
-    mutates_platform_writes: &[],
     extra_webhooks: |_| Vec::new(),
 };
 

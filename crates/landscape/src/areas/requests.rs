@@ -37,8 +37,6 @@ pub(crate) const AREA: Area = Area {
         let limits = Box::new(RequestLimits::new(context.clone()));
         Box::new(Chain::new(vec![rules, limits, Box::new(DirectClusters(context))]))
     },
-    // Every AccessRequest needs `spec.requestedBy`, including those that the platform creates.
-    mutates_platform_writes: &["accessrequests"],
     extra_webhooks: provider_webhooks,
 };
 

@@ -63,7 +63,6 @@ pub(crate) const AREA: Area = Area {
         let creation = Box::new(TeamCreation::new(context.clone()));
         Box::new(Chain::new(vec![tenancy, creation, Box::new(PlacementAdmission::new(context))]))
     },
-    mutates_platform_writes: &["shoots"],
     extra_webhooks: |_| Vec::new(),
 };
 

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
-use allotment_controllers::Settings;
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
+use allotment_controllers::{ControllersBuilder, Settings};
 use kube::Client;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -95,7 +95,9 @@ impl Candidate {
     async fn stand_by(self: Arc<Self>, tasks: Tasks, other_leader: CancellationToken) {
         let landscape = &self.landscape;
         let start = |group: Tasks| {
-            let controllers = landscape.optional.watch_only(&group, &landscape.client, &self.settings);
+            let controllers = landscape
+                .optional
+                .watch_only(ControllersBuilder::watch_only(&group, &landscape.client), &self.settings);
             let (other_leader, started) = (other_leader.clone(), self.started.clone());
             async move {
                 controllers.synced().await;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
-use allotment_controllers::framework::{LogThrottle, is_conflict, log_failure, watch_object};
+use allotment_api::reasons::EventReason;
+use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure, watch_object};
 use futures::TryStreamExt;
 use futures::future::{ready, try_join_all};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -36,16 +37,23 @@ pub(crate) struct Installer<'a> {
     areas: &'a [Area],
     /// If set, foreign CRDs in shared groups are logged here instead of being overwritten.
     foreign_log: Option<LogThrottle>,
+    /// If set, the CRDs were installed before, so each change is reported as a repair.
+    repairs: Option<Env>,
 }
 
 impl<'a> Installer<'a> {
     pub(crate) fn new(client: Client, manager: &'static str, areas: &'a [Area]) -> Self {
-        Installer { client, manager, areas, foreign_log: None }
+        Installer { client, manager, areas, foreign_log: None, repairs: None }
     }
 
     /// Makes the installer preserve and log CRDs that another system installed in a shared group.
     pub(crate) fn preserving_foreign(self, throttle: LogThrottle) -> Self {
         Installer { foreign_log: Some(throttle), ..self }
+    }
+
+    /// Makes the installer log each CRD that it changes, and emit a warning Event for it.
+    pub(crate) fn reporting_repairs(self, env: Env) -> Self {
+        Installer { repairs: Some(env), ..self }
     }
 
     /// Installs everything that is missing. `definitions` must yield those of the installer's areas.
@@ -156,7 +164,11 @@ impl<'a> Installer<'a> {
             };
             match api.patch(&name, &PatchParams::apply(self.manager).force(), &Patch::Apply(&desired)).await {
                 Err(error) if is_conflict(&error) && attempts < MAX_APPLY_ATTEMPTS => attempts += 1,
-                applied => break applied.map_err(|error| call_failed(format!("apply CRD {name}"), error))?,
+                applied => {
+                    let applied = applied.map_err(|error| call_failed(format!("apply CRD {name}"), error))?;
+                    self.report_repair(&desired, &applied).await?;
+                    break applied;
+                }
             }
         };
         if is_established(Some(&current)) {
@@ -171,6 +183,24 @@ impl<'a> Installer<'a> {
             }
             Err(error) => Err(LandscapeError::Wait { what: format!("CRD {name}"), source: Box::new(error) }),
         }
+    }
+
+    /// Reports a repair, unless the apply changed nothing. `sent` has the resourceVersion that it replaced.
+    async fn report_repair(
+        &self,
+        sent: &CustomResourceDefinition,
+        applied: &CustomResourceDefinition,
+    ) -> Result<(), LandscapeError> {
+        let replaced = sent.resource_version();
+        let Some(env) = self.repairs.as_ref().filter(|_| replaced != applied.resource_version()) else { return Ok(()) };
+        let text = match replaced.as_deref() {
+            Some(UNMATCHED_VERSION) => "recreated the deleted CRD; its objects were deleted with it",
+            _ => "repaired the modified CRD; objects may have been stored without its schema",
+        };
+        let name = applied.name_any();
+        tracing::warn!(%name, "{text}");
+        let emitted = emit_warning(&self.client, env, applied, EventReason::Repaired, text).await;
+        emitted.map_err(|error| call_failed(format!("emit an event for CRD {name}"), error))
     }
 
     /// Returns whether `existing` is a foreign CRD that must not be overwritten, and logs it if so.

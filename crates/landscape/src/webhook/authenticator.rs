@@ -1,7 +1,8 @@
 //! Authenticates the API server to the webhooks, by a token in the path that the webhook configurations contain.
 //!
 //! A managed API server has no client certificate, so the path is all that can carry a credential. The API server
-//! prints it when a webhook fails closed. Each webhook therefore has its own token, and the tokens change every hour.
+//! prints it when a webhook fails closed. Each path therefore has its own token, which changes every hour, and the token
+//! of the validating webhooks is not enough: their reviews must also be announced.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -20,7 +21,8 @@ use kube::client::Body;
 use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
-use super::configuration::{MUTATE_PATH, NAME, Paths, SIGN_PATH, VALIDATE_PATH};
+use super::announcements::Announcements;
+use super::configuration::{ANNOUNCE_PATH, MUTATE_PATH, NAME, Paths, VALIDATE_PATH};
 use super::review::{Route, Stage};
 use crate::admission::signatures::{is_signed, was_admitted};
 use crate::admission_key::{AdmissionKey, CurrentKey, KEY_SECRET};
@@ -32,11 +34,9 @@ const ROTATION_SECS: i64 = 3600;
 const OVERLAP_SECS: i64 = 600;
 /// Time that paths without a token stay valid after the configuration has stopped using them.
 const SWITCH_SECS: i64 = 5;
-const ROUTES: [(Route, &str); 3] = [
-    (Route::Rules(Stage::Mutate), MUTATE_PATH),
-    (Route::Rules(Stage::Validate), VALIDATE_PATH),
-    (Route::Sign, SIGN_PATH),
-];
+/// The routes of the paths with a token.
+const ROUTES: [(Route, &str); 3] =
+    [(Route::Sign, MUTATE_PATH), (Route::ValidateAnnounced, VALIDATE_PATH), (Route::Announce, ANNOUNCE_PATH)];
 const TOKEN_BYTES: usize = 32;
 const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -46,6 +46,9 @@ const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Authenticator {
     env: Env,
     pub(crate) key: CurrentKey,
+    announcements: Announcements,
+    /// Whether the API server's calls can reach other replicas.
+    is_address_shared: AtomicBool,
     requires_tokens: AtomicBool,
     /// The Unix time until which the stored configuration needs the paths without a token.
     open_until: AtomicI64,
@@ -54,10 +57,12 @@ pub struct Authenticator {
 }
 
 impl Authenticator {
-    pub(crate) fn new(env: Env) -> Self {
+    pub(crate) fn new(env: Env, key: CurrentKey) -> Self {
         Authenticator {
             env,
-            key: CurrentKey::default(),
+            key,
+            announcements: Announcements::default(),
+            is_address_shared: AtomicBool::new(false),
             requires_tokens: AtomicBool::new(false),
             open_until: AtomicI64::new(i64::MIN),
             requires_signatures: AtomicBool::new(false),
@@ -70,19 +75,42 @@ impl Authenticator {
         self.requires_tokens.store(is_required, Ordering::Relaxed);
     }
 
+    /// Sets whether the API server's calls can reach other replicas. Call it before the authenticator is started.
+    pub fn set_address_shared(&self, is_shared: bool) {
+        self.is_address_shared.store(is_shared, Ordering::Relaxed);
+    }
+
+    /// Returns the announcements of the validating webhooks' reviews.
+    pub fn announcements(&self) -> &Announcements {
+        &self.announcements
+    }
+
+    /// Exchanges announcements with the other replicas until dropped. Cancels `synced` once it is ready.
+    pub(crate) async fn share_announcements(&self, client: &Client, synced: CancellationToken) {
+        match self.is_address_shared.load(Ordering::Relaxed) {
+            true => self.announcements.share(client, &self.env, synced).await,
+            false => synced.cancel(),
+        }
+    }
+
     /// Returns the webhook that a request's path selects, or `None` if the caller is not authenticated.
     pub fn authenticate(&self, path: &str) -> Option<Route> {
         let (route, base) = ROUTES.into_iter().find(|(_, base)| path.starts_with(base))?;
         let now = self.env.now().as_second();
-        let is_valid = if path == base {
-            // A signature from the switch to tokens would stay valid.
-            let is_switching = route != Route::Sign && now < self.open_until.load(Ordering::Relaxed);
-            !self.requires_tokens.load(Ordering::Relaxed) || is_switching
-        } else {
+        if path != base {
             let (key, token) = (self.key.get()?, path[base.len()..].strip_prefix('/')?);
-            [now - OVERLAP_SECS, now + OVERLAP_SECS].into_iter().any(|at| key.mac.verify(&message(base, at), token))
-        };
-        is_valid.then_some(route)
+            let is_valid = |at: i64| key.mac.verify(&message(base, at), token);
+            return (is_valid(now - OVERLAP_SECS) || is_valid(now + OVERLAP_SECS)).then_some(route);
+        }
+        let is_open = !self.requires_tokens.load(Ordering::Relaxed);
+        let is_switching = now < self.open_until.load(Ordering::Relaxed);
+        match route {
+            Route::Sign if is_open => Some(Route::Sign),
+            // A signature from the switch to tokens would stay valid.
+            Route::Sign if is_switching => Some(Route::Rules(Stage::Mutate)),
+            Route::ValidateAnnounced if is_open || is_switching => Some(Route::Rules(Stage::Validate)),
+            _ => None,
+        }
     }
 
     /// Watches the key and the stored configuration until dropped. Cancels `synced` once it has read both.
@@ -121,6 +149,13 @@ impl Authenticator {
         self.key.get().filter(|_| self.requires_signatures.load(Ordering::Relaxed))
     }
 
+    /// Returns the key, if all objects of Gardener's API group need signatures. A standby's admission needs it too.
+    fn complete_key(&self) -> Option<Arc<AdmissionKey>> {
+        let has_tokens =
+            self.requires_tokens.load(Ordering::Relaxed) && self.open_until.load(Ordering::Relaxed) != i64::MAX;
+        self.key.get().filter(|key| key.is_complete && has_tokens)
+    }
+
     fn set_open(&self, is_open: bool) {
         match is_open {
             true => self.open_until.store(i64::MAX, Ordering::Relaxed),
@@ -154,14 +189,18 @@ impl AdmissionCheck for Authenticator {
         self.required_key().is_none_or(|key| was_admitted(&key, request))
     }
 
-    fn was_team_admitted(&self, resource: &str, object: &serde_json::Value) -> bool {
-        self.required_key().is_none_or(|key| !key.is_complete || is_signed(&key, resource, object))
+    fn was_object_admitted(&self, resource: &str, object: &serde_json::Value) -> bool {
+        self.complete_key().is_none_or(|key| is_signed(&key, resource, object))
+    }
+
+    fn revision(&self) -> Option<i64> {
+        self.complete_key().map(|key| key.unsigned_until)
     }
 }
 
 fn paths_at(key: &MacKey, now: i64) -> Paths {
     let path = |base: &str| format!("{base}/{}", key.sign(&message(base, now)));
-    Paths { mutate: path(MUTATE_PATH), validate: path(VALIDATE_PATH), sign: path(SIGN_PATH) }
+    Paths { mutate: path(MUTATE_PATH), validate: path(VALIDATE_PATH), announce: Some(path(ANNOUNCE_PATH)) }
 }
 
 fn message(base: &str, at: i64) -> String {
@@ -232,7 +271,8 @@ mod tests {
 
     fn authenticator() -> (Authenticator, Arc<Fake>) {
         let clock = Arc::<Fake>::default();
-        let authenticator = Authenticator::new(Env { clock: clock.clone(), entropy: clock.clone() });
+        let authenticator =
+            Authenticator::new(Env { clock: clock.clone(), entropy: clock.clone() }, CurrentKey::default());
         authenticator.key.set(AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0, is_complete: true });
         authenticator.require_tokens(true);
         (authenticator, clock)
@@ -241,21 +281,17 @@ mod tests {
     #[test]
     fn token_is_valid_for_one_stage_and_hour() {
         let (authenticator, clock) = authenticator();
-        let Paths { mutate, validate, sign } = paths_at(&MacKey::new(b"key"), 0);
-        assert_eq!(authenticator.authenticate(&mutate), Some(Route::Rules(Stage::Mutate)));
-        assert_eq!(authenticator.authenticate(&sign), Some(Route::Sign));
-        assert_eq!(authenticator.authenticate(&mutate.replace(MUTATE_PATH, SIGN_PATH)), None);
+        let Paths { mutate, validate, announce } = paths_at(&MacKey::new(b"key"), 0);
+        assert_eq!(authenticator.authenticate(&mutate), Some(Route::Sign));
+        assert_eq!(authenticator.authenticate(&announce.unwrap()), Some(Route::Announce));
+        assert_eq!(authenticator.authenticate(&validate.replace(VALIDATE_PATH, ANNOUNCE_PATH)), None);
         let (swapped, foreign) = (mutate.replace(MUTATE_PATH, VALIDATE_PATH), paths_at(&MacKey::new(b"other"), 0));
         for path in [&swapped, &foreign.validate, &validate[..20], "/validate", "/validate/", "/validated", "/"] {
             assert_eq!(authenticator.authenticate(path), None, "{path}");
         }
         for (now, is_valid) in [(-601, false), (-600, true), (1800, true), (4199, true), (4200, false)] {
             clock.0.store(now, Ordering::Relaxed);
-            assert_eq!(
-                authenticator.authenticate(&validate),
-                is_valid.then_some(Route::Rules(Stage::Validate)),
-                "{now}"
-            );
+            assert_eq!(authenticator.authenticate(&validate), is_valid.then_some(Route::ValidateAnnounced), "{now}");
         }
     }
 
@@ -271,11 +307,11 @@ mod tests {
             Some(Route::Rules(Stage::Mutate)),
             "calls may be in flight"
         );
-        assert_eq!(authenticator.authenticate(SIGN_PATH), None);
+        assert_eq!(authenticator.authenticate(ANNOUNCE_PATH), None);
         clock.0.store(SWITCH_SECS, Ordering::Relaxed);
         assert_eq!(authenticator.authenticate(MUTATE_PATH), None);
         authenticator.require_tokens(false);
-        assert_eq!(authenticator.authenticate(MUTATE_PATH), Some(Route::Rules(Stage::Mutate)));
+        assert_eq!(authenticator.authenticate(MUTATE_PATH), Some(Route::Sign));
     }
 
     #[tokio::test]

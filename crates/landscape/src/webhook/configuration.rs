@@ -23,15 +23,16 @@ use tracing::warn;
 
 use crate::admission::BundledRoles;
 use crate::admission::signer::is_signed_resource;
-use crate::areas::{Area, cluster_roles, write_rule};
+use crate::areas::{Area, cluster_roles};
 use crate::error::{LandscapeError, call_failed};
 
 /// URL path of the mutating webhook.
 pub const MUTATE_PATH: &str = "/mutate";
 /// URL path of the validating webhook.
 pub const VALIDATE_PATH: &str = "/validate";
-/// URL path of the mutating webhook that signs objects.
-pub const SIGN_PATH: &str = "/sign";
+/// URL path of the webhooks that announce the reviews of the validating ones.
+#[doc(hidden)]
+pub const ANNOUNCE_PATH: &str = "/announce";
 
 /// Annotation with the identity of the leader that last wrote a configuration.
 pub(crate) const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
@@ -115,12 +116,18 @@ impl WebhookAddress {
 pub(crate) struct Paths {
     pub(super) mutate: String,
     pub(super) validate: String,
-    pub(super) sign: String,
+    /// Set if the paths have tokens.
+    pub(super) announce: Option<String>,
 }
 
 impl Paths {
     pub(crate) fn without_tokens() -> Self {
-        Paths { mutate: MUTATE_PATH.to_owned(), validate: VALIDATE_PATH.to_owned(), sign: SIGN_PATH.to_owned() }
+        Paths { mutate: MUTATE_PATH.to_owned(), validate: VALIDATE_PATH.to_owned(), announce: None }
+    }
+
+    /// Returns paths that yield the webhooks of a platform with tokens if these have none, and the reverse.
+    fn switched(&self) -> Self {
+        Paths { announce: self.announce.is_none().then(|| ANNOUNCE_PATH.to_owned()), ..Paths::without_tokens() }
     }
 }
 
@@ -151,8 +158,9 @@ impl Configurations<'_> {
     /// Creates or repairs both configurations. Emits a warning event if admission may have been bypassed.
     pub(crate) async fn apply(&self) -> Result<(), LandscapeError> {
         let rules: Vec<_> = self.areas.iter().flat_map(Area::webhook_rules).collect();
-        self.ensure(&self.mutating(rules.clone())).await?;
-        self.ensure(&self.validating(rules)).await
+        let switched = Configurations { paths: &self.paths.switched(), ..self.clone() };
+        self.ensure(&self.mutating(rules.clone()), &switched.mutating(rules.clone())).await?;
+        self.ensure(&self.validating(rules.clone()), &switched.validating(rules)).await
     }
 
     /// Installs configurations for webhooks that no replica serves yet. They skip all writes of the platform's user, so
@@ -164,11 +172,12 @@ impl Configurations<'_> {
         mutating.webhooks.iter_mut().flatten().for_each(|webhook| webhook.match_conditions = conditions());
         // The extra webhooks follow the main one, and do not reject the platform's writes.
         validating.webhooks.iter_mut().flatten().take(1).for_each(|webhook| webhook.match_conditions = conditions());
-        self.ensure(&mutating).await?;
-        self.ensure(&validating).await
+        self.ensure(&mutating, &mutating).await?;
+        self.ensure(&validating, &validating).await
     }
 
-    async fn ensure<K>(&self, desired: &K) -> Result<(), LandscapeError>
+    /// Writes `desired`. Replacing `switched`, which the platform has before it switches its defaults, is no repair.
+    async fn ensure<K>(&self, desired: &K, switched: &K) -> Result<(), LandscapeError>
     where
         K: Resource<DynamicType = ()> + Serialize + DeserializeOwned,
     {
@@ -183,8 +192,11 @@ impl Configurations<'_> {
         let target = DesiredObject { object: &object, members: &["webhooks"], manager: self.manager };
         let outcome =
             target.ensure(&api).await.map_err(|error| call_failed(format!("reconcile {plural} {NAME}"), error))?;
+        let known = [&object, &serde_json::to_value(switched).map_err(invalid)?];
         let (subject, text) = match outcome {
-            EnsureOutcome::Mended(repaired) if self.is_suspect(&repaired.before, &object["webhooks"]) => {
+            EnsureOutcome::Mended(repaired)
+                if known.iter().all(|it| self.is_suspect(&repaired.before, &it["webhooks"])) =>
+            {
                 (repaired.after, TAMPERED_MESSAGE)
             }
             EnsureOutcome::Made(created) if self.is_initialized => (*created, DELETED_MESSAGE),
@@ -208,7 +220,8 @@ impl Configurations<'_> {
             client_config: self.address.client_config(&self.paths.mutate, self.bundle),
             rules: Some(rules),
             match_conditions: Some(vec![self.unless_platform(&mutated_platform_writes(self.areas))]),
-            failure_policy: Some("Fail".to_owned()),
+            // `Fail` would show the token to the user. The validating webhook rejects an object that was not mutated.
+            failure_policy: Some(if self.paths.announce.is_some() { "Ignore" } else { "Fail" }.to_owned()),
             match_policy: Some("Equivalent".to_owned()),
             namespace_selector: Some(LabelSelector::default()),
             object_selector: Some(LabelSelector::default()),
@@ -217,16 +230,7 @@ impl Configurations<'_> {
             timeout_seconds: Some(TIMEOUT_SECS),
             admission_review_versions: vec!["v1".to_owned()],
         };
-        let signer = MutatingWebhook {
-            name: format!("sign.{GROUP}"),
-            client_config: self.address.client_config(&self.paths.sign, self.bundle),
-            rules: Some(signing_rules(self.areas)),
-            match_conditions: None,
-            // `Fail` would show the token to the user. The validating webhook rejects an object that was not signed.
-            failure_policy: Some("Ignore".to_owned()),
-            ..webhook.clone()
-        };
-        MutatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(vec![webhook, signer]) }
+        MutatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(vec![webhook]) }
     }
 
     fn validating(&self, rules: Vec<RuleWithOperations>) -> ValidatingWebhookConfiguration {
@@ -247,8 +251,22 @@ impl Configurations<'_> {
         let mut webhooks = vec![webhook.clone()];
         webhooks.extend(self.areas.iter().flat_map(|area| (area.extra_webhooks)(&webhook)));
         webhooks.push(BundledRoles::webhook(&webhook, &cluster_roles(self.areas)));
+        if let Some(path) = &self.paths.announce {
+            webhooks.extend(webhooks.clone().into_iter().map(|webhook| self.announcing(webhook, path)));
+        }
         webhooks.extend((!self.disabled.is_empty()).then(|| self.rejecting(webhook)));
         ValidatingWebhookConfiguration { metadata: self.metadata(), webhooks: Some(webhooks) }
+    }
+
+    /// Returns the twin of a webhook, which receives the same reviews. It fails open, so no user sees its token.
+    fn announcing(&self, webhook: ValidatingWebhook, path: &str) -> ValidatingWebhook {
+        ValidatingWebhook {
+            name: format!("announce.{}", webhook.name),
+            client_config: self.address.client_config(path, self.bundle),
+            failure_policy: Some("Ignore".to_owned()),
+            side_effects: "None".to_owned(),
+            ..webhook
+        }
     }
 
     /// Returns a webhook that nothing serves, so that users cannot write the kinds of disabled areas.
@@ -288,22 +306,16 @@ impl Configurations<'_> {
     }
 }
 
-/// Returns rules that match the creation and the updates of the signed kinds.
-fn signing_rules(areas: &[Area]) -> Vec<RuleWithOperations> {
-    let rule = |(group, plurals): (String, Vec<String>)| {
-        let signed = Vec::from_iter(plurals.iter().map(String::as_str).filter(|name| is_signed_resource(&group, name)));
-        let operations = Some(vec!["CREATE".to_owned(), "UPDATE".to_owned()]);
-        (!signed.is_empty()).then(|| RuleWithOperations { operations, ..write_rule(&[&group], &signed) })
-    };
-    areas.iter().flat_map(Area::resources).filter_map(rule).collect()
-}
-
-/// Returns a CEL expression that matches the platform's own writes that need mutation.
+/// Returns a CEL expression that matches the platform's own writes that need mutation, which are those of the signed kinds.
 fn mutated_platform_writes(areas: &[Area]) -> String {
-    let resources = areas.iter().flat_map(|area| area.mutates_platform_writes);
-    let terms =
-        resources.map(|resource| format!("request.resource.resource == '{resource}' && !has(request.subResource)"));
-    terms.reduce(|left, right| format!("{left} || {right}")).unwrap_or_else(|| "false".to_owned())
+    let mut signed = Vec::new();
+    for (group, plurals) in areas.iter().flat_map(Area::resources) {
+        signed.extend(plurals.into_iter().filter(|plural| is_signed_resource(&group, plural)));
+    }
+    match signed.is_empty() {
+        true => "false".to_owned(),
+        false => format!("!has(request.subResource) && request.resource.resource in {}", Value::from(signed)),
+    }
 }
 
 /// Returns whether writes could have bypassed admission under the previous webhooks. Ignores the harmless changes of
@@ -348,7 +360,7 @@ fn digest(webhooks: &Value) -> String {
 }
 
 /// Returns whether only the platform could have responded: the stage is the same, and either the server is the same or
-/// only the platform's CAs were trusted. Failed calls are safe, because the webhooks fail closed.
+/// only the platform's CAs were trusted. Failed calls are safe, because validation fails closed.
 fn reaches_only_platform(before: &Value, desired: &Value) -> bool {
     let Some(((server, stage), (desired_server, desired_stage))) = target(before).zip(target(desired)) else {
         return false;
@@ -390,13 +402,13 @@ fn ca_certificates(config: &Value) -> Option<BTreeSet<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::areas::{catalog, requests};
+    use crate::areas::{catalog, controlplanes, requests, write_rule};
 
     #[test]
-    fn mutates_only_the_platform_writes_that_areas_list() {
-        let expected = "request.resource.resource == 'accessrequests' && !has(request.subResource)";
+    fn mutates_only_the_platform_writes_of_signed_kinds() {
+        let expected = r#"!has(request.subResource) && request.resource.resource in ["accessrequests","privatecloudprofiles","shoots"]"#;
         assert_eq!(mutated_platform_writes(&[requests::AREA, catalog::AREA]), expected);
-        assert_eq!(mutated_platform_writes(&[catalog::AREA]), "false");
+        assert_eq!(mutated_platform_writes(&[controlplanes::AREA]), "false");
     }
 
     #[test]

@@ -1,15 +1,17 @@
 //! Admission webhooks for an external API server: the review handler, the webhook configurations, the CA and the
 //! authentication of callers. The binary provides sockets and TLS.
 
+mod announcements;
 mod authenticator;
 mod ca;
 mod configuration;
 mod deprecated;
 mod review;
 
+pub use announcements::{Announcements, HEAD_BYTES};
 pub use authenticator::Authenticator;
 pub use ca::{WEBHOOK_AUTHORITY, WebhookCa, needs_renewal};
-pub use configuration::{MUTATE_PATH, SIGN_PATH, VALIDATE_PATH, WebhookAddress};
+pub use configuration::{ANNOUNCE_PATH, MUTATE_PATH, VALIDATE_PATH, WebhookAddress};
 pub use deprecated::*;
 pub use review::{Route, Stage, Webhook};
 

@@ -14,7 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use crate::admission::Chain;
 use crate::admission::in_flight::InFlightWrites;
 
-const API_VERSION: &str = "admission.k8s.io/v1";
+pub(super) const API_VERSION: &str = "admission.k8s.io/v1";
 
 /// The webhook that the API server calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,8 +31,12 @@ pub enum Stage {
 pub enum Route {
     /// The webhook that runs the admission rules of a stage.
     Rules(Stage),
-    /// The mutating webhook that signs objects.
+    /// The mutating webhook, for a caller that can get objects signed.
     Sign,
+    /// The validating webhook, for a caller whose reviews must be announced.
+    ValidateAnnounced,
+    /// The webhook that announces reviews.
+    Announce,
 }
 
 /// A handler for admission reviews.
@@ -47,8 +51,8 @@ impl Webhook {
         Webhook { chain: Arc::new(chain), in_flight: None }
     }
 
-    /// Makes the validating stage lock the catalog until each write is stored.
-    pub(crate) fn with_locks(self, in_flight: Arc<InFlightWrites>) -> Self {
+    /// Makes the validating stage reject catalog writes that conflict with concurrent ones.
+    pub(crate) fn with_claims(self, in_flight: Arc<InFlightWrites>) -> Self {
         Webhook { in_flight: Some(in_flight), ..self }
     }
 
@@ -137,13 +141,9 @@ impl Webhook {
                 Ok(Admitted { warnings, patch })
             }
             Stage::Validate => {
-                let locks = match &self.in_flight {
-                    Some(in_flight) => in_flight.lock(&request).await?.map(|locks| (in_flight, locks)),
-                    None => None,
-                };
                 let warnings = self.chain.validate(&request).await?;
-                if let Some((in_flight, locks)) = locks {
-                    in_flight.hold(&request, locks);
+                if let Some(in_flight) = &self.in_flight {
+                    in_flight.admit(&request).await?;
                 }
                 Ok(Admitted { warnings, patch: Vec::new() })
             }

@@ -1,7 +1,8 @@
 //! The HTTP handler for admission reviews, health probes and metrics.
 //!
 //! A caller without the token of a webhook is rejected before its body is read, so it uses no memory or slot of a
-//! review. Its connection is the first that the listener evicts.
+//! review. Its connection is the first that the listener evicts. Users can see the token of the validating webhook, so
+//! the same holds until its review is announced, except that the start of the body is read.
 //!
 //! The connection and stream limits cover the memory of small bodies, [`MAX_BUFFERED_BYTES`] covers the rest of large
 //! bodies, and [`MAX_CONCURRENCY`] covers processing.
@@ -14,7 +15,9 @@ use std::time::Duration;
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{ConnectionState, Limits, RequestHandler};
 use allotment_landscape::ExternalLandscape;
-use allotment_landscape::webhook::{Authenticator, MUTATE_PATH, Route, SIGN_PATH, Stage, VALIDATE_PATH, Webhook};
+use allotment_landscape::webhook::{
+    ANNOUNCE_PATH, Announcements, Authenticator, HEAD_BYTES, MUTATE_PATH, Route, Stage, VALIDATE_PATH, Webhook,
+};
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use http::{Method, Request, Response, StatusCode};
@@ -30,11 +33,11 @@ use crate::metrics::Metrics;
 use crate::scrapes::ScrapeAuthorizer;
 
 /// The paths of the webhooks, without their tokens.
-const PATHS: [&str; 3] = [MUTATE_PATH, VALIDATE_PATH, SIGN_PATH];
+const PATHS: [&str; 3] = [MUTATE_PATH, VALIDATE_PATH, ANNOUNCE_PATH];
 /// The largest review: the new and old object at the API server's size limit, plus the envelope.
 const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
 /// The part of each body that needs no permit. Most reviews are smaller, so they never wait for large ones.
-const SMALL_BODY_BYTES: usize = 64 * 1024;
+const SMALL_BODY_BYTES: usize = HEAD_BYTES;
 /// The total bytes that all bodies can buffer beyond [`SMALL_BODY_BYTES`].
 const MAX_BUFFERED_BYTES: usize = 128 * 1024 * 1024;
 /// Processing a review takes several times the memory of its body.
@@ -125,23 +128,36 @@ impl Reviews {
 
     async fn review(&self, route: Route, request: Request<Incoming>) -> Response<ResponseBody> {
         let connection = request.extensions().get::<Arc<ConnectionState>>().cloned();
-        // A token protects the connection from eviction at once. Without one, that takes a valid review.
+        let protect = || connection.iter().for_each(|connection| connection.mark_authenticated());
+        let announcements = self.authenticator.announcements();
+        let required = (route == Route::ValidateAnnounced).then_some(announcements);
+        // A secret token protects the connection from eviction at once. Without a token, that takes a valid review.
         let has_token = !PATHS.contains(&request.uri().path());
-        if let Some(connection) = connection.as_ref().filter(|_| has_token) {
-            connection.mark_authenticated();
+        if has_token && required.is_none() {
+            protect();
         }
-        let read = tokio::time::timeout(REQUEST_TIMEOUT, read_body(request.into_body(), &self.budget)).await;
-        let (body, _memory) = match read {
+        let read = read_body(request.into_body(), &self.budget, required);
+        let (body, _memory) = match tokio::time::timeout(REQUEST_TIMEOUT, read).await {
             Ok(Ok(read)) => read,
             Ok(Err(error)) => return plain(error.status(), error.to_string()),
             Err(_) => return plain(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body"),
         };
-        let Ok(_slot) = self.concurrency.acquire().await else {
-            return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
-        };
+        if has_token {
+            protect();
+        }
         let (webhook, stage) = match route {
             Route::Rules(stage) => (&self.webhook, stage),
             Route::Sign => (&self.signer, Stage::Mutate),
+            Route::ValidateAnnounced => (&self.webhook, Stage::Validate),
+            Route::Announce => {
+                return match announcements.announce(&body) {
+                    Some(allowed) => response(StatusCode::OK, "application/json", allowed),
+                    None => plain(StatusCode::BAD_REQUEST, "not an AdmissionReview: request.uid is missing"),
+                };
+            }
+        };
+        let Ok(_slot) = self.concurrency.acquire().await else {
+            return plain(StatusCode::SERVICE_UNAVAILABLE, "stopping");
         };
         let result = match catch_panic(&self.endpoints.metrics, webhook.handle(stage, &body)).await {
             Ok(result) => result,
@@ -150,9 +166,7 @@ impl Reviews {
         self.endpoints.metrics.reviewed(result.is_ok());
         match result {
             Ok(result) => {
-                if let Some(connection) = connection {
-                    connection.mark_authenticated();
-                }
+                protect();
                 response(StatusCode::OK, "application/json", result)
             }
             Err(error) => plain(StatusCode::BAD_REQUEST, error.to_string()),
@@ -181,6 +195,8 @@ impl RequestHandler for Reviews {
 enum BodyError {
     #[error("the review exceeds {MAX_BODY_BYTES} bytes")]
     TooLarge,
+    #[error("the API server has not announced this review; no changes were saved, retry the request")]
+    Unannounced,
     #[error("cannot read the request body: {0}")]
     Read(Box<dyn std::error::Error + Send + Sync>),
 }
@@ -189,6 +205,7 @@ impl BodyError {
     fn status(&self) -> StatusCode {
         match self {
             BodyError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            BodyError::Unannounced => StatusCode::FORBIDDEN,
             BodyError::Read(_) => StatusCode::BAD_REQUEST,
         }
     }
@@ -204,8 +221,12 @@ async fn catch_panic<T>(metrics: &Metrics, handler: impl Future<Output = T>) -> 
 }
 
 /// Reads a body, acquiring permits for the bytes beyond [`SMALL_BODY_BYTES`] as they arrive. A declared length reserves
-/// nothing.
-async fn read_body<B>(body: B, budget: &Arc<Semaphore>) -> Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>
+/// nothing. With `announcements`, the body must be announced, and so must its start before it gets any permit.
+async fn read_body<B>(
+    body: B,
+    budget: &Arc<Semaphore>,
+    announcements: Option<&Announcements>,
+) -> Result<(Bytes, Option<OwnedSemaphorePermit>), BodyError>
 where
     B: Body<Data = Bytes> + Send,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -225,6 +246,9 @@ where
         let more = u32::try_from(after.saturating_sub(SMALL_BODY_BYTES) - before.saturating_sub(SMALL_BODY_BYTES));
         let more = more.map_err(|_| BodyError::TooLarge)?;
         if more > 0 {
+            if permit.is_none() {
+                confirm(announcements, &[&buffer[..], &data[..SMALL_BODY_BYTES - before]].concat()).await?;
+            }
             let more = budget.clone().acquire_many_owned(more).await.map_err(|error| BodyError::Read(error.into()))?;
             match &mut permit {
                 Some(permit) => permit.merge(more),
@@ -233,7 +257,15 @@ where
         }
         buffer.extend_from_slice(&data);
     }
+    confirm(announcements, &buffer).await?;
     Ok((buffer.freeze(), permit))
+}
+
+async fn confirm(announcements: Option<&Announcements>, body: &[u8]) -> Result<(), BodyError> {
+    match announcements {
+        Some(announcements) if !announcements.confirm(body).await => Err(BodyError::Unannounced),
+        _ => Ok(()),
+    }
 }
 
 fn not_found() -> Response<ResponseBody> {
@@ -272,22 +304,25 @@ mod tests {
         let budget = Arc::new(Semaphore::new(100 * 1024));
         let slow = tokio::spawn({
             let budget = budget.clone();
-            async move { read_body(body(SMALL_BODY_BYTES + 90 * 1024, true), &budget).await.map(drop) }
+            async move { read_body(body(SMALL_BODY_BYTES + 90 * 1024, true), &budget, None).await.map(drop) }
         });
         while budget.available_permits() > 10 * 1024 {
             tokio::task::yield_now().await;
         }
         let hour = Duration::from_secs(3600);
         assert!(
-            tokio::time::timeout(hour, read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget)).await.is_err(),
+            tokio::time::timeout(hour, read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget, None))
+                .await
+                .is_err(),
             "the budget is used up"
         );
-        let (small, permit) = read_body(body(SMALL_BODY_BYTES, false), &budget).await.expect("the body is read");
+        let (small, permit) = read_body(body(SMALL_BODY_BYTES, false), &budget, None).await.expect("the body is read");
         assert!(small.len() == SMALL_BODY_BYTES && permit.is_none());
         slow.abort();
         let _ = slow.await;
-        let (read, permit) =
-            read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget).await.expect("the budget is available again");
+        let (read, permit) = read_body(body(SMALL_BODY_BYTES + 20 * 1024, false), &budget, None)
+            .await
+            .expect("the budget is available again");
         assert!(read.len() == SMALL_BODY_BYTES + 20 * 1024 && budget.available_permits() == 80 * 1024);
         drop(permit);
         assert_eq!(budget.available_permits(), 100 * 1024);
@@ -310,8 +345,8 @@ mod tests {
             assert!(matches!(error, Err(BodyError::TooLarge)));
             assert_eq!(budget.available_permits(), MAX_BUFFERED_BYTES);
         };
-        check(read_body(body(MAX_BODY_BYTES + 1, false), &budget).await);
-        check(read_body(http_body_util::Full::new(Bytes::from(vec![0; MAX_BODY_BYTES + 1])), &budget).await);
-        assert!(read_body(body(MAX_BODY_BYTES, false), &budget).await.is_ok());
+        check(read_body(body(MAX_BODY_BYTES + 1, false), &budget, None).await);
+        check(read_body(http_body_util::Full::new(Bytes::from(vec![0; MAX_BODY_BYTES + 1])), &budget, None).await);
+        assert!(read_body(body(MAX_BODY_BYTES, false), &budget, None).await.is_ok());
     }
 }

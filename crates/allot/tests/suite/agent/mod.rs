@@ -1,5 +1,6 @@
 //! The seed agent and the provider `gardener`, on logical Seeds.
 
+mod bypass;
 pub(crate) mod fixture;
 mod migration;
 mod provider;

@@ -15,6 +15,7 @@ use kube::api::ObjectMeta;
 use kube::{Client, Resource};
 
 use super::{RequestsCache, State};
+use crate::admission_check::Trust;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Refresher, Registry, WatchOptions};
 
 #[derive(Debug, Default)]
@@ -24,6 +25,7 @@ pub(super) struct Objects {
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
     shoots: ObjectCache<ShootSeeds>,
+    trust: Trust,
     /// The number of changes that have affected the placement rule.
     revision: u64,
 }
@@ -44,9 +46,11 @@ pub(crate) fn watch_placement(
     registry: &mut Registry,
     bindings: WatchOptions<SeedBinding>,
     shoots: WatchOptions<Stored<Shoot>>,
+    trust: Trust,
 ) -> Option<Arc<RequestsCache>> {
     let cache = registry.cache::<State>().filter(|cache| cache.read().has_gardener)?;
     cache.write().has_placement = true;
+    cache.write().placement.trust = trust;
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
@@ -108,7 +112,10 @@ impl ShootSeeds {
             resource_version: resource_version.clone(),
             ..ObjectMeta::default()
         };
-        ShootSeeds { metadata, seeds: ShootEntry::from(shoot).occupied_seeds().map(str::to_owned).collect() }
+        // The status still names the Seed if `spec.seedName` was changed without admission.
+        let shoot = ShootEntry::from(shoot);
+        let host = shoot.status.seed_name.as_deref().filter(|seed| !shoot.occupies(seed));
+        ShootSeeds { metadata, seeds: shoot.occupied_seeds().chain(host).map(str::to_owned).collect() }
     }
 }
 
@@ -138,7 +145,8 @@ impl Cached<State> for ProjectGroup {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.update_policy(|policy| policy.set_group(&change.key.name, change.after.as_deref()));
+        let is_admitted = state.placement.trust.admits("projectgroups", change.after.as_deref());
+        state.update_policy(|policy| policy.set_checked_group(&change.key.name, change.after.as_deref(), is_admitted));
     }
 }
 
@@ -148,7 +156,8 @@ impl Cached<State> for SeedBinding {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.update_policy(|policy| policy.set_binding(&change.key, change.after.as_deref()));
+        let is_admitted = state.placement.trust.admits("seedbindings", change.after.as_deref());
+        state.update_policy(|policy| policy.set_checked_binding(&change.key, change.after.as_deref(), is_admitted));
     }
 }
 

@@ -1,0 +1,53 @@
+//! The check for objects on an API server that can store them without the platform's admission.
+
+use std::sync::Arc;
+
+use allotment_api::catalog::{CachedProfile, Shoot, Stored};
+use allotment_api::requests::AccessRequest;
+use allotment_core::placement::ShootEntry;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// A check for objects on an API server that can store objects without the platform's admission.
+#[doc(hidden)]
+pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
+    /// Returns whether admission has seen the request's current spec.
+    fn was_admitted(&self, request: &AccessRequest) -> bool;
+
+    /// Returns whether admission has seen the protected fields of an object in Gardener's API group.
+    fn was_object_admitted(&self, resource: &str, object: &Value) -> bool;
+
+    /// Returns a value that changes whenever the result for an unchanged object can change.
+    fn revision(&self) -> Option<i64>;
+}
+
+/// An optional [`AdmissionCheck`]. Without one, every object is trusted. So is an absent object.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Trust(pub(crate) Option<Arc<dyn AdmissionCheck>>);
+
+impl Trust {
+    pub(crate) fn admits(&self, resource: &str, object: Option<&impl Serialize>) -> bool {
+        self.0.as_ref().zip(object).is_none_or(|(check, object)| check.was_object_admitted(resource, &json!(object)))
+    }
+
+    pub(crate) fn admits_shoot(&self, shoot: &Shoot) -> bool {
+        self.admits("shoots", Some(shoot))
+    }
+
+    pub(crate) fn admits_profile(&self, profile: &CachedProfile) -> bool {
+        let object = || json!({"metadata": profile.metadata, "spec": profile.spec});
+        self.0.as_ref().is_none_or(|check| check.was_object_admitted("privatecloudprofiles", &object()))
+    }
+
+    /// Converts a Shoot for placement. The platform never acts on an undecodable one, so that needs no check.
+    pub(crate) fn shoot_entry(&self, shoot: Stored<Shoot>) -> ShootEntry {
+        match shoot {
+            Stored::Read(shoot) if !self.admits_shoot(&shoot) => ShootEntry::from(shoot).held(),
+            shoot => shoot.into(),
+        }
+    }
+
+    pub(crate) fn revision(&self) -> Option<i64> {
+        self.0.as_ref()?.revision()
+    }
+}
