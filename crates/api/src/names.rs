@@ -37,6 +37,8 @@ pub const ACCESS_NAMESPACE: &str = "allot-access";
 /// Annotation of such a ServiceAccount that changes when it loses permissions. In a logical cluster, the change ends
 /// the tokens and webhooks that the account created before.
 pub const ACCESS_EPOCH: &str = "allotment.dev/access-epoch";
+/// ServiceAccount in that namespace whose epoch is part of every token that a virtual cluster's Pods get.
+pub const POD_TOKENS_ACCOUNT: &str = "access-pods";
 /// Annotation with which admission signs an object in external mode.
 pub const ADMISSION_SIGNATURE: &str = "allotment.dev/admission-signature";
 
@@ -82,6 +84,9 @@ pub const UNLIMITED: &str = "unlimited";
 pub const OPERATOR_CREATED: &str = "allotment.dev/operator-created-clusters";
 /// ClusterRequest annotation that admission sets when a user other than an operator writes the spec.
 pub const REQUESTED_BY_TENANT: &str = "allotment.dev/requested-by-tenant";
+/// ClusterRequest annotation that admission sets when an operator writes the spec. Version 0.2 already kept users from
+/// setting it, because of its prefix.
+pub const REQUESTED_BY_OPERATOR: &str = "cluster.openmcp.cloud/requested-by-operator";
 /// ClusterRequest annotation with which an administrator's dry run asks for the findings of all candidates.
 pub const ALL_FINDINGS: &str = "allotment.dev/all-findings";
 /// Annotation on a Cluster: the JSON record of the release that it has or is getting.

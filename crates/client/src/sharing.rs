@@ -20,6 +20,15 @@ use crate::scope::{Object, Scope};
 use crate::wait::{self, WaitStatus};
 use crate::{access, request_status, roles};
 
+/// What a user keeps in a virtual cluster after a revocation or a lowered role, and how to end it.
+pub const REMAINING_IN_PODS: [&str; 2] = [
+    "In a virtual cluster, Pods that they started or changed. These keep running and get new tokens. Review the \
+     workloads, and the webhooks that call them.",
+    "Tokens that they copied from Pods, and what they obtained with those, for three more minutes. After the review, \
+     end every token from a Pod at once with `kubectl -n allot-access delete serviceaccount access-pods`. Running Pods \
+     can then get 401 for up to three minutes.",
+];
+
 /// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
 pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
@@ -42,8 +51,8 @@ pub fn remaining_access<'a>(
         let cluster = request_status::cluster(&scope.platform, request).await;
         let is_logical = cluster.as_ref().is_some_and(request_status::is_logical);
         let mut lines = describe_remaining(is_logical, role, prefix.is_empty());
-        if role != Some("view") && cluster.as_ref().is_some_and(request_status::is_virtual) {
-            lines.push("Pods that they started, which keep their ServiceAccount tokens. Review the workloads.");
+        if role != Some("view") && cluster.as_ref().is_none_or(request_status::is_virtual) {
+            lines.extend(REMAINING_IN_PODS);
         }
         lines
     })

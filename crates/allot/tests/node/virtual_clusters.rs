@@ -278,6 +278,22 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
     cluster.wait_until(uid, "", |uid| uid != before);
     cluster.wait_for("exec db-0 -- busybox cat /volume/kept /config/mode", "second");
 
+    // A revocation renews the tokens of running Pods, and deleting their account ends the copied ones at once.
+    let on_host = format!("-n {namespace} get secret {} -o jsonpath={{.data}}", copy.trim_start_matches("pod/"));
+    let (mounted, token) = (
+        host.run(&on_host),
+        cluster.run("exec db-0 -- busybox cat /var/run/secrets/kubernetes.io/serviceaccount/token"),
+    );
+    let with_copy = || cluster.try_run(&format!("--token={token} auth whoami"), "");
+    platform.allot("share cluster dev --with bob --role edit --write-kubeconfig -");
+    platform.allot("share cluster dev --with bob --revoke");
+    host.wait_until(&on_host, "", |tokens| tokens != mounted);
+    let mounted = host.run(&on_host);
+    with_copy().expect("the grace period has not ended");
+    cluster.run("-n allot-access delete serviceaccount access-pods --wait=false");
+    assert!(with_copy().is_err_and(|error| error.contains("Unauthorized")));
+    host.wait_until(&on_host, "", |tokens| tokens != mounted);
+
     let syncer = "--as=system:serviceaccount:allot-host:syncer";
     let binding = "create rolebinding wide --clusterrole=allot-syncer-namespace --user=any";
     for forbidden in ["get secrets -n kube-system", "create namespace other", "delete namespace allot-host", binding] {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::names::TENANT_REVOKED;
+use allotment_api::names::{ACCESS_REQUEST, TENANT_REVOKED};
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
 use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::authentication::v1::TokenRequest;
@@ -14,10 +14,11 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::access::is_granted;
+use crate::create_cluster::check_command;
 use crate::existing::{SHARED, apply_example, grant_access, kubernetes, request_cluster};
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only,
-    impersonate, is_external, retry_forbidden, run, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
+    embedded_only, impersonate, is_external, retry_forbidden, run, wait_for, wait_for_deletion,
 };
 
 async fn start(env: &TestEnv) -> (Server, Client) {
@@ -115,30 +116,72 @@ async fn controllers_client(env: &TestEnv) -> Client {
     client_from(&serde_json::to_string(&kubeconfig).expect("JSON")).await
 }
 
+/// Deletes the only Cluster without its provider's cleanup, and returns its name.
+async fn strip_finalizers(env: &TestEnv) -> String {
+    let clusters = Api::<Cluster>::namespaced(controllers_client(env).await, "team");
+    let name = clusters.list(&ListParams::default()).await.expect("list succeeds").items[0].name_any();
+    let strip = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+    clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
+    clusters.patch(&name, &PatchParams::default(), &strip).await.expect("patch succeeds");
+    name
+}
+
 #[tokio::test]
-async fn logical_cluster_without_a_cluster_stops_serving_and_keeps_its_data() {
+async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_or_deleted() {
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
+    let check = |line: &str, code, expect: &str| {
+        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), code, expect)
+    };
     request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
     let kubeconfig = Kubeconfig::from_yaml(&grant_access(&admin, "a", "r", everything(None)).await).expect("YAML");
     let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await.expect("a config");
     config.default_retry = false;
-    let secrets = Api::<Secret>::all(Client::try_from(config).expect("a client"));
+    let secrets = Api::<Secret>::namespaced(Client::try_from(config).expect("a client"), "default");
+    create(&secrets, json!({"metadata": {"name": "kept"}})).await;
     let watch = secrets.watch(&WatchParams::default(), "0").await.expect("a watch");
+    check("list", 0, "No orphans found");
 
-    let cluster = Api::<Cluster>::all(admin).list(&ListParams::default()).await.expect("list succeeds").items.remove(0);
-    let (namespace, name) = (cluster.namespace().expect("a namespace"), cluster.name_any());
-    let clusters = Api::<Cluster>::namespaced(controllers_client(&env).await, &namespace);
-    clusters.delete(&name, &DeleteParams::default()).await.expect("delete succeeds");
-    let strip = Patch::Merge(json!({"metadata": {"finalizers": null}}));
-    clusters.patch(&name, &PatchParams::default(), &strip).await.expect("patch succeeds");
+    let name = strip_finalizers(&env).await;
     tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the watch ends");
     assert_eq!(code(secrets.list(&ListParams::default()).await), 503);
 
+    check("list", 0, &format!("team/{name}"));
+    let id = check("list -o name", 0, "c-").trim().to_owned();
+    check(&format!("reattach {id} --profile local/typo"), 1, "one of local/local");
+    check(&format!("reattach {id}"), 0, "Reattached Cluster");
+    check(&format!("delete {id}"), 1, "does not exist");
+    assert_eq!(code(secrets.list(&ListParams::default()).await), 401);
+
+    // A copy of the Cluster's manifest neither serves nor deletes the data.
+    let clusters = Api::<Cluster>::namespaced(admin.clone(), "team");
+    let original = clusters.get(&name).await.expect("the Cluster exists");
+    let metadata = json!({"name": "copy", "annotations": original.annotations()});
+    create(&clusters, json!({"metadata": metadata, "spec": original.spec})).await;
+    wait_for(&clusters, "copy", |copy| copy.finalizers().len() == original.finalizers().len()).await;
+    clusters.delete("copy", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&clusters, "copy").await;
+
+    let requests = Api::<AccessRequest>::namespaced(admin.clone(), "team");
+    let spec = json!({"clusterRef": {"name": name}, "permissions": everything(None)});
+    create(&requests, json!({"metadata": {"name": "direct"}, "spec": spec})).await;
+    wait_for(&requests, "direct", is_granted).await;
+    let printed =
+        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), "access direct -n team --static", 0, "");
+    let inside = client_from(&printed).await;
+    assert_eq!(code(Api::<Secret>::namespaced(inside.clone(), "default").get("kept").await), 200);
+    create_namespace(&inside, "writable").await;
+    let (accounts, identities) = (Api::<ServiceAccount>::all(inside), ListParams::default().labels(ACCESS_REQUEST));
+    let is_swept = async || accounts.list(&identities).await.expect("list succeeds").items.len() == 1;
+    eventually("the former identity is deleted", is_swept).await;
+
+    strip_finalizers(&env).await;
+    check(&format!("delete {id}"), 0, "Deleted the data");
+    check("list", 0, "No orphans found");
     server.interrupt().await;
     let output = run(&env, &["store", "check", "--data-dir", &env.data().to_string_lossy(), "-o", "json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
-    assert_eq!(report["tenants"], if is_external() { 1 } else { 2 }, "{report}");
+    assert_eq!(report["tenants"], if is_external() { 0 } else { 1 }, "{report}");
 }
 
 /// Releases one of two tenants. Checks that only its ServiceAccounts stop working, and that its data stays.

@@ -12,6 +12,7 @@ mod impersonate;
 mod oidc;
 mod openid;
 pub(crate) mod origin;
+mod pod_epochs;
 mod rbac;
 mod reviews;
 mod token;

@@ -4,11 +4,12 @@
 //! a request is the managed account from which its credential descends. A token names its origin in a claim, and a
 //! stored object in the annotation [`ORIGIN`]. Impersonation keeps the origin.
 //!
-//! An origin includes the account's *epoch*, which the owner changes when it lowers the account's permissions.
+//! An origin includes the account's *epoch*, which the owner changes when it lowers the account's permissions. The
+//! tokens in Pods descend from a managed account of their own (see `pod_epochs`).
 //!
 //! # Guarantees
 //! - Only the owner can create or change a managed account, impersonate it or get a token for it.
-//! - A token, token Secret or webhook has no effect while its origin does not exist, or has another epoch.
+//! - A token, token Secret or webhook has no effect while its origin does not exist, or its epoch has ended.
 //! - Only the owner and the cluster's administrators can delete a managed account.
 
 use allotment_machinery::json::{self, Map, Value};
@@ -16,13 +17,16 @@ use allotment_machinery::object::{metadata_mut, metadata_str, stored_metadata};
 use allotment_machinery::rbac::ResourceRequest;
 use allotment_pki::{BoundObject, Claims};
 use allotment_store::{Key, ListQuery, Resource, Scope};
+use jiff::Timestamp;
 
 use super::authenticate::{StoredObject, TokenRejection, get_object};
+use super::pod_epochs::{self, EPOCH};
 use super::rbac::RBAC_GROUP;
 use super::user::{EXTRA_ORIGIN, split_service_account};
 use super::{Action, ActionTarget, Decision, GROUP_MASTERS, UserInfo, decide};
 use crate::server::{ApiServer, Context, TenantState};
 use crate::status::{ApiError, ErrorSubject};
+use crate::webhook::Target;
 
 /// The annotation and the token claim that name an origin.
 pub(crate) const ORIGIN: &str = "allotment.dev/access";
@@ -30,8 +34,8 @@ pub(crate) const ORIGIN: &str = "allotment.dev/access";
 /// that lasts longer.
 pub(super) const MAX_MANAGED_LIFETIME_SECS: i64 = 24 * 3600;
 
-/// The annotation of a managed account that holds its epoch.
-const EPOCH: &str = "allotment.dev/access-epoch";
+/// The name of the Pod account, after the prefix of managed accounts.
+const POD_ACCOUNT: &str = "pods";
 const TOKEN_SECRET_TYPE: &str = "kubernetes.io/service-account-token";
 const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
 const ACCOUNTS: (&str, &str) = ("", "serviceaccounts");
@@ -52,7 +56,24 @@ impl ManagedAccounts {
         namespace == self.namespace && name.starts_with(self.prefix)
     }
 
-    /// Returns the UID of an origin's account, unless it is missing, terminating or in another epoch.
+    fn is_pod_account(&self, name: &str) -> bool {
+        name.strip_prefix(self.prefix) == Some(POD_ACCOUNT)
+    }
+
+    fn pod_account(&self) -> String {
+        format!("{}{POD_ACCOUNT}", self.prefix)
+    }
+
+    /// Retires the epoch of the tokens in Pods, because the account `name` is about to lose access. Doing this first
+    /// survives a crash, because the revocation is then repeated.
+    async fn before_revocation(&self, cx: &Context, name: &str, dry_run: bool) -> Result<(), ApiError> {
+        if dry_run || self.is_pod_account(name) || cx.server.pod_host(&cx.tenant.tenant).is_none() {
+            return Ok(());
+        }
+        Box::pin(pod_epochs::retire(cx, self.namespace, &self.pod_account())).await
+    }
+
+    /// Returns the UID of an origin's account, unless it is missing or terminating, or the epoch has ended.
     async fn live_uid(
         &self,
         server: &ApiServer,
@@ -61,9 +82,11 @@ impl ManagedAccounts {
     ) -> Result<Option<String>, TokenRejection> {
         let name = account_name(origin);
         let account = get_object(server, tenant, "serviceaccounts", self.namespace, name).await?;
-        Ok(account
-            .filter(|account| is_live(account) && current_origin(name, account) == origin)
-            .map(|account| account.uid))
+        let is_valid = |account: &StoredObject| {
+            current_origin(name, account) == origin
+                || deadline(origin, account).is_some_and(|deadline| server.clock().now().as_second() < deadline)
+        };
+        Ok(account.filter(|account| is_live(account) && is_valid(account)).map(|account| account.uid))
     }
 }
 
@@ -73,6 +96,35 @@ pub(super) fn of_user(user: &UserInfo) -> Option<BoundObject> {
         [name, uid] => Some(BoundObject { name: name.clone(), uid: uid.clone() }),
         _ => None,
     }
+}
+
+/// Returns the origin of a token that the caller requests. `is_for_pod` says whether the token is bound to a Pod.
+pub(super) async fn of_new_token(cx: &Context, is_for_pod: bool) -> Result<Option<BoundObject>, ApiError> {
+    let is_mounted = is_for_pod && cx.user.is_in_process() && cx.server.pod_host(&cx.tenant.tenant).is_some();
+    let Some(managed) = cx.server.managed_accounts(&cx.tenant).filter(|_| is_mounted) else {
+        return Ok(of_user(&cx.user));
+    };
+    let (namespace, name) = (managed.namespace, managed.pod_account());
+    let account = get_object(&cx.server, &cx.tenant, ACCOUNTS.1, namespace, &name).await.map_err(lookup_failed)?;
+    let missing = || ApiError::unavailable(format!("ServiceAccount {namespace}/{name} does not exist yet"));
+    let account = account.filter(is_live).ok_or_else(missing)?;
+    Ok(Some(BoundObject { name: current_origin(&name, &account), uid: account.uid }))
+}
+
+/// Returns the time at which an origin ends without another write.
+pub(super) async fn expiry(
+    server: &ApiServer,
+    tenant: &TenantState,
+    origin: &str,
+) -> Result<Option<Timestamp>, ApiError> {
+    let name = account_name(origin);
+    let Some(managed) = server.managed_accounts(tenant).filter(|it| it.is_pod_account(name)) else { return Ok(None) };
+    let account = get_object(server, tenant, ACCOUNTS.1, managed.namespace, name).await.map_err(lookup_failed)?;
+    Ok(account.and_then(|account| Timestamp::from_second(deadline(origin, &account)?).ok()))
+}
+
+fn deadline(origin: &str, account: &StoredObject) -> Option<i64> {
+    pod_epochs::deadline(&account.object, origin.split_once('/')?.1)
 }
 
 /// Returns the name of an origin's account.
@@ -164,15 +216,22 @@ pub(crate) async fn admit(
     kind: (&str, &str),
     object: &mut Map,
     old: Option<&Value>,
+    dry_run: bool,
 ) -> Result<(), ApiError> {
     let Some(managed) = cx.server.managed_accounts(&cx.tenant) else { return Ok(()) };
     let text = |field: &str| metadata_str(object, field).unwrap_or_default();
     let name = text("name");
-    if kind == ACCOUNTS && managed.matches(text("namespace"), name) && !is_owner(&cx.user) {
-        match old {
+    if kind == ACCOUNTS && managed.matches(text("namespace"), name) {
+        match (old.and_then(Value::as_object), is_owner(&cx.user)) {
+            (Some(old), _) if of_object(old).is_some() => {}
             // A finalizer or a missing label would block the revocation.
-            Some(old) if !has_origin(old) => return Err(reserved(name, "change it")),
-            None if Box::pin(has_managed_binding(cx, name)).await? => return Err(reserved(name, "create it")),
+            (Some(_), false) => return Err(reserved(name, "change it")),
+            (Some(old), true) if annotation(old, EPOCH) != annotation(object, EPOCH) => {
+                managed.before_revocation(cx, name, dry_run).await?;
+            }
+            (None, false) if managed.is_pod_account(name) || Box::pin(has_managed_binding(cx, name)).await? => {
+                return Err(reserved(name, "create it"));
+            }
             _ => {}
         }
     }
@@ -183,20 +242,27 @@ pub(crate) async fn admit(
 ///
 /// An account of a platform that imported the cluster under an earlier release has no origin, and so looks managed. That
 /// platform can also delete ClusterRoleBindings, with which any user could end the same access.
-pub(crate) async fn admit_deletion(cx: &Context, kind: (&str, &str), old: &Value) -> Result<(), ApiError> {
+pub(crate) async fn admit_deletion(
+    cx: &Context,
+    kind: (&str, &str),
+    old: &Value,
+    dry_run: bool,
+) -> Result<(), ApiError> {
     let Some(managed) = cx.server.managed_accounts(&cx.tenant).filter(|_| kind == ACCOUNTS) else { return Ok(()) };
     let text = |field: &str| old.at(&["metadata", field]).and_then(Value::as_str).unwrap_or_default();
     let name = text("name");
-    if !managed.matches(text("namespace"), name) || has_origin(old) || is_owner(&cx.user) {
+    if !managed.matches(text("namespace"), name) || has_origin(old) {
         return Ok(());
     }
     let resource = "clusterrolebindings";
     let request = ResourceRequest { verb: "delete", api_group: RBAC_GROUP, resource, subresource: "", name };
     let action = Action { namespace: "", target: ActionTarget::Resource(request) };
-    match Box::pin(decide(&cx.server, &cx.tenant, &cx.user, &action)).await {
-        Decision::Allow { .. } => Ok(()),
-        Decision::NoOpinion { .. } => Err(reserved(name, "delete it")),
+    if !is_owner(&cx.user)
+        && let Decision::NoOpinion { .. } = Box::pin(decide(&cx.server, &cx.tenant, &cx.user, &action)).await
+    {
+        return Err(reserved(name, "delete it"));
     }
+    managed.before_revocation(cx, name, dry_run).await
 }
 
 /// Returns whether the owner has bound a role to the account `name`. Such a binding has the account's name.
@@ -258,13 +324,20 @@ fn record(
     Ok(())
 }
 
-/// Returns why the webhooks in the object `kind`/`name` must not be called, if the access of its origin has ended.
+/// Returns why a webhook in the object `kind`/`name` must not be called, if the access of its origin has ended.
+///
+/// A webhook that was configured with a Pod's token stays if it calls the cluster's Pods, which a revocation leaves
+/// running. Otherwise every revocation would turn off the webhooks of all operators.
 pub(crate) async fn check_webhook(
     cx: &Context,
     (kind, name): (&str, &str),
     origin: Option<&str>,
+    target: &Target,
 ) -> Result<Option<String>, ApiError> {
     let (Some(managed), Some(origin)) = (cx.server.managed_accounts(&cx.tenant), origin) else { return Ok(None) };
+    if managed.is_pod_account(account_name(origin)) && target.is_in_cluster(cx).await? {
+        return Ok(None);
+    }
     let uid = managed.live_uid(&cx.server, &cx.tenant, origin).await.map_err(lookup_failed)?;
     Ok(uid.is_none().then(|| {
         format!(
@@ -275,7 +348,11 @@ pub(crate) async fn check_webhook(
 }
 
 /// Like [`check_webhook`], for the conversion webhook of the CRD `name`.
-pub(crate) async fn check_conversion_webhook(cx: &Context, name: &str) -> Result<Option<String>, ApiError> {
+pub(crate) async fn check_conversion_webhook(
+    cx: &Context,
+    name: &str,
+    target: &Target,
+) -> Result<Option<String>, ApiError> {
     if cx.server.managed_accounts(&cx.tenant).is_none() {
         return Ok(None);
     }
@@ -285,7 +362,7 @@ pub(crate) async fn check_conversion_webhook(cx: &Context, name: &str) -> Result
     let metadata = json::parse(stored_metadata(&entry.body()).unwrap_or_default());
     let metadata = metadata.map_err(|_| ApiError::internal("failed to decode a stored object"))?;
     let origin = metadata.at(&["annotations", ORIGIN]).and_then(Value::as_str);
-    check_webhook(cx, ("CustomResourceDefinition", name), origin).await
+    check_webhook(cx, ("CustomResourceDefinition", name), origin, target).await
 }
 
 /// Returns whether the user is in this process, or has an administrator's client certificate.
@@ -329,8 +406,8 @@ fn set_origin(object: &mut Map, origin: Option<String>) {
 
 fn reserved(name: &str, action: &str) -> ApiError {
     let reason = format!(
-        "this ServiceAccount is the identity of an AccessRequest, so only the platform can {action}; use another \
-         ServiceAccount, or change the AccessRequest"
+        "this ServiceAccount is the identity of an AccessRequest or of the cluster's Pods, so only the platform can \
+         {action}; use another ServiceAccount, or change the AccessRequest"
     );
     ApiError::forbidden(ErrorSubject { group: "", resource: "serviceaccounts", name }, &reason)
 }

@@ -54,7 +54,8 @@ impl Connect for TokenRequest {
         if let Some(reference) = reference {
             bind(cx, reference, &mut bound).await?;
         }
-        let minted = mint(&cx.server, &issuer, bound, audiences.clone(), lifetime, origin::of_user(&cx.user))?;
+        let origin = origin::of_new_token(cx, bound.pod.is_some()).await?;
+        let minted = mint(&cx.server, &issuer, bound, audiences.clone(), lifetime, origin)?;
         let audiences: Vec<Value> = audiences.into_iter().map(Value::from).collect();
         let expires = format_time(minted.expires);
         Ok(json!({

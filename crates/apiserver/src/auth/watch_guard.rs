@@ -33,6 +33,8 @@ pub(crate) struct WatchGuard {
     /// A second permission that the client must keep.
     also: Option<Box<RequestInfo>>,
     credentials: Parts,
+    /// The name of the credential's origin.
+    origin: Option<String>,
     subscription: Arc<Subscription>,
     /// The time at which the last check stops being valid.
     expires: Timestamp,
@@ -47,10 +49,10 @@ impl WatchGuard {
         }
         let claims = token_claims(&cx.tenant, parts);
         let (managed, origin) = (cx.server.managed_accounts(&cx.tenant), origin::of_user(&cx.user));
-        let origin = managed
+        let account = managed
             .zip(origin.as_ref())
             .map(|(managed, origin)| ("serviceaccounts", managed.namespace, origin::account_name(&origin.name)));
-        let objects = claims.iter().flat_map(bound_objects).chain(origin).map(|(resource, namespace, name)| {
+        let objects = claims.iter().flat_map(bound_objects).chain(account).map(|(resource, namespace, name)| {
             Dependency::Object { resource, namespace: namespace.into(), name: name.into() }
         });
         Some(WatchGuard {
@@ -59,6 +61,7 @@ impl WatchGuard {
             info: cx.info.clone(),
             also: None,
             credentials: credentials(parts),
+            origin: origin.as_ref().map(|origin| origin.name.clone()),
             subscription: cx.tenant.access.watchers.subscribe(objects),
             expires: Timestamp::MAX,
             timer: Box::pin(sleep(MAX_TIMER_DELAY)),
@@ -100,14 +103,17 @@ impl WatchGuard {
     }
 
     async fn reauthorize(&mut self) -> Result<(), ApiError> {
-        let WatchGuard { server, tenant, credentials, info, also, .. } = &*self;
+        let WatchGuard { server, tenant, credentials, info, also, origin, .. } = &*self;
         // Read the clock first, so that an expiry during the check causes another one.
         let now = server.clock().now();
         let check = async {
             for info in std::iter::once(info).chain(also.as_deref()) {
                 authenticate_and_authorize(server, tenant, credentials, info, &mut Audit::default()).await?;
             }
-            next_expiry(server, tenant, credentials, now).await
+            let expires = next_expiry(server, tenant, credentials, now).await?;
+            let Some(origin) = origin else { return Ok(expires) };
+            let ends = origin::expiry(server, tenant, origin).await?;
+            Ok::<_, ApiError>(ends.map_or(expires, |ends| ends.min(expires)))
         };
         let removed = || ApiError::unavailable("the cluster is no longer served");
         self.expires = tenant.run_until_removed(check).await.ok_or_else(removed)??;

@@ -57,7 +57,8 @@ impl Admission<'_> {
     /// Runs the validating policies and webhooks, then the plugins' `validate` hooks, then their `complete` hooks.
     pub(super) async fn validate(&self, object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
         let mut object = dynamic_admission::validate(self, object, old).await?;
-        auth::origin::admit(self.cx, (&self.resource.kind.group, &self.resource.kind.plural), &mut object, old).await?;
+        let kind = &self.resource.kind;
+        auth::origin::admit(self.cx, (&kind.group, &kind.plural), &mut object, old, self.dry_run).await?;
         let (object, _) = self.run(object, old, Phase::Validate).await?;
         Ok(self.run(object, old, Phase::Complete).await?.0)
     }
@@ -84,7 +85,8 @@ impl Admission<'_> {
 
     /// Runs mutating and validating admission for a deletion.
     pub(super) async fn delete(&self, old: &Value) -> Result<(), ApiError> {
-        auth::origin::admit_deletion(self.cx, (&self.resource.kind.group, &self.resource.kind.plural), old).await?;
+        let kind = &self.resource.kind;
+        auth::origin::admit_deletion(self.cx, (&kind.group, &kind.plural), old, self.dry_run).await?;
         if self.has_plugins() {
             self.run_plugins(&mut Value::Null, old, Phase::Mutate).await?;
             self.run_plugins(&mut Value::Null, old, Phase::Validate).await?;

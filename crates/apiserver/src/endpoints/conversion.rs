@@ -253,7 +253,8 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
         let from = string(&objects[0], "apiVersion");
         ApiError::new(500, "", format!("conversion webhook for {from}, Kind={} {problem}", kind.kind))
     };
-    if let Some(cause) = origin::check_conversion_webhook(cx, &format!("{}.{}", kind.plural, kind.group)).await? {
+    let name = format!("{}.{}", kind.plural, kind.group);
+    if let Some(cause) = origin::check_conversion_webhook(cx, &name, &webhook.target).await? {
         return Err(failed(format!("was not called: {cause}")));
     }
     let uid = cx.server.entropy().uid();

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_pki::sha256;
-use allotment_store::{Key, ListQuery, Resource, Scope};
+use allotment_store::{Key, ListQuery, Resource, Scope, StoreError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::Uri;
@@ -15,6 +15,7 @@ use super::tls;
 use crate::builtin::accessors::{int, items, object, object_at, string, strings};
 use crate::proxy::{Backend, ServicePort};
 use crate::server::Context;
+use crate::status::ApiError;
 
 const HTTPS_PORT: u16 = 443;
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
@@ -39,6 +40,13 @@ pub(super) enum Peer {
     Pod(Backend),
 }
 
+async fn read_service(cx: &Context, namespace: &str, name: &str) -> Result<Option<Value>, StoreError> {
+    let (tenant, resource) = (cx.tenant.tenant.clone(), Resource::new("services", ""));
+    let entry =
+        cx.server.store().get(&Key { tenant, resource, namespace: namespace.into(), name: name.into() }).await?;
+    Ok(entry.and_then(|entry| json::parse(&entry.body()).ok()))
+}
+
 impl Target {
     /// Reads a validated `clientConfig`.
     pub(crate) fn new(config: &Map) -> Self {
@@ -61,16 +69,20 @@ impl Target {
         self.tls.get_or_init(|| tls::client_config(&self.ca_bundle)).clone()
     }
 
+    /// Returns whether the target is a Service other than an alias for an external name.
+    pub(crate) async fn is_in_cluster(&self, cx: &Context) -> Result<bool, ApiError> {
+        let Some((namespace, name)) = &self.service else { return Ok(false) };
+        let service = read_service(cx, namespace, name).await.map_err(|error| ApiError::internal(error.to_string()))?;
+        Ok(service.is_none_or(|service| service.at(&["spec", "type"]).and_then(Value::as_str) != Some("ExternalName")))
+    }
+
     /// Returns the addresses of the webhook at `uri`. A Service resolves to its ready Pods if the tenant runs
     /// Pods, and otherwise to its ready endpoints.
     pub(super) async fn resolve(&self, cx: &Context, uri: &Uri) -> Result<Vec<Peer>, String> {
         let port = uri.port_u16().unwrap_or(HTTPS_PORT);
         let Some((namespace, name)) = &self.service else { return lookup(cx, host(uri), port).await };
         let (store, tenant, namespace) = (cx.server.store(), &cx.tenant.tenant, Arc::<str>::from(namespace.as_str()));
-        let resource = Resource::new("services", "");
-        let key = Key { tenant: tenant.clone(), resource, namespace: namespace.clone(), name: name.as_str().into() };
-        let service = store.get(&key).await.map_err(|error| error.to_string())?;
-        let service = service.and_then(|entry| json::parse(&entry.body()).ok());
+        let service = read_service(cx, &namespace, name).await.map_err(|error| error.to_string())?;
         let spec = service.as_ref().and_then(|service| service.get("spec")?.as_object());
         let spec = spec.ok_or_else(|| format!("service {name:?} not found"))?;
         if string(spec, "type") == "ExternalName" {

@@ -2,6 +2,7 @@
 
 mod conversion;
 mod origins;
+mod pod_tokens;
 mod policies;
 pub(crate) mod server;
 mod webhooks;

@@ -95,7 +95,13 @@ async fn grant(fixture: &Fixture, name: &str) -> String {
     fixture.create(&format!("{MANAGED}/{name}/token"), json!({"spec": {}})).await.text(&["status", "token"])
 }
 
-fn request(token: &str, method: &str, path: &str, body: &Value, headers: &[(&str, &str)]) -> Request<Full<Bytes>> {
+pub(super) fn request(
+    token: &str,
+    method: &str,
+    path: &str,
+    body: &Value,
+    headers: &[(&str, &str)],
+) -> Request<Full<Bytes>> {
     let content_type = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
     let mut builder = Request::builder().method(method).uri(path).header("content-type", content_type);
     for (name, value) in headers {
@@ -105,11 +111,11 @@ fn request(token: &str, method: &str, path: &str, body: &Value, headers: &[(&str
     builder.header("authorization", format!("Bearer {token}")).body(Full::new(body)).expect("a request")
 }
 
-fn named(name: &str) -> Value {
+pub(super) fn named(name: &str) -> Value {
     json!({"metadata": {"name": name}})
 }
 
-fn for_a_year() -> Value {
+pub(super) fn for_a_year() -> Value {
     json!({"spec": {"expirationSeconds": (365 * 24 * 3600)}})
 }
 

@@ -15,7 +15,11 @@ const ROOT: &str = "/clusters/a";
 
 /// Starts a server whose tenant `a` issues tokens.
 pub(super) async fn fixture() -> Fixture {
-    let fixture = Fixture::new().await;
+    with_issuer(Fixture::new().await, "a").await
+}
+
+/// Adds the tenant `id`, which issues tokens.
+pub(super) async fn with_issuer(fixture: Fixture, id: &str) -> Fixture {
     let access = AccessConfig {
         service_accounts: Some(ServiceAccountIssuer {
             issuer: "https://127.0.0.1:1".to_owned(),
@@ -24,8 +28,8 @@ pub(super) async fn fixture() -> Fixture {
         }),
         ..AccessConfig::default()
     };
-    fixture.ensure_with_access(Tenant::logical("a"), access).await.expect("a tenant");
-    let account = format!("{ROOT}/api/v1/namespaces/default/serviceaccounts/default");
+    fixture.ensure_with_access(Tenant::logical(id), access).await.expect("a tenant");
+    let account = format!("/clusters/{id}/api/v1/namespaces/default/serviceaccounts/default");
     fixture.wait_for(&account, |response| response.code == 200).await;
     fixture
 }

@@ -25,7 +25,7 @@ pub(super) struct Memory {
     last_rank: u64,
     /// The ConfigMaps and Secrets that are used or may have a copy, and whether the copy is known to be current.
     pub(super) copies: BTreeMap<Source, bool>,
-    /// The Pods that have a Secret with tokens, with the Pod's UID and the time of renewal if they are known.
+    /// The Pods that have a Secret with tokens, with `POD_UID/EPOCH` and the time of renewal if they are known.
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
     /// The objects that wait for the quota or for a claim.
     pub(super) waiting: BTreeSet<Source>,

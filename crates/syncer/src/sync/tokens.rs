@@ -1,5 +1,8 @@
 //! Keeps the ServiceAccount tokens of a Pod in a Secret on the host, and renews them as a kubelet would.
+//!
+//! It also renews them when a revocation has changed their epoch (ADR 64).
 
+use allotment_api::names::{ACCESS_EPOCH, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT};
 use allotment_controllers::framework::ReconcileError;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json, time};
@@ -10,6 +13,7 @@ use http::Method;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Result, Scope};
+use crate::api::code;
 use crate::names::{SOURCE_UID, Source, digest};
 
 /// Annotations on the Secret: the time of the next renewal, and a digest of its data.
@@ -27,9 +31,11 @@ impl Scope<'_> {
             return Ok(None);
         }
         let (source, now) = (Source::of(Kind::Pod, pod), self.now());
+        let epoch = self.token_epoch().await?;
+        let version = format!("{}/{epoch}", pod.uid());
         let known = self.state.memory().tokens.get(&source).cloned();
-        if let Some(Some((uid, renew_at))) = &known
-            && uid == pod.uid()
+        if let Some(Some((known, renew_at))) = &known
+            && *known == version
             && *renew_at > now
         {
             return Ok(Some(*renew_at));
@@ -39,6 +45,7 @@ impl Scope<'_> {
         let current = if may_exist { self.host.fetch(Kind::Secret, &name).await? } else { None };
         let is_intact = |secret: &&Object| {
             secret.annotation(SOURCE_UID) == Some(pod.uid())
+                && secret.annotation(ACCESS_EPOCH) == Some(&epoch)
                 && secret.annotation(DATA_DIGEST) == Some(&digest(&secret.field("data").to_vec()))
         };
         let stored =
@@ -50,14 +57,37 @@ impl Scope<'_> {
                 let mut secret = self.cluster.copy_of(Kind::Pod, pod);
                 secret.set_entry("metadata.annotations", RENEW_AT, time::format(renew_at));
                 secret.set_entry("metadata.annotations", DATA_DIGEST, digest(&data.to_vec()));
+                secret.set_entry("metadata.annotations", ACCESS_EPOCH, epoch.as_str());
                 secret.set("data", data);
                 self.state.memory().tokens.insert(source.clone(), None);
                 self.host.apply(Kind::Secret, current, secret).await?;
                 renew_at
             }
         };
-        self.state.memory().tokens.insert(source, Some((pod.uid().to_owned(), renew_at)));
+        self.state.memory().tokens.insert(source, Some((version, renew_at)));
         Ok(Some(renew_at))
+    }
+
+    /// Returns the epoch of new tokens. Creates the ServiceAccount that holds it, if that is missing.
+    async fn token_epoch(&self) -> Result<String> {
+        let source = Source::new(Kind::ServiceAccount, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT);
+        let mut account = self.read(&source).await?;
+        if account.is_none() {
+            let annotations = json!({ACCESS_EPOCH: (self.syncer.leader.env.entropy.uid())});
+            let metadata =
+                json!({"name": POD_TOKENS_ACCOUNT, "namespace": ACCESS_NAMESPACE, "annotations": annotations});
+            for (kind, metadata) in [(Kind::Namespace, json!({"name": ACCESS_NAMESPACE})), (source.kind, metadata)] {
+                if let Err(error) = self.tenant.create(kind, json!({"metadata": metadata})).await
+                    && code(&error) != Some(409)
+                {
+                    return Err(ReconcileError::other(format!("failed to create {source}: {error}")));
+                }
+            }
+            account = self.read(&source).await?;
+        }
+        let account = account.ok_or_else(|| ReconcileError::other(format!("{source} was deleted")))?;
+        // A restore can give the account a new UID, which also ends its tokens.
+        Ok(format!("{}/{}", account.uid(), account.annotation(ACCESS_EPOCH).unwrap_or_default()))
     }
 
     async fn request_tokens(&self, pod: &Object, requests: &[(String, Value)]) -> Result<(Value, Timestamp)> {

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::names::{ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT};
 use allotment_controllers::framework::{LogThrottle, log_failure, run_controller, watch_json};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::{StoreError, WatchScope};
+use allotment_store::{EventKind, StoreError, WatchScope};
 use allotment_workloads::{Fields as _, Kind, Object};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
@@ -190,6 +191,12 @@ impl Syncer {
             let source = Source::new(kind, &entry.namespace, &entry.name);
             if source.namespace == dns::NAMESPACE && source.name == dns::DEPLOYMENT {
                 self.enqueue(&state, &Work::Dns);
+            }
+            // The tokens of all Pods have a new epoch.
+            if (kind, &*entry.namespace, &*entry.name) == (Kind::ServiceAccount, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT)
+                && event.kind != EventKind::Added
+            {
+                self.enqueue(&state, &Work::Resync);
             }
             let is_synced = match kind {
                 Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress => true,

@@ -11,7 +11,9 @@ use allotment_client::request_status;
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::sharing::{delete_account, ensure_account, kubeconfig, remaining_access, revoke};
+use allotment_client::sharing::{
+    REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
+};
 use allotment_system::exit::Outcome;
 use allotment_system::net;
 use allotment_system::shell::quote_path;
@@ -42,11 +44,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         })?;
         revoke(&scope, &access).await?;
         note(&format!("Revoked {person}'s access to cluster {cluster}."));
-        let remaining = remaining_access(&scope, &request, &access).await;
-        if !remaining.is_empty() {
-            note(&format!("warning: {person} may still have:"));
-            remaining.iter().for_each(|line| note(&format!("  - {line}")));
-        }
+        warn_of_remaining(person, &remaining_access(&scope, &request, &access).await);
         return Ok(());
     }
 
@@ -68,15 +66,17 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
 
     note(&format!("Shared cluster {cluster} with {person} ({}).", granted.describe()));
     if granted.is_lowered() {
-        let is_logical =
-            request_status::cluster(&scope.platform, &request).await.as_ref().map(request_status::is_logical);
-        note(&match is_logical {
+        let cluster = request_status::cluster(&scope.platform, &request).await;
+        note(&match cluster.as_ref().map(request_status::is_logical) {
             Some(true) => format!("The tokens and webhooks that {person} created with the earlier role have ended."),
             Some(false) | None => format!(
                 "warning: unless this is a logical cluster, tokens that {person} created with the earlier role still \
                  work. For the steps that end them, run `allot share cluster {selector} --with {person} --revoke`."
             ),
         });
+        if cluster.as_ref().is_some_and(request_status::is_virtual) {
+            warn_of_remaining(person, &REMAINING_IN_PODS);
+        }
     }
     if let Some(previous) = granted.replaced() {
         delete_account(&scope, previous).await?;
@@ -90,4 +90,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     }
     note(&format!("To end the access, run `allot share cluster {selector} --with {person} --revoke`."));
     Ok(())
+}
+
+fn warn_of_remaining(person: &str, remaining: &[&str]) {
+    if !remaining.is_empty() {
+        note(&format!("warning: {person} may still have:"));
+        remaining.iter().for_each(|line| note(&format!("  - {line}")));
+    }
 }

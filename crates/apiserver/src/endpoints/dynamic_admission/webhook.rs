@@ -130,7 +130,8 @@ impl Webhook {
     async fn call(&self, cx: &Context, view: &View<'_>, is_mutating: bool) -> Result<Option<JsonPatch>, ApiError> {
         let kind = if is_mutating { "MutatingWebhookConfiguration" } else { "ValidatingWebhookConfiguration" };
         // The failure policy does not apply, so that a revoked user cannot keep blocking writes.
-        if let Some(cause) = origin::check_webhook(cx, (kind, &self.configuration), self.origin.as_deref()).await? {
+        let ended = origin::check_webhook(cx, (kind, &self.configuration), self.origin.as_deref(), &self.target);
+        if let Some(cause) = ended.await? {
             cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
             return Ok(None);
         }
