@@ -27,7 +27,7 @@ kind: Purpose
 metadata:
   name: team-workload
   annotations:
-    # Otherwise one tenant could take all node ports.
+    # The default on a new platform. Otherwise one tenant could take all node ports.
     allotment.dev/deny-node-ports: "true"
 spec:
   dedicated: false

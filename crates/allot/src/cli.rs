@@ -18,6 +18,7 @@ mod inspect;
 mod limits;
 mod local;
 mod oidc;
+mod orphans;
 mod placement;
 #[cfg(test)]
 mod reference;
@@ -54,6 +55,7 @@ pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
+pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
 pub(crate) use release::{
     CreateManifests, PayloadArg, Release, ReleaseDiff, ReleaseExplain, ReleaseLint, ReleaseList, ReleaseRender,
@@ -171,6 +173,9 @@ pub(crate) enum Command {
     /// Check, repair or migrate the store of a stopped server, or create an encryption key
     #[command(subcommand)]
     Store(Store),
+    /// List, reattach or delete the logical clusters whose Cluster lost its finalizers
+    #[command(subcommand)]
+    Orphan(Orphan),
     /// Manage nested control planes
     #[command(subcommand)]
     Cp(CpCommand),

@@ -128,7 +128,8 @@ pub fn is_logical(cluster: &Cluster) -> bool {
     cluster.finalizers().iter().any(|finalizer| finalizer == LOCAL_FINALIZER || finalizer == VIRTUAL_FINALIZER)
 }
 
-pub(crate) fn is_virtual(cluster: &Cluster) -> bool {
+/// Returns whether the provider `virtual` serves the Cluster.
+pub fn is_virtual(cluster: &Cluster) -> bool {
     cluster.finalizers().iter().any(|finalizer| finalizer == VIRTUAL_FINALIZER)
 }
 

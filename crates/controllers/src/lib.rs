@@ -24,6 +24,8 @@ mod requests;
 pub mod runtimes;
 mod settings;
 mod setup;
+#[doc(hidden)]
+pub mod strict_defaults;
 mod tenancy;
 
 pub use agent::{AdminKubeconfig, AdminKubeconfigError};
@@ -34,7 +36,7 @@ pub use fleet::FleetOptions;
 #[doc(hidden)]
 pub use framework as frame;
 pub use framework::Controllers;
-pub use moved::MOVED_FROM;
+pub use moved::{MOVED_FROM, has_cluster_id};
 pub use remote::remove_prefix_policy;
 pub use requests::cache::kubeconfig_fault;
 pub use settings::Settings;

@@ -16,6 +16,12 @@ pub(crate) fn cluster_id(cluster: &Cluster) -> String {
     cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default()
 }
 
+/// Returns whether providers know a Cluster by `id`, which is the UID that it was created with.
+#[doc(hidden)]
+pub fn has_cluster_id(cluster: &Cluster, id: &str) -> bool {
+    cluster.annotations().get(MOVED_FROM).or(cluster.metadata.uid.as_ref()).is_some_and(|own| own == id)
+}
+
 /// Returns the former UIDs of the moved AccessRequests in a Cluster that still wait for their new credentials.
 ///
 /// Their old identities must keep working until then. An edited request does not count, because its old identity may

@@ -36,6 +36,5 @@ pub use error::LandscapeError;
 pub use external::{ExternalConfig, ExternalLandscape, LEASE};
 pub use install::definitions::Definitions;
 pub use install::destination::DestinationInstaller;
-pub use install::strict_defaults::{has_strict_defaults, strict_defaults_command};
 pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};
 pub use tenants::SYSTEM_TENANT;

@@ -10,7 +10,7 @@ use allotment_api::requests::Cluster;
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
-use allotment_controllers::Controllers;
+use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::access::prefix_policy::POLICY_NAME;
 use allotment_core::access::{ClusterScopedWrite, NamesAllowed, is_access_object, names_allowed};
 use allotment_core::requests::owns;
@@ -61,7 +61,11 @@ impl PrefixPolicy {
         let controllers = self.controllers.get();
         // The cache of stopped controllers is still correct, because no prefix is assigned while they are down.
         let cached = controllers.zip(self.index.get(id)).and_then(|(controllers, (cluster, uid))| {
-            controllers.try_with_snapshot(|snapshot| names_allowed(snapshot, &cluster, &uid, username))
+            controllers.try_with_snapshot(|snapshot| {
+                let current = snapshot.cluster(&cluster).filter(|cluster| has_cluster_id(cluster, &uid));
+                let uid = current.and_then(|cluster| cluster.metadata.uid.as_ref()).unwrap_or(&uid);
+                names_allowed(snapshot, &cluster, uid, username)
+            })
         });
         match cached {
             Some(allowed) => allowed,

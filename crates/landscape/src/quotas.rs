@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use allotment_api::requests::{Cluster, Tenant};
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
-use allotment_controllers::Controllers;
+use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
 use allotment_core::requests::Snapshot;
 use allotment_core::write::ObjectKey;
@@ -86,7 +86,7 @@ impl Quotas {
     fn with_cluster<T>(&self, id: &str, read: impl FnOnce(&Cluster, TenantLimits) -> T) -> Option<T> {
         let (key, uid) = self.index.get(id)?;
         self.synced_controllers()?.try_with_snapshot(|snapshot| {
-            let cluster = snapshot.cluster(&key).filter(|cluster| cluster.metadata.uid.as_ref() == Some(&uid))?;
+            let cluster = snapshot.cluster(&key).filter(|cluster| has_cluster_id(cluster, &uid))?;
             Some(read(cluster, self.limits(None).for_cluster(snapshot, cluster)))
         })?
     }

@@ -154,7 +154,7 @@ impl Tenants for LogicalTenants {
         for id in self.index.orphans(cluster, uid) {
             self.server.suspend_tenant(&StorageTenant::logical(&id)).await;
             self.index.remove(&id);
-            tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; its data is kept");
+            tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; see `allot orphan list`");
         }
     }
 

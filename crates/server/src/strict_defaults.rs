@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_controllers::framework::{LogThrottle, Tasks, log_failure};
-use allotment_landscape::{has_strict_defaults, strict_defaults_command};
+use allotment_controllers::strict_defaults::{has_strict_defaults, strict_defaults_command};
+use anyhow::Context as _;
 use kube::Client;
 use tracing::{info, warn};
 
@@ -22,12 +23,14 @@ pub(crate) async fn track(
     exposure: String,
     on_change: impl Fn(bool) + Send + 'static,
 ) -> anyhow::Result<Arc<AtomicBool>> {
-    let is_strict = has_strict_defaults(&client).await?;
+    let is_strict = has_strict_defaults(&client).await.context("failed to check for strict defaults")?;
     let apply = move |is_strict: bool| {
         if !is_strict {
             let command = strict_defaults_command();
             warn!(
-                "this platform keeps the defaults of an earlier version: {exposure}. To end this, upgrade all replicas and run: {command}"
+                "this platform keeps the defaults of an earlier version: {exposure}. A tenant can also take all node \
+                 ports of a shared upstream cluster, unless a Purpose denies them. To end this, upgrade all replicas and \
+                 run: {command}"
             );
         }
         on_change(is_strict);

@@ -40,7 +40,11 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
     for section in ["annotations", "labels"] {
         let (after, before) = (&new["metadata"][section], &old["metadata"][section]);
         let keys = [after, before].into_iter().filter_map(Value::as_object).flat_map(|map| map.keys());
-        let reserved = |key: &&String| key.starts_with(names::PLATFORM_PREFIX) && *key != names::FORCE_DELETE;
+        // A tenant that sets the operators' mark also gets the tenants' mark, which overrides it.
+        let is_open = |key: &str| {
+            key == names::FORCE_DELETE || request.kind == "ClusterRequest" && key == names::REQUESTED_BY_OPERATOR
+        };
+        let reserved = |key: &&String| key.starts_with(names::PLATFORM_PREFIX) && !is_open(key);
         if let Some(key) = keys.filter(reserved).find(|key| after[key.as_str()] != before[key.as_str()]) {
             return forbidden(format!("metadata.{section}[{key}]"));
         }

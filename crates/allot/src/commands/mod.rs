@@ -21,6 +21,7 @@ mod hosts;
 mod local;
 mod manifests;
 mod merge;
+mod orphans;
 mod placement;
 mod profile_files;
 mod release;
@@ -43,7 +44,7 @@ use allotment_system::exit::Outcome;
 use futures::future::LocalBoxFuture;
 
 use crate::cli::{
-    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Host,
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Host, Orphan,
     PlacementCommand, Share, ShootCommand, Store,
 };
 
@@ -79,6 +80,13 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         }
         Command::Host(Host::Remove(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::remove(target, arguments))))
+        }
+        Command::Orphan(Orphan::List(arguments)) => Box::pin(orphans::list(target, arguments)),
+        Command::Orphan(Orphan::Reattach(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::reattach(target, arguments))))
+        }
+        Command::Orphan(Orphan::Delete(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::delete(target, arguments))))
         }
         Command::Up(arguments) => Box::pin(up::run(target, arguments)),
         Command::Status(arguments) => Box::pin(local::status(target, arguments)),

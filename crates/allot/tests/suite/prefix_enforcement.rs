@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
+use allotment_core::access::DENY_NODE_PORTS;
 use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Namespace, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
@@ -68,12 +69,21 @@ async fn modified_or_deleted_policy_is_restored() {
     let target = client_from(&admin_kubeconfig).await;
     create_namespace(&admin, "team").await;
     apply_example(&admin, &admin_kubeconfig).await;
+    let unset = Patch::Merge(json!({"metadata": {"annotations": {DENY_NODE_PORTS: null}}}));
+    Api::<Purpose>::all(admin.clone())
+        .patch(SHARED, &PatchParams::default(), &unset)
+        .await
+        .expect("the Purpose exists");
     let first = tenant(&admin, "one", "one-").await;
     assert_confined(&first, "one-", "at first").await;
 
     // A watch restores the policy and its binding long before the periodic resync.
     let policies = Api::<ValidatingAdmissionPolicy>::all(target.clone());
     let bindings = Api::<ValidatingAdmissionPolicyBinding>::all(target.clone());
+    let denies_node_ports = async || {
+        json!(policies.get(POLICY_NAME).await.expect("the object exists")).to_string().contains("no node ports")
+    };
+    assert!(denies_node_ports().await, "a new platform denies them by default");
     let started = tokio::time::Instant::now();
     policies.delete(POLICY_NAME, &DeleteParams::default()).await.expect("the write succeeds");
     wait_for(&policies, POLICY_NAME, |_| true).await;
@@ -95,7 +105,11 @@ async fn modified_or_deleted_policy_is_restored() {
     wait_for(&policies, POLICY_NAME, |found| !is_weakened(found)).await;
     assert!(started.elapsed() < Duration::from_secs(20), "it took {:?}", started.elapsed());
     wait_for_code(&first, "bar", 403, "after the repair").await;
+    let upgraded = Patch::Merge(json!({"data": {"strictDefaults": null}}));
+    let markers = Api::<ConfigMap>::namespaced(admin.clone(), "allot-system");
+    markers.patch("landscape-made", &PatchParams::default(), &upgraded).await.expect("the marker exists");
     let second = tenant(&admin, "two", "two-").await;
+    assert!(!denies_node_ports().await, "an upgraded platform keeps allowing them");
     assert_confined(&first, "one-", "after a manual edit").await;
     assert_confined(&second, "two-", "after a manual edit").await;
 

@@ -1,6 +1,6 @@
 //! Limits on tenants' requests, and the privacy of their denials.
 
-use allotment_api::names::{ALL_FINDINGS, API_VERSION, REQUESTED_BY_TENANT};
+use allotment_api::names::{ALL_FINDINGS, API_VERSION, REQUESTED_BY_OPERATOR, REQUESTED_BY_TENANT};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -45,7 +45,18 @@ async fn default_purposes_limit_tenants_but_not_operators() {
     user.cannot(Merge(json!({"spec": {"purposes": ["mcp"]}})), &platform, &["limit of 20"]).await;
     user.can(Delete, &first).await;
     user.can(Create, &denied("more")).await;
-    admin.can(Create, &denied("admin")).await;
+    let marks = |it: &Value| {
+        [REQUESTED_BY_OPERATOR, REQUESTED_BY_TENANT].map(|key| it["metadata"]["annotations"][key] == "true")
+    };
+    assert_eq!([marks(&admin.can(Create, &denied("admin")).await), marks(&first)], [[true, false], [false, true]]);
+    // Like a request from an earlier release, a copy without marks has no known author.
+    let mut unknown = denied("unknown");
+    unknown["metadata"]["annotations"] = json!({(allotment_controllers::MOVED_FROM): "earlier"});
+    assert_eq!(marks(&admin.can(Create, &unknown).await), [false, false]);
+    let annotate = |key: &str, value: Value| Merge(json!({"metadata": {"annotations": {key: value}}}));
+    assert_eq!(marks(&user.can(annotate("note", json!("a")), &unknown).await), [false, false]);
+    assert_eq!(marks(&user.can(annotate(REQUESTED_BY_OPERATOR, json!("true")), &unknown).await), [true, true]);
+    assert_eq!(marks(&admin.can(annotate(REQUESTED_BY_TENANT, Value::Null), &denied("more")).await), [true, false]);
     let purpose = json!({"apiVersion": API_VERSION, "kind": "Purpose", "metadata": {"name": "mcp"}});
     let typo = json!({"metadata": {"annotations": {"allotment.dev/max-requests-per-namespace": "ten"}}});
     admin.cannot(Merge(typo), &purpose, &["whole number"]).await;

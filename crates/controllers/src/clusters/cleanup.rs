@@ -20,7 +20,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use tracing::{debug, info};
 
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
-use crate::moved::{awaiting_reissue, cluster_id};
+use crate::moved::{MOVED_FROM, awaiting_reissue, cluster_id};
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};
 use crate::remote::prefix_scan;
@@ -119,7 +119,9 @@ impl CleanupController {
             to_delete.clear();
         }
         let has_leftovers = cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
-        let older = cluster.meta().creation_timestamp.as_ref().is_some_and(|created| created.0 < self.started);
+        // A reattached logical cluster is older than its Cluster.
+        let older = cluster.meta().creation_timestamp.as_ref().is_some_and(|created| created.0 < self.started)
+            || cluster.annotations().contains_key(MOVED_FROM) && self.providers.keeps_prefixes(&self.cache, cluster);
         let marked = self.cache.take_sweep_mark(uid);
         let history = self.history();
         // Remove leftover identities before scanning, because they could still create objects.

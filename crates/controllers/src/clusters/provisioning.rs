@@ -8,6 +8,7 @@ use allotment_macros::async_impl;
 use kube::Client;
 
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
+use crate::moved::cluster_id;
 use crate::providers::ProviderRegistry;
 use crate::requests::cache::{RequestsCache, State};
 
@@ -83,7 +84,7 @@ impl Reconcile for ProvisioningController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let uid = self.cache.read().clusters.get(key).and_then(|cluster| cluster.metadata.uid.clone());
+        let uid = self.cache.read().clusters.get(key).map(|cluster| cluster_id(cluster));
         for provider in self.providers.built_in() {
             provider.stop_orphans(key, uid.as_deref()).await;
         }

@@ -10,17 +10,22 @@ use super::prefix_table::ANY;
 use crate::metadata::annotation;
 use crate::requests::Snapshot;
 
-/// The annotation of a Purpose whose tenants get no node ports on clusters without a share of them.
+/// The annotation of a Purpose that says whether its tenants are denied node ports on clusters without a share of them.
 #[doc(hidden)]
 pub const DENY_NODE_PORTS: &str = "allotment.dev/deny-node-ports";
 
 /// A CEL expression that is true for the write of a Service.
 pub(super) const IS_SERVICE: &str = "request.resource.group == '' && request.resource.resource == 'services'";
 
-/// Returns whether any of the Cluster's Purposes denies node ports.
-pub(super) fn are_denied(snapshot: &Snapshot, cluster: &Cluster) -> bool {
-    let mut purposes = cluster.spec.purposes.iter().filter_map(|name| snapshot.purposes.get(name));
-    purposes.any(|purpose| annotation(&purpose.metadata, DENY_NODE_PORTS) == Some("true"))
+/// Returns `true` if any of the Cluster's Purposes denies node ports, and `false` if all allow them. Otherwise the
+/// platform's default applies.
+pub(super) fn are_denied(snapshot: &Snapshot, cluster: &Cluster) -> Option<bool> {
+    let setting = |name: &String| annotation(&snapshot.purposes.get(name)?.metadata, DENY_NODE_PORTS);
+    let settings: Vec<_> = cluster.spec.purposes.iter().map(setting).collect();
+    if settings.contains(&Some("true")) {
+        return Some(true);
+    }
+    (!settings.is_empty() && settings.iter().all(|setting| *setting == Some("false"))).then_some(false)
 }
 
 /// Returns the rule that matches the writes of Services.
@@ -55,4 +60,37 @@ fn count(spec: &str) -> String {
          size({spec}.ports.filter(p, {spec}.allocateLoadBalancerNodePorts || has(p.nodePort))) \
          + ({spec}.externalTrafficPolicy == 'Local' ? 1 : 0)"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::requests::Object;
+
+    #[test]
+    fn only_all_purposes_together_override_the_default() {
+        let mut snapshot = Snapshot::new();
+        for (name, annotations) in [
+            ("deny", json!({DENY_NODE_PORTS: "true"})),
+            ("allow", json!({DENY_NODE_PORTS: "false"})),
+            ("unset", json!({})),
+        ] {
+            let purpose = json!({"metadata": {"name": name, "annotations": annotations}, "spec": {}});
+            snapshot.apply(Object::Purpose(Arc::new(serde_json::from_value(purpose).expect("a Purpose"))));
+        }
+        for (purposes, expected) in [
+            ("", None),
+            ("unset", None),
+            ("allow", Some(false)),
+            ("allow unset", None),
+            ("allow deleted", None),
+            ("allow deny", Some(true)),
+        ] {
+            let mut cluster = Cluster::new("c", Default::default());
+            cluster.spec.purposes = purposes.split_whitespace().map(str::to_owned).collect();
+            assert_eq!(are_denied(&snapshot, &cluster), expected, "{purposes}");
+        }
+    }
 }

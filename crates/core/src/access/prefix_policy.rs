@@ -73,7 +73,7 @@ impl Policy<'_> {
         let mut rules = vec![rule(&["*"], &["CREATE", "UPDATE", "DELETE"], "Cluster")];
         let mut condition = format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe());
         let (mut variables, mut validations) = (self.variables(), validations(self.stamp));
-        if self.table.denies_node_ports {
+        if self.table.denies_node_ports() {
             let is_service = node_ports::IS_SERVICE;
             rules.push(node_ports::resource_rule());
             condition += &format!(" || ({is_service})");

@@ -55,8 +55,9 @@ pub struct Table {
     pub(super) tenants: BTreeMap<String, String>,
     /// The prefix, or [`ANY`], of each AccessRequest's ServiceAccount.
     pub(super) accounts: BTreeMap<String, String>,
-    /// Whether the policy also keeps tenants from taking node ports.
-    pub(super) denies_node_ports: bool,
+    /// Whether the Purposes keep tenants from taking node ports, if they say so.
+    denies_node_ports: Option<bool>,
+    has_strict_defaults: bool,
     /// The ServiceAccounts that did not fit.
     omitted: BTreeMap<String, CapacityError>,
 }
@@ -94,7 +95,23 @@ impl Table {
         [&self.tenants, &self.accounts].into_iter().flat_map(maps).map(|map| map.len()).sum()
     }
 
-    /// Returns whether both tables produce the same policy. Omitted identities are ignored.
+    /// Returns whether the policy depends on [`Table::set_strict_defaults`].
+    #[doc(hidden)]
+    pub fn uses_defaults(&self) -> bool {
+        self.denies_node_ports.is_none()
+    }
+
+    /// Sets whether the platform has strict defaults, which deny node ports unless the Purposes allow them.
+    #[doc(hidden)]
+    pub fn set_strict_defaults(&mut self, is_strict: bool) {
+        self.has_strict_defaults = is_strict;
+    }
+
+    pub(super) fn denies_node_ports(&self) -> bool {
+        self.denies_node_ports.unwrap_or(self.has_strict_defaults)
+    }
+
+    /// Returns whether both tables produce the same policy with the same defaults. Omitted identities are ignored.
     pub fn has_same_entries(&self, other: &Table) -> bool {
         self.tenants == other.tenants
             && self.accounts == other.accounts

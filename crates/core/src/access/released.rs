@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::names::{ACCESS_NAMESPACE, TENANT_REVOKED};
+use allotment_api::names::{ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT, TENANT_REVOKED};
 use allotment_api::requests::{Cluster, DeletionPolicy};
 use serde_json::Value;
 
@@ -99,10 +99,12 @@ pub fn decide_dedicated_revocation<'a>(
         metadata["namespace"] == ACCESS_NAMESPACE && kept.iter().any(|name| metadata["name"] == name.as_str())
     };
     let accounts: Vec<&Value> = accounts.iter().filter(|account| !is_kept(&account["metadata"])).collect();
-    // `default` always comes back, so a pass that finds nothing else is the last.
-    let is_last = accounts
-        .iter()
-        .all(|account| account["metadata"]["name"] == "default" && account["metadata"]["finalizers"].is_null());
+    // These accounts always come back, so a pass that finds nothing else is the last.
+    let comes_back = |metadata: &Value| {
+        metadata["name"] == "default"
+            || metadata["namespace"] == ACCESS_NAMESPACE && metadata["name"] == POD_TOKENS_ACCOUNT
+    };
+    let is_last = accounts.iter().all(|it| comes_back(&it["metadata"]) && it["metadata"]["finalizers"].is_null());
     Revocation { accounts, bindings: Vec::new(), is_last }
 }
 
@@ -155,6 +157,15 @@ mod tests {
         let plan = decide_revocation(&prefixes(), &BTreeSet::new(), &accounts, &[]).expect("a plan");
         assert_eq!(plan.accounts, [&accounts[0], &accounts[1]]);
         assert!(decide_revocation(&prefixes(), &BTreeSet::new(), &accounts[1..], &[]).is_none());
+    }
+
+    #[test]
+    fn recreated_pod_account_does_not_prolong_a_dedicated_revocation() {
+        for (namespace, is_last) in [(ACCESS_NAMESPACE, true), ("default", false)] {
+            let accounts = [json!({"metadata": {"namespace": namespace, "name": POD_TOKENS_ACCOUNT}})];
+            let plan = decide_dedicated_revocation(&Snapshot::new(), "uid", &accounts);
+            assert_eq!((plan.accounts.len(), plan.is_last), (1, is_last));
+        }
     }
 
     #[test]

@@ -91,7 +91,7 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
     match destination(snapshot, request, now) {
         Destination::Refused(refusal) => match Room::for_request(snapshot, request, now) {
             Some(Room { provider, profile, version, mut requirements, .. }) => {
-                requirements.dedicated |= snapshot.is_virtual(&provider, &profile);
+                requirements.dedicated = requirements.is_dedicated_on(snapshot.profile_named(&provider, &profile));
                 Forecast::NewCluster { provider, profile, version, prefix: not_honored(request, &requirements, &[]) }
             }
             None => Forecast::Refused(refusal),
@@ -163,11 +163,11 @@ pub(crate) fn destination(snapshot: &Snapshot, request: &ClusterRequest, now: Ti
         Placement::None(refusal) => Destination::Refused(refusal),
         Placement::Existing { cluster } => {
             let profile = snapshot.cluster(&cluster).and_then(|cluster| snapshot.profile_of(cluster));
-            requirements.dedicated |= profile.is_some_and(|profile| profile.is_virtual);
+            requirements.dedicated = requirements.is_dedicated_on(profile);
             Destination::Existing { cluster, requirements }
         }
         Placement::New { provider, profile, version } => {
-            requirements.dedicated |= snapshot.is_virtual(&provider, &profile);
+            requirements.dedicated = requirements.is_dedicated_on(snapshot.profile_named(&provider, &profile));
             let namespace = match &requirements.namespace {
                 Some(namespace) if !snapshot.namespaces.contains_key(namespace) => {
                     let message = format!(

@@ -67,6 +67,11 @@ pub(super) fn is_operator_created(purpose: &Purpose) -> bool {
     annotation(&purpose.metadata, names::OPERATOR_CREATED) == Some("true")
 }
 
+/// Returns whether an operator wrote the request. One from an earlier release is neither an operator's nor a tenant's.
+pub(super) fn is_from_operator(request: &ClusterRequest) -> bool {
+    annotation(&request.metadata, names::REQUESTED_BY_OPERATOR).is_some() && !is_from_tenant(request)
+}
+
 pub(super) fn is_from_tenant(request: &ClusterRequest) -> bool {
     annotation(&request.metadata, names::REQUESTED_BY_TENANT).is_some()
 }

@@ -59,7 +59,7 @@ pub use snapshot::{
 pub use spares::decide_purpose;
 pub(crate) use spares::is_spare;
 pub use versions::{ChosenVersion, SupportedVersions, Version};
-pub use virtual_clusters::{PLATFORM_PURPOSE, has_trait};
+pub use virtual_clusters::{PLATFORM_PURPOSE, UNISOLATED_HOST, has_trait};
 pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};
 
 pub(crate) use cluster::list_names;

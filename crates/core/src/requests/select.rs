@@ -14,7 +14,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::findings::{Audience, Findings, Unmet};
-use super::limits::is_from_tenant;
+use super::limits::is_from_operator;
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{ChosenVersion, Version};
 use super::virtual_clusters::has_trait;
@@ -146,7 +146,7 @@ impl Snapshot {
                 Refusal::plain(RequestReason::ImpossibleTraits, message)
             }
         })?;
-        self.add_exclusions(&mut requirements, &request.spec.purposes, is_from_tenant(request));
+        self.add_exclusions(&mut requirements, &request.spec.purposes, is_from_operator(request));
         Ok(requirements)
     }
 
@@ -310,7 +310,7 @@ impl Snapshot {
         let eligible = spares.filter_map(|key| {
             let cluster = self.clusters.get(key).filter(|cluster| !self.is_overdue(cluster, now))?;
             let reference = &cluster.spec.cluster_provider_ref;
-            if !search.requirements.dedicated && !self.is_virtual(&reference.name, &reference.profile) {
+            if !search.requirements.is_dedicated_on(self.profile_of(cluster)) {
                 return None;
             }
             let shape = Shape {

@@ -411,7 +411,11 @@ impl Snapshot {
     /// Returns a Cluster's profile, if it is published.
     pub(crate) fn profile_of(&self, cluster: &Cluster) -> Option<&ProfileEntry> {
         let reference = &cluster.spec.cluster_provider_ref;
-        self.profiles.get(&reference.name)?.get(&reference.profile)
+        self.profile_named(&reference.name, &reference.profile)
+    }
+
+    pub(crate) fn profile_named(&self, provider: &str, profile: &str) -> Option<&ProfileEntry> {
+        self.profiles.get(provider)?.get(profile)
     }
 
     /// Returns whether a Cluster's profile is published.

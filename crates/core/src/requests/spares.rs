@@ -183,7 +183,7 @@ fn pool_state(
     let recorded = annotation(&purpose.metadata, names::SPARE_NAME).and_then(ObjectKey::parse);
     match recorded.filter(|key| key.namespace == namespace && !snapshot.clusters.contains_key(key)) {
         Some(key) => {
-            let dedicated = requirements.dedicated || snapshot.is_virtual(&provider, &profile);
+            let dedicated = requirements.is_dedicated_on(snapshot.profile_named(&provider, &profile));
             let requirements = &Aggregated { dedicated, ..requirements.clone() };
             let profile = ClusterProviderRef { name: provider, profile };
             let purposes = [name.to_owned()];
@@ -253,7 +253,7 @@ fn decide_status(
 fn spare_requirements(snapshot: &Snapshot, name: &str) -> Option<Aggregated> {
     let request = ClusterRequestSpec { purposes: vec![name.to_owned()], ..ClusterRequestSpec::default() };
     let mut requirements = aggregate(&request, &[(name, snapshot.purpose(name)?)], &snapshot.equivalences).ok()?;
-    snapshot.add_exclusions(&mut requirements, &request.purposes, false);
+    snapshot.add_exclusions(&mut requirements, &request.purposes, true);
     Some(requirements)
 }
 
@@ -281,12 +281,10 @@ fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated,
             && snapshot.may_use(Consumer::Pool, requirements, provider, profile)
     });
     // A host's profile is withdrawn during an outage, and its spares can serve requests again afterwards.
-    let may_be_virtual = cluster.spec.dedicated == Some(true);
-    let is_virtual = snapshot.profile_of(cluster).map_or(may_be_virtual, |profile| profile.is_virtual);
-    if !fits
-        || cluster.spec.dedicated != Some(requirements.dedicated || is_virtual)
-        || snapshot.is_overdue(cluster, now)
-    {
+    let profile = snapshot.profile_of(cluster);
+    let may_be_virtual = profile.is_none() && cluster.spec.dedicated == Some(true);
+    let dedicated = may_be_virtual || requirements.is_dedicated_on(profile);
+    if !fits || cluster.spec.dedicated != Some(dedicated) || snapshot.is_overdue(cluster, now) {
         return Usefulness::Useless;
     }
     if snapshot.unschedulable_reason(cluster).is_some() { Usefulness::Unavailable } else { Usefulness::Available }

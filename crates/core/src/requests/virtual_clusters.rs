@@ -5,18 +5,24 @@
 //! - A request gets a virtual cluster only if it or its Purposes ask for compute or for a virtual cluster, or list the
 //!   profile. Adding a host therefore moves no other request.
 //! - The Purpose `platform` never gets a virtual cluster, whose data is in the platform's own store.
-//! - A tenant's request never gets a Cluster of a profile that serves only administrators.
+//! - A profile that serves only administrators takes only the requests that an operator is known to have written.
 
 use allotment_api::requests::{Profile, ResolvedTrait};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, TraitEntry, VIRTUAL};
 
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::{Expression, format_entry};
-use super::snapshot::Snapshot;
+use super::snapshot::{ProfileEntry, Snapshot};
 
 /// The Purpose of the Cluster that stores a landscape.
 #[doc(hidden)]
 pub const PLATFORM_PURPOSE: &str = "platform";
+
+/// The denial for a tenant that asks for a profile which serves only administrators.
+#[doc(hidden)]
+pub const UNISOLATED_HOST: &str = "the matching profile serves only administrators, because its host does not enforce \
+    NetworkPolicies; ask an operator to install a network plugin that enforces them, or to set spec.allowUnisolated in \
+    the host's ProviderConfig";
 
 /// A rule that keeps some requests from the profiles with a trait. A request cannot override it.
 pub(super) struct Exclusion {
@@ -31,12 +37,7 @@ const FOR_PLATFORM: Exclusion = Exclusion {
               Purpose, or ask an operator for a provider whose clusters have their own nodes",
 };
 
-const FOR_TENANTS: Exclusion = Exclusion {
-    name: ADMINISTRATORS_ONLY,
-    message: "the matching profile serves only administrators, because its host does not enforce NetworkPolicies; ask \
-              an operator to install a network plugin that enforces them, or to set spec.allowUnisolated in the \
-              host's ProviderConfig",
-};
+const FOR_TENANTS: Exclusion = Exclusion { name: ADMINISTRATORS_ONLY, message: UNISOLATED_HOST };
 
 impl Exclusion {
     /// Returns the rule that added this requirement, if any.
@@ -51,11 +52,18 @@ impl Exclusion {
     }
 }
 
+impl Aggregated {
+    /// Returns whether a Cluster of this profile would be dedicated to the request.
+    pub(super) fn is_dedicated_on(&self, profile: Option<&ProfileEntry>) -> bool {
+        self.dedicated || profile.is_some_and(|profile| profile.is_virtual)
+    }
+}
+
 impl Snapshot {
     /// Adds the exclusions for these Purposes and this requester, as far as they affect a published profile.
-    pub(super) fn add_exclusions(&self, requirements: &mut Aggregated, purposes: &[String], is_from_tenant: bool) {
+    pub(super) fn add_exclusions(&self, requirements: &mut Aggregated, purposes: &[String], is_from_operator: bool) {
         let is_platform = purposes.iter().any(|purpose| purpose == PLATFORM_PURPOSE);
-        for (exclusion, applies) in [(FOR_PLATFORM, is_platform), (FOR_TENANTS, is_from_tenant)] {
+        for (exclusion, applies) in [(FOR_PLATFORM, is_platform), (FOR_TENANTS, !is_from_operator)] {
             if applies && self.publishes(exclusion.name) {
                 let name = self.equivalences.canonical(exclusion.name).to_owned();
                 requirements.demands.push(TraitRequirement {
@@ -78,7 +86,7 @@ impl Snapshot {
     /// Returns whether a profile is published, and its Clusters are virtual.
     #[doc(hidden)]
     pub fn is_virtual(&self, provider: &str, profile: &str) -> bool {
-        self.profiles.get(provider).and_then(|profiles| profiles.get(profile)).is_some_and(|entry| entry.is_virtual)
+        self.profile_named(provider, profile).is_some_and(|entry| entry.is_virtual)
     }
 }
 

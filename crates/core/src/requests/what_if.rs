@@ -189,6 +189,7 @@ impl WhatIf {
             let mut request = ClusterRequest::new(&key.name, spec.clone());
             request.metadata.namespace = Some(namespace.to_owned());
             request.metadata.uid = Some(self.next("uid"));
+            request.metadata.annotations = Some([(names::REQUESTED_BY_OPERATOR.to_owned(), "true".to_owned())].into());
             request.metadata.resource_version = Some(self.next("revision"));
             request.metadata.generation = Some(1);
             request.metadata.creation_timestamp = Some(Time(whole_seconds(self.now)));

@@ -1,6 +1,6 @@
 //! Tests for the scheduling rules of virtual clusters.
 
-use allotment_api::names::REQUESTED_BY_TENANT;
+use allotment_api::names::{REQUESTED_BY_OPERATOR, REQUESTED_BY_TENANT};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use allotment_core::requests::forecast;
 use allotment_core::write::ObjectKey;
@@ -67,8 +67,9 @@ fn pods(name: &str, purpose: &str) -> Value {
     request("team", name, json!({"purposes": [purpose], "traits": [{"trait": COMPUTE}], "prefix": "shop-"}))
 }
 
+/// Adds both marks, because a tenant can set that of the operators.
 fn from_tenant(mut request: Value) -> Value {
-    request["metadata"]["annotations"] = json!({REQUESTED_BY_TENANT: "true"});
+    request["metadata"]["annotations"] = json!({REQUESTED_BY_TENANT: "true", REQUESTED_BY_OPERATOR: "true"});
     request
 }
 
@@ -149,10 +150,14 @@ fn unisolated_host_serves_only_operators() {
     let insists = json!({"purposes": ["mcp"], "traits": [{"trait": COMPUTE}, {"trait": ADMINISTRATORS_ONLY}]});
     fixture.put(from_tenant(request("team", "insists", insists)));
     fixture.put(from_tenant(request("team", "prefers", json!({"purposes": ["workload"]}))));
-    for name in ["tenant", "insists"] {
+    fixture.put(pods("unknown", "mcp"));
+    fixture.put(pods("operator", "mcp"));
+    for name in ["tenant", "insists", "unknown", "operator"] {
         assert!(fixture.outcome(name).contains("set spec.allowUnisolated"), "{}", fixture.outcome(name));
     }
-    fixture.put(pods("operator", "mcp"));
+    let mark = json!({"metadata": {"annotations": {REQUESTED_BY_OPERATOR: "true"}}});
+    fixture.store.edit("ClusterRequest", "team", "operator", &mark);
+    fixture.converge();
     assert_eq!(["earlier", "prefers", "operator"].map(|name| fixture.outcome(name)), ["virtual", "local", "virtual"]);
     let on_host = fixture.store.all("Cluster").filter(|(_, it)| it["spec"]["clusterProviderRef"]["name"] == "virtual");
     assert_eq!(on_host.count(), 2, "the host has no spare, which tenants could not use");

@@ -11,7 +11,7 @@ use allotment_api::requests::ClusterProvider;
 use allotment_api::traits::ADMINISTRATORS_ONLY;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::requests::has_trait;
+use allotment_core::requests::{UNISOLATED_HOST, has_trait};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use kube::Api;
@@ -42,7 +42,7 @@ impl InProcessAdmission for DirectClusters {
             with_timeout(async { providers.get_opt(name).await.map_err(failed("ClusterProviders")) }).await?;
         match obstacle(name, provider.as_ref(), profile) {
             Some(obstacle) if !is_operator(&self.0, request).await? => {
-                let message = format!("spec.clusterProviderRef: profile {name}/{profile} {obstacle}");
+                let message = format!("spec.clusterProviderRef: cannot use {name}/{profile}: {obstacle}");
                 Err(denial_error(Denial::Forbidden(message), request))
             }
             _ => Ok(Vec::new()),
@@ -54,12 +54,9 @@ impl InProcessAdmission for DirectClusters {
 fn obstacle(name: &str, provider: Option<&ClusterProvider>, profile: &str) -> Option<&'static str> {
     let mut profiles = provider.and_then(|provider| provider.status.as_ref()).into_iter().flat_map(|it| &it.profiles);
     match profiles.find(|published| published.name == profile) {
-        Some(published) => has_trait(published, ADMINISTRATORS_ONLY).then_some(
-            "serves only administrators, because its host does not enforce NetworkPolicies; ask an operator to install \
-             a network plugin that enforces them, or to set spec.allowUnisolated in the host's ProviderConfig",
-        ),
+        Some(published) => has_trait(published, ADMINISTRATORS_ONLY).then_some(UNISOLATED_HOST),
         None => provider
             .map_or(name == "virtual", |provider| provider.spec.package == hosts::PACKAGE)
-            .then_some("has no ready host; ask an operator to run `allot host list`"),
+            .then_some("the profile has no ready host; ask an operator to run `allot host list`"),
     }
 }

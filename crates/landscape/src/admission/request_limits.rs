@@ -1,14 +1,15 @@
-//! The admission plugin that marks the ClusterRequests of tenants and limits their number (ADR 57).
+//! The admission plugin that marks the authors of ClusterRequests, and limits the requests of tenants (ADR 57).
 //!
 //! An operator is a user who may update Purposes, and so could lift the limits. Every other user is a tenant.
 
 use std::sync::Arc;
 
 use allotment_admission::Denial;
-use allotment_api::names::{GROUP, MAX_REQUESTS_PER_NAMESPACE, REQUESTED_BY_TENANT};
+use allotment_api::names::{GROUP, MAX_REQUESTS_PER_NAMESPACE, REQUESTED_BY_OPERATOR, REQUESTED_BY_TENANT};
 use allotment_api::requests::{ClusterRequest, Purpose};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_controllers::MOVED_FROM;
 use allotment_core::requests::{NamespaceUsage, Object, Snapshot};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -35,8 +36,9 @@ impl InProcessAdmission for RequestLimits {
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        if self.lacks_mark(request).await? {
-            let patch = json!({"metadata": {"annotations": {(REQUESTED_BY_TENANT): "true"}}});
+        let tenant = self.lacks_mark(request).await?.then_some(REQUESTED_BY_TENANT);
+        if let Some(mark) = tenant.or_else(|| self.lacks_operator_mark(request).then_some(REQUESTED_BY_OPERATOR)) {
+            let patch = json!({"metadata": {"annotations": {(mark): "true"}}});
             *request.object = merge::apply(std::mem::take(request.object), patch);
         }
         Ok(Vec::new())
@@ -62,20 +64,27 @@ impl RequestLimits {
 
     /// Returns whether a user other than an administrator creates or updates the request.
     fn applies_to(&self, request: &AdmissionRequest<'_>) -> bool {
-        matches!(request.operation, AdmissionOperation::Create | AdmissionOperation::Update)
-            && request.subresource.is_empty()
-            && !self.context.config.is_platform(&caller(request.user))
+        writes_object(request) && !self.context.config.is_platform(&caller(request.user))
     }
 
-    /// Returns whether a tenant writes the spec without the annotation, or removes the annotation.
+    /// Returns whether a tenant without its mark writes the spec, removes that mark or adds the operators' mark.
     async fn lacks_mark(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
-        let is_marked = |object: &Value| {
-            object.at(&["metadata", "annotations", REQUESTED_BY_TENANT]).and_then(Value::as_str).is_some()
-        };
+        let is_adopted = has(request.object, REQUESTED_BY_OPERATOR) && !has(request.old, REQUESTED_BY_OPERATOR);
         let is_missing = self.applies_to(request)
-            && !is_marked(request.object)
-            && (is_marked(request.old) || request.object.get("spec") != request.old.get("spec"));
+            && !has(request.object, REQUESTED_BY_TENANT)
+            && (is_adopted || changes_author(request));
         Ok(is_missing && !is_operator(&self.context, request).await?)
+    }
+
+    /// Returns whether a write that needs no tenant's mark makes the request an operator's, or drops that mark.
+    fn lacks_operator_mark(&self, request: &AdmissionRequest<'_>) -> bool {
+        let is_copy = request.operation == AdmissionOperation::Create && has(request.object, MOVED_FROM);
+        writes_object(request)
+            && !is_copy
+            && !self.context.config.platform_users.contains(&request.user.name)
+            && !has(request.object, REQUESTED_BY_TENANT)
+            && !has(request.object, REQUESTED_BY_OPERATOR)
+            && (has(request.old, REQUESTED_BY_OPERATOR) || changes_author(request))
     }
 
     /// Claims room under the limits of the Purposes that a tenant adds to a request. Returns the denial if it has none.
@@ -137,6 +146,20 @@ impl RequestLimits {
         }
         Ok(read(&snapshot))
     }
+}
+
+fn writes_object(request: &AdmissionRequest<'_>) -> bool {
+    matches!(request.operation, AdmissionOperation::Create | AdmissionOperation::Update)
+        && request.subresource.is_empty()
+}
+
+/// Returns whether a write without the tenants' mark changes the spec or removes that mark.
+fn changes_author(request: &AdmissionRequest<'_>) -> bool {
+    has(request.old, REQUESTED_BY_TENANT) || request.object.get("spec") != request.old.get("spec")
+}
+
+fn has(object: &Value, annotation: &str) -> bool {
+    object.at(&["metadata", "annotations", annotation]).and_then(Value::as_str).is_some()
 }
 
 /// Returns whether the caller may update Purposes.

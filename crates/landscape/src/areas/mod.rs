@@ -30,9 +30,6 @@ pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES
 pub(crate) const ALL: &[Area] =
     &[requests::AREA, catalog::AREA, tenancy::AREA, controlplanes::AREA, gardener::AREA, hosts::AREA, releases::AREA];
 
-/// The marker of the requests area's default objects. Every installed landscape has it.
-pub(crate) const INITIALIZED_MARKER: &str = "landscape-made";
-
 /// Returns the areas that `settings` enable.
 pub(crate) fn enabled(settings: &Settings) -> Vec<Area> {
     ALL.iter().copied().filter(|area| (area.is_enabled)(settings)).collect()

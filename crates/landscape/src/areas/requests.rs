@@ -2,11 +2,12 @@
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, EXISTING_GROUP, GROUP, KIND_GROUP, LOCAL_GROUP, PROVIDER_USER_PREFIX};
 use allotment_api::requests::{ClusterProvider, ProviderConfig, Purpose};
+use allotment_controllers::strict_defaults::INITIALIZED_MARKER;
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
 use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
-use super::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership, Roles, write_rule};
+use super::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 use crate::admission::Chain;
 use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure, watch_object};
+use allotment_controllers::strict_defaults::{INITIALIZED_MARKER, STRICT_DEFAULTS};
 use futures::TryStreamExt;
 use futures::future::{ready, try_join_all};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -14,10 +15,9 @@ use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 
 pub(super) use crate::admission::INSTALLED_BY;
-use crate::areas::{Area, Defaults, INITIALIZED_MARKER, Manifest, Ownership};
+use crate::areas::{Area, Defaults, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::definitions::Definitions;
-use crate::install::strict_defaults::STRICT_DEFAULTS;
 use crate::install::{purposes, roles};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

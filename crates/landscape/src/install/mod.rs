@@ -8,5 +8,4 @@ pub(crate) mod manifests;
 pub(crate) mod permissions;
 mod purposes;
 pub(crate) mod roles;
-pub(crate) mod strict_defaults;
 pub(crate) mod watch;

@@ -246,7 +246,7 @@ impl Tenants for SharedTenants {
         for id in self.local.index.orphans(cluster, uid) {
             self.stage(&id, |patch| (patch.owner, patch.api) = (Some(Owner::None), Some(Api::Suspended)));
             self.publish_or_retry(&id).await;
-            tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; its data is kept");
+            tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; see `allot orphan list`");
         }
     }
 

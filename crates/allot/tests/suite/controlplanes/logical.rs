@@ -212,15 +212,19 @@ async fn sleeping_components_keep_their_data() {
     wait_for_deletion(&namespaces, "old").await;
 
     plane.set(ComponentKind::Etcd, json!({"replicas": 0})).await;
-    // The restarted server must serve the control plane without its CA Secret.
+    // The restarted server must serve the control plane without the Secrets of its CA and its token key.
     let secrets = Api::<Secret>::namespaced(plane.admin.clone(), "default");
-    secrets.delete("cp-ca", &DeleteParams::default()).await.expect("the Secret exists");
+    for name in ["cp-ca", "cp-sa"] {
+        secrets.delete(name, &DeleteParams::default()).await.expect("the Secret exists");
+    }
     server.kill();
     let _server = Server::start(&env).await;
     let sleeps = async || matches!(get(&inside, "/api").await, Err(kube::Error::Api(status)) if status.code == 503);
     eventually("the restarted server responds with 503", sleeps).await;
     plane.set(ComponentKind::Etcd, json!({"replicas": 1})).await;
     eventually("the data is back", async || maps(&inside).get(&kept).await.is_ok()).await;
+    let account = client_with_token(&plane.secret("kubeconfig", "value").await, &token(&inside).await).await;
+    assert_eq!(code(get(&account, "/api").await), 200, "a temporary key signs tokens");
 }
 
 #[tokio::test]

@@ -18,6 +18,8 @@
 //! but its data stays in that store.
 
 mod nested;
+#[doc(hidden)]
+pub mod orphans;
 mod record;
 mod tenants;
 
@@ -35,15 +37,14 @@ use kube::{Api, Client, ResourceExt};
 use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
 use crate::error::ProviderError;
 use crate::framework::{Env, ObjectKey, Writer, is_conflict, with_timeout, without_worker};
+use crate::moved::has_cluster_id;
 
 pub use nested::NestedLogicalRuntime;
 pub use record::PLANES_NAMESPACE;
-use record::{from_secret, record_name, to_secret};
+use record::{PAGE_SIZE, from_secret, record_name, to_secret};
 pub use tenants::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 
 const MANAGER: &str = "allot-logical";
-/// Number of records per list request.
-const PAGE_SIZE: u32 = 500;
 
 /// The runtime for logical control planes.
 #[derive(Debug)]
@@ -131,6 +132,9 @@ impl LogicalRuntime {
     pub async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         let name = record_name(&context.uid);
         let Some(secret) = self.secrets.get_opt(&name).await? else { return Ok(Removal::Gone) };
+        if record::has_other_owner(&secret, context) {
+            return Ok(Removal::Gone);
+        }
         let tenant = from_secret(&secret, context)?;
         self.tenants.remove(&tenant.id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
         records::delete(&self.secrets, &secret).await?;
@@ -205,7 +209,7 @@ impl LogicalRuntime {
 
     async fn read_cluster(&self, key: &ObjectKey, uid: &str) -> Result<Option<Cluster>, ProviderError> {
         let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &key.namespace);
-        Ok(clusters.get_opt(&key.name).await?.filter(|cluster| cluster.uid().as_deref() == Some(uid)))
+        Ok(clusters.get_opt(&key.name).await?.filter(|cluster| has_cluster_id(cluster, uid)))
     }
 
     async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {

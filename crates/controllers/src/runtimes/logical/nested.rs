@@ -16,7 +16,9 @@ use allotment_core::controlplanes::{
 use allotment_core::quota::FULL_PERCENT;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
-use allotment_pki::{CaBundle, CertificatePair, PkiError, PrivateKey, PublicKey, ServiceAccountKeys};
+use allotment_pki::{
+    CaBundle, CertificatePair, KeySource as _, PkiError, PrivateKey, PublicKey, RandomKeys, ServiceAccountKeys,
+};
 use k8s_openapi::api::core::v1::Service;
 
 use super::tenants::{NestedServer, NestedTenants};
@@ -51,6 +53,8 @@ struct Applied {
     /// The components that have replicas.
     running: BTreeMap<ComponentKind, Running>,
     server: Option<ServerInput>,
+    /// The key that signs tokens while the Secret with the real one is missing.
+    temporary_key: Option<PrivateKey>,
     /// The probe result that the controller saw last.
     reported: Probe,
 }
@@ -77,7 +81,7 @@ struct Probe {
 
 impl Applied {
     fn new(key: ObjectKey) -> Self {
-        Applied { key, running: BTreeMap::new(), server: None, reported: Probe::default() }
+        Applied { key, running: BTreeMap::new(), server: None, temporary_key: None, reported: Probe::default() }
     }
 }
 
@@ -129,7 +133,7 @@ impl NestedLogicalRuntime {
         if loaded.as_ref() == Some(&input) && self.tenants.is_served(&plane.uid) == serve {
             return Ok(());
         }
-        let (certificate, server) = input.parse(plane)?;
+        let (certificate, server) = input.parse(plane, self.token_keys(plane, &input)?)?;
         // A sleeping API server needs its certificate too, to respond with 503.
         self.tenants.set_certificate(&plane.uid, &certificate).map_err(RuntimeError::other)?;
         if serve {
@@ -141,6 +145,18 @@ impl NestedLogicalRuntime {
         }
         self.with_plane(plane, |applied| applied.server = Some(input));
         Ok(())
+    }
+
+    /// Returns the keys for tokens. Without their Secret, it uses a temporary key, so that the data stays reachable.
+    fn token_keys(&self, plane: &ControlPlane, input: &ServerInput) -> Result<ServiceAccountKeys, RuntimeError> {
+        if input.secrets.contains_key(&SecretKind::ServiceAccount) || !plane.initialized {
+            return Ok(input.load(plane, SecretKind::ServiceAccount, |public, private| {
+                ServiceAccountKeys::new(PrivateKey::from_pem(private)?, &PublicKey::all_from_pem(public)?)
+            })?);
+        }
+        let generated = RandomKeys.generate().map_err(RuntimeError::other)?;
+        let key = self.with_plane(plane, |applied| applied.temporary_key.get_or_insert(generated).clone());
+        ServiceAccountKeys::new(key, &[]).map_err(RuntimeError::other)
     }
 
     async fn stop(&self, plane: &ControlPlane, kind: ComponentKind) {
@@ -305,16 +321,17 @@ impl Runtime for NestedLogicalRuntime {
 }
 
 impl ServerInput {
-    fn parse(&self, plane: &ControlPlane) -> Result<(CertificatePair, NestedServer), Problem> {
+    fn parse(
+        &self,
+        plane: &ControlPlane,
+        service_account_keys: ServiceAccountKeys,
+    ) -> Result<(CertificatePair, NestedServer), Problem> {
         let authorities = match self.load(plane, SecretKind::Ca, |bundle, _| CaBundle::from_pem(bundle)) {
             Err(problem) if problem.reason == ControlPlaneReason::CAMissing => {
                 self.issued_bundle(plane).ok_or(problem)?
             }
             result => result?,
         };
-        let service_account_keys = self.load(plane, SecretKind::ServiceAccount, |public, private| {
-            ServiceAccountKeys::new(PrivateKey::from_pem(private)?, &PublicKey::all_from_pem(public)?)
-        })?;
         let server =
             NestedServer { version: self.version.clone(), authorities, service_account_keys, seats: self.seats };
         Ok((self.load(plane, SecretKind::ApiServer, CertificatePair::from_pem)?, server))

@@ -1,4 +1,4 @@
-//! The record of a logical control plane: one Secret, whose data is written once.
+//! The record of a logical control plane: one Secret. Only reattaching it changes its data.
 
 use std::collections::BTreeMap;
 
@@ -23,13 +23,16 @@ const CLUSTER: &str = "cluster.openmcp.cloud/cluster";
 /// Annotation of a record whose storage tenant has been created.
 pub(super) const HAS_DATA: &str = "cluster.openmcp.cloud/has-data";
 
-const TENANT: &str = "tenant";
-const VERSION: &str = "version";
+/// Number of records per list request.
+pub(super) const PAGE_SIZE: u32 = 500;
+
+pub(super) const TENANT: &str = "tenant";
+pub(super) const VERSION: &str = "version";
 const HOME: &str = "home";
 const CA_CERTIFICATE: &str = "ca.crt";
 const CA_KEY: &str = "ca.key";
-const SERVICE_ACCOUNT_KEY: &str = "sa.key";
-const SERVICE_ACCOUNT_PUBLIC_KEY: &str = "sa.pub";
+pub(super) const SERVICE_ACCOUNT_KEY: &str = "sa.key";
+pub(super) const SERVICE_ACCOUNT_PUBLIC_KEY: &str = "sa.pub";
 
 /// Lifetime of a control plane's certificate authority: ten years, as in kubeadm.
 const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
@@ -118,9 +121,17 @@ pub(super) fn tenant_in<'a>(secret: &'a Secret, home: &str) -> Option<&'a str> {
     records::entry(secret, TENANT).filter(|_| records::entry(secret, HOME).unwrap_or_default() == home)
 }
 
+/// Returns whether the Cluster only has the ID of the record's owner, as a copy of a reattached Cluster does.
+pub(super) fn has_other_owner(secret: &Secret, context: &ClusterContext) -> bool {
+    owner(&secret.metadata).is_some_and(|(key, _)| key != ObjectKey::new(&context.namespace, &context.name))
+}
+
 /// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
 pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Tenant, ProviderError> {
     records::check(secret, context)?;
+    if has_other_owner(secret, context) {
+        return Err(records::invalid(secret, "the record of a Cluster with another name"));
+    }
     let entry = |name: &str, missing: &'static str| {
         records::entry(secret, name).ok_or_else(|| records::invalid(secret, missing))
     };

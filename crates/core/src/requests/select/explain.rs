@@ -288,7 +288,7 @@ pub(super) fn unmet_in(
     for missing in purposes.iter().filter(|purpose| !class.purposes.contains(purpose)) {
         report(FindingReason::PurposesNotCovered, missing);
     }
-    let dedicated = requirements.dedicated || offered.profile.is_some_and(|profile| profile.is_virtual);
+    let dedicated = requirements.is_dedicated_on(offered.profile);
     if dedicated && !class.dedicated {
         report(FindingReason::Dedicated, "the request needs a dedicated cluster");
     } else if class.dedicated && !dedicated {

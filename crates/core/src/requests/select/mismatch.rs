@@ -36,8 +36,8 @@ impl Snapshot {
             for class in classes.keys().filter(|class| self.is_counted(class, purpose)) {
                 let is_spare = class.never_used && class.manual_namespace.is_none();
                 // Dedicated Clusters come and go with their requests.
-                let is_virtual = self.is_virtual(&origin.provider, &origin.profile);
-                let turns_over = class.dedicated && (search.requirements.dedicated || is_virtual || count > 1);
+                let profile = self.profile_named(&origin.provider, &origin.profile);
+                let turns_over = class.dedicated && (search.requirements.is_dedicated_on(profile) || count > 1);
                 let mut unmet = Vec::new();
                 unmet_in(class, false, self.offered(origin, class, search), search, |reason, detail| {
                     unmet.extend((reason != FindingReason::Full).then(|| (reason, detail.to_owned())));

@@ -14,7 +14,7 @@ use allotment_api::traits::TraitEntry;
 use serde::Serialize;
 
 use crate::metadata::annotation;
-use crate::requests::limits::is_from_tenant;
+use crate::requests::limits::{is_from_operator, is_from_tenant};
 use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
@@ -167,6 +167,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         purposes: &'a [String],
         traits: &'a [TraitEntry],
         from_tenant: bool,
+        from_operator: bool,
         observed: bool,
         reason: &'a str,
         message: &'a str,
@@ -183,6 +184,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         purposes: &spec.purposes,
         traits: &spec.traits,
         from_tenant: is_from_tenant(request),
+        from_operator: is_from_operator(request),
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,

@@ -1,0 +1,54 @@
+//! Arguments of `allot orphan`.
+
+use std::time::Duration;
+
+use allotment_system::duration;
+use clap::{Args, Subcommand};
+
+use super::{Format, object_name};
+
+/// `allot orphan`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Orphan {
+    /// List the logical clusters whose Cluster lost its finalizers
+    List(OrphanList),
+    /// Serve an orphan again, through a new Cluster with the former name
+    #[command(after_help = "\
+Examples:
+  allot orphan reattach c-0123456789abcdef
+  allot orphan reattach c-0123456789abcdef --profile virtual/lab
+
+Ends all tokens that the cluster issued earlier. To get access, create an AccessRequest with spec.clusterRef.")]
+    Reattach(OrphanArgs),
+    /// Delete an orphan's data, and its Pods and volumes
+    #[command(after_help = "\
+Examples:
+  allot orphan delete c-0123456789abcdef")]
+    Delete(OrphanArgs),
+}
+
+/// `allot orphan list`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot orphan list
+  allot orphan list -o json")]
+pub(crate) struct OrphanList {
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// The arguments that select an orphan.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OrphanArgs {
+    /// ID from `allot orphan list`
+    #[arg(value_name = "ID", value_parser = object_name)]
+    pub(crate) id: String,
+    /// Profile that the Cluster had. Required if several are possible
+    #[arg(long, value_name = "PROVIDER/PROFILE")]
+    pub(crate) profile: Option<String>,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}

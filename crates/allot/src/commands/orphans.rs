@@ -1,0 +1,56 @@
+//! `allot orphan`: lists, reattaches and deletes the logical clusters whose Cluster lost its finalizers.
+
+use allotment_client::connection::{self, Target};
+use allotment_client::orphans;
+use allotment_client::scope::Scope;
+use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::runtimes::logical::orphans::Orphan;
+use allotment_system::exit::Outcome;
+use allotment_views::format;
+use jiff::Timestamp;
+
+use crate::cli::{Format, OrphanArgs, OrphanList};
+use crate::output::{self, note};
+
+/// Prints the orphans.
+pub(crate) async fn list(target: &Target, arguments: OrphanList) -> Outcome {
+    let all = orphans::list(&connection::discover(target).await?.connect().await?.client).await?;
+    let row = |orphan: &Orphan| {
+        let (cluster, age) =
+            (format!("{}/{}", orphan.namespace, orphan.name), format::age(orphan.created, Timestamp::now()));
+        let kind = if orphans::is_virtual(orphan) { "virtual" } else { "local" };
+        vec![orphan.id.clone(), cluster, kind.to_owned(), age]
+    };
+    match arguments.output {
+        Some(Format::Json) => output::data(&output::json(&all)?),
+        Some(Format::Yaml) => output::data(&output::yaml(&all)?),
+        _ if all.is_empty() => {
+            note("No orphans found.");
+            Ok(())
+        }
+        Some(Format::Name) => output::data(&output::lines(all.iter().map(|orphan| &orphan.id))),
+        Some(Format::Wide) | None => {
+            output::data(&output::table(&["ID", "CLUSTER", "TYPE", "AGE"], &all.iter().map(row).collect::<Vec<_>>()))
+        }
+    }
+}
+
+/// Serves an orphan again.
+pub(crate) async fn reattach(target: &Target, arguments: OrphanArgs) -> Outcome {
+    let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, arguments.timeout);
+    let cluster = orphans::reattach(&scope, &arguments.id, arguments.profile.as_deref()).await?;
+    note(&format!(
+        "Reattached Cluster {}. Its earlier tokens have ended. To get access, create an AccessRequest with \
+         spec.clusterRef.",
+        ObjectKey::of(&cluster.metadata)
+    ));
+    Ok(())
+}
+
+/// Deletes an orphan.
+pub(crate) async fn delete(target: &Target, arguments: OrphanArgs) -> Outcome {
+    let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, arguments.timeout);
+    let cluster = orphans::delete(&scope, &arguments.id, arguments.profile.as_deref()).await?;
+    note(&format!("Deleted the data of Cluster {}.", ObjectKey::of(&cluster.metadata)));
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! Lists, reattaches and deletes the logical clusters whose Cluster lost its finalizers.
+
+use allotment_api::hosts;
+use allotment_api::reasons::ConditionType;
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderRef};
+use allotment_controllers::providers::LOCAL;
+use allotment_controllers::runtimes::logical::orphans::{self, Orphan};
+use allotment_pki::{KeySource as _, RandomKeys};
+use allotment_store::Tenant;
+use allotment_system::exit::Failure;
+use anyhow::{Context as _, anyhow, bail};
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt as _};
+
+use crate::scope::{Scope, post_params};
+use crate::wait::{self, WaitStatus};
+use crate::{errors, request_status};
+
+pub async fn list(platform: &Client) -> anyhow::Result<Vec<Orphan>> {
+    orphans::list(platform).await.map_err(|error| anyhow!("cannot list orphans: {}", errors::explain(&error)))
+}
+
+pub fn is_virtual(orphan: &Orphan) -> bool {
+    allotment_syncer::is_virtual(&Tenant::logical(&orphan.tenant))
+}
+
+/// Gives an orphan a Cluster, and waits until it is ready. `profile` has the form `PROVIDER/PROFILE`.
+pub async fn reattach(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Cluster, Failure> {
+    let (scope, name) = create_cluster(scope, id, profile).await?;
+    let is_ready = |cluster: &Cluster| {
+        let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+        match conditions.iter().find(|condition| condition.type_ == ConditionType::Ready.as_str()) {
+            Some(ready) if ready.status == "True" => WaitStatus::Done,
+            Some(ready) => WaitStatus::Pending(ready.message.clone()),
+            None => WaitStatus::Pending(format!("waiting for the provider of Cluster {name}")),
+        }
+    };
+    wait::until(scope.api(), &name, scope.remaining(), is_ready).await
+}
+
+/// Gives an orphan a Cluster and deletes that, so that its provider cleans up as usual.
+pub async fn delete(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Cluster, Failure> {
+    let (scope, name) = create_cluster(scope, id, profile).await?;
+    let has_finalizer = |cluster: &Cluster| match request_status::is_logical(cluster) {
+        true => WaitStatus::Done,
+        false => WaitStatus::Pending(format!("waiting for the provider of Cluster {name}")),
+    };
+    let cluster = wait::until(scope.api(), &name, scope.remaining(), has_finalizer).await?;
+    scope.delete(&cluster).await?;
+    Ok(cluster)
+}
+
+/// Returns the scope and the name of the new Cluster.
+async fn create_cluster(scope: &Scope, id: &str, profile: Option<&str>) -> anyhow::Result<(Scope, String)> {
+    let platform = &scope.platform.client;
+    let orphan = list(platform).await?.into_iter().find(|orphan| orphan.id == id);
+    let orphan = orphan.with_context(|| format!("orphan {id} does not exist; run `allot orphan list`"))?;
+    let (scope, name) = (scope.with_namespace(&orphan.namespace), &orphan.name);
+    if scope.get::<Cluster>(name).await?.is_some() {
+        bail!("orphan {id} needs the name of Cluster {}/{name}; delete that Cluster first", orphan.namespace);
+    }
+    let cluster = orphan.cluster(select_profile(platform, &orphan, profile).await?);
+    let replaced = orphan.replace_token_key(platform, &RandomKeys.generate()?).await;
+    replaced.map_err(|error| anyhow!("cannot end the tokens of orphan {id}: {}", errors::explain(&error)))?;
+    scope.api().create(&post_params(), &cluster).await.map_err(|error| scope.error::<Cluster>(name, &error))?;
+    Ok((scope, orphan.name))
+}
+
+/// Returns the requested profile, or the only one that can serve the orphan.
+async fn select_profile(
+    platform: &Client,
+    orphan: &Orphan,
+    wanted: Option<&str>,
+) -> anyhow::Result<ClusterProviderRef> {
+    let package = if is_virtual(orphan) { hosts::PACKAGE } else { LOCAL };
+    let providers = Api::<ClusterProvider>::all(platform.clone()).list(&ListParams::default()).await;
+    let providers = providers.map_err(|error| anyhow!("cannot list ClusterProviders: {}", errors::explain(&error)))?;
+    let mut offered = Vec::new();
+    for provider in providers.iter().filter(|provider| provider.spec.package == package) {
+        let profiles = provider.status.iter().flat_map(|status| &status.profiles);
+        offered.extend(profiles.map(|profile| format!("{}/{}", provider.name_any(), profile.name)));
+    }
+    let matching: Vec<_> = offered.iter().filter(|name| wanted.is_none_or(|wanted| wanted == *name)).collect();
+    match matching.first().filter(|_| matching.len() == 1).and_then(|name| name.split_once('/')) {
+        Some((name, profile)) => Ok(ClusterProviderRef { name: name.to_owned(), profile: profile.to_owned() }),
+        None if offered.is_empty() => {
+            bail!("no provider with the package {package} is ready; see `allot top providers`")
+        }
+        None => bail!("pass the former profile of orphan {} with --profile, one of {}", orphan.id, offered.join(", ")),
+    }
+}
