@@ -4,9 +4,9 @@ use allotment_machinery::json::Value;
 
 use crate::ownership::{self, is_controlled_by};
 use crate::timestamps::add_seconds;
+use crate::well_known::CLAIM_FINALIZER;
 use crate::{Action, Controller, Event, Fields, Kind, Object, Observed, Plan, Related, Write, finalizers, pods};
 
-const FINALIZER: &str = "kubernetes.io/pvc-protection";
 /// The interval at which a Pod checks whether a foreign claim still has the name of its ephemeral volume.
 const CONFLICT_INTERVAL_SECS: i64 = 15;
 
@@ -36,13 +36,13 @@ fn owning_pod(claim: &Object) -> Vec<String> {
 fn decide_protection(observed: &Observed<'_>) -> Plan {
     let claim = observed.object;
     let is_used = || observed.all(Kind::Pod).iter().any(|pod| uses(pod, claim));
-    let edit = match (claim.is_terminating(), claim.has_finalizer(FINALIZER)) {
+    let edit = match (claim.is_terminating(), claim.has_finalizer(CLAIM_FINALIZER)) {
         (false, false) => finalizers::add,
         (true, true) if !is_used() => finalizers::remove,
         _ => return Plan::default(),
     };
     let mut claim = claim.to_value();
-    edit(&mut claim, FINALIZER);
+    edit(&mut claim, CLAIM_FINALIZER);
     Plan { writes: vec![Write::new(Kind::PersistentVolumeClaim, Action::Update(claim))], ..Plan::default() }
 }
 

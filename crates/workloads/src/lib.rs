@@ -26,6 +26,7 @@ mod stateful_set;
 mod status;
 mod template;
 mod timestamps;
+pub mod well_known;
 
 pub use claims::ephemeral_claim_name;
 pub use controller::{Controller, Failure, Observed, Related};

@@ -4,6 +4,7 @@
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
+use allotment_workloads::well_known::DEFAULT_INGRESS_CLASS;
 use jiff::Timestamp;
 
 use crate::builtin::print::cells;
@@ -23,7 +24,6 @@ use crate::registry::{Operation, Warnings};
 const MAX_CONTROLLER_LENGTH: usize = 250;
 /// The deprecated predecessor of `ingressClassName`.
 const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
-const DEFAULT_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
 /// Maximum number of hosts in a table cell.
 const MAX_PRINTED_HOSTS: usize = 3;
 
@@ -386,7 +386,7 @@ fn class_cells(class: &Map, now: Timestamp) -> Vec<Value> {
         format!("{}{group}/{}", string(parameters, "kind"), string(parameters, "name"))
     });
     vec![
-        print::name_or_default(class, DEFAULT_CLASS),
+        print::name_or_default(class, DEFAULT_INGRESS_CLASS),
         Value::from(string(spec, "controller")),
         or_none(&parameters.unwrap_or_default()),
         cells::age(class, now),

@@ -11,6 +11,7 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{metadata_mut, metadata_str};
 use allotment_machinery::quantity::Quantity;
 use allotment_store::{Key, ListQuery, Resource, Scope};
+use allotment_workloads::well_known::{CLAIM_FINALIZER, DEFAULT_INGRESS_CLASS, DEFAULT_STORAGE_CLASS};
 
 use super::store;
 use crate::builtin::accessors::{is_set, object_at, string};
@@ -19,7 +20,6 @@ use crate::server::Context;
 use crate::status::ApiError;
 
 const CLAIMS: (&str, &str) = ("", "persistentvolumeclaims");
-const CLAIM_FINALIZER: &str = "kubernetes.io/pvc-protection";
 const AUTOSCALER_WARNING: &str =
     "this cluster runs no autoscaler, so nothing scales the target; set its replicas yourself";
 
@@ -37,10 +37,7 @@ struct ClassKind {
 const STORAGE_CLASS: ClassKind = ClassKind {
     plural: "storageclasses",
     group: "storage.k8s.io",
-    default_markers: &[
-        "storageclass.kubernetes.io/is-default-class",
-        "storageclass.beta.kubernetes.io/is-default-class",
-    ],
+    default_markers: &[DEFAULT_STORAGE_CLASS, "storageclass.beta.kubernetes.io/is-default-class"],
     field: "storageClassName",
     annotation: "volume.beta.kubernetes.io/storage-class",
 };
@@ -48,7 +45,7 @@ const STORAGE_CLASS: ClassKind = ClassKind {
 const INGRESS_CLASS: ClassKind = ClassKind {
     plural: "ingressclasses",
     group: "networking.k8s.io",
-    default_markers: &["ingressclass.kubernetes.io/is-default-class"],
+    default_markers: &[DEFAULT_INGRESS_CLASS],
     field: "ingressClassName",
     annotation: "kubernetes.io/ingress.class",
 };

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls_pki_types::CertificateDer;
 
-use super::host::EchoServer;
+use super::echo::EchoServer;
 use super::{CLUSTER, CORE, Cluster, assert_aborted, assert_fails, first_line, header_lines, text};
 use crate::fixture::FixedClock;
 

@@ -1,7 +1,7 @@
 //! Requests that reach into the Pods of a virtual cluster, sent over a TLS listener.
 
+mod echo;
 mod extensions;
-mod host;
 mod proxies;
 mod relay;
 mod webhooks;
@@ -32,8 +32,8 @@ use tokio_rustls::TlsConnector;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::fixture::{FixedClock, Fixture};
-use host::{EchoServer, LoopbackHost};
+use crate::fixture::{FixedClock, Fixture, TestHost, exchange};
+use echo::EchoServer;
 
 const CLUSTER: &str = "/clusters/virtual";
 const CORE: &str = "/clusters/virtual/api/v1/namespaces/default";
@@ -51,7 +51,7 @@ type Tunnel = TokioIo<Upgraded>;
 /// A virtual cluster behind a listener. Its user `alice` starts with all permissions.
 struct Cluster {
     fixture: Fixture,
-    host: Arc<LoopbackHost>,
+    host: Arc<TestHost>,
     /// The server behind the host's API, and behind port 8080 of each Pod.
     echo: EchoServer,
     address: SocketAddr,
@@ -68,7 +68,7 @@ impl Cluster {
 
     async fn with_limits(limits: Limits) -> Self {
         let echo = EchoServer::start(None).await;
-        let host = Arc::new(LoopbackHost::new(echo.address));
+        let host = Arc::new(TestHost { api: Some(echo.address), ..TestHost::default() });
         let mut options = ServerOptions::default();
         options.pod_host = Some(host.clone());
         let store = Memory::new(0, HistoryLimits::default());
@@ -148,7 +148,7 @@ impl Cluster {
         let request = request.header("authorization", format!("Bearer {TOKEN}"));
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         let request = request.body(Full::new(Bytes::from(body.to_owned())).boxed_unsync()).expect("a request");
-        soon(host::exchange(stream, request)).await
+        soon(exchange(stream, request)).await
     }
 
     async fn get(&self, path: &str) -> Response<Incoming> {

@@ -2,7 +2,7 @@
 
 use allotment_machinery::json;
 
-use super::host::EchoServer;
+use super::echo::EchoServer;
 use super::{CORE, Cluster, WEBSOCKET, assert_aborted, assert_closed, assert_fails, first_line, text};
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use allotment_machinery::json;
 use allotment_store::Tenant;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::host::FAREWELL;
+use super::echo::FAREWELL;
 use super::{
     CLUSTER, CORE, Cluster, SPDY, WEBSOCKET, assert_aborted, assert_closed, assert_echoes, assert_fails, first_line,
     header_lines, soon,

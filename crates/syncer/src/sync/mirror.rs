@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use allotment_machinery::json::Value;
+use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{Result, Scope, Work};
 use crate::api::rejection;
 use crate::names::{SOURCE_UID, Source};
 use crate::translate::environment::HOSTS_NAME;
-use crate::translate::mirror::{self, DEFAULT_STORAGE_CLASS};
+use crate::translate::mirror;
 use crate::translate::pod::References;
 use crate::translate::update::contains;
 

@@ -2,6 +2,7 @@
 
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
+use allotment_workloads::well_known::{DEFAULT_INGRESS_CLASS, DEFAULT_STORAGE_CLASS};
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{entries, list_of, pick};
@@ -25,8 +26,6 @@ const NODE_INFO: &[&str] =
     &["architecture", "containerRuntimeVersion", "kernelVersion", "kubeletVersion", "operatingSystem", "osImage"];
 const NODE_CONDITIONS: [&str; 5] = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"];
 
-pub(crate) const DEFAULT_STORAGE_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
-const DEFAULT_INGRESS_CLASS: &str = "ingressclass.kubernetes.io/is-default-class";
 /// The provisioner and CSI driver that copies name instead of the host's.
 const DRIVER: &str = "virtual.allotment.dev";
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names;
+use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 use jiff::Timestamp;
 
 use crate::builtin::core::node::deprecated_label_warning;
@@ -15,7 +16,6 @@ use crate::builtin::rules::checks::{report_invalid, validate_enum, validate_immu
 use crate::builtin::rules::{Errors, REVALIDATE_METADATA, Rules};
 use crate::registry::{Operation, Warnings};
 
-const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 /// Limits on the number and total size of a StorageClass's parameters.
 const MAX_PARAMETERS: usize = 512;
 const MAX_PARAMETERS_BYTES: usize = 256 * 1024;
@@ -231,7 +231,7 @@ fn driver_warnings(operation: Operation<'_>, driver: &Map) -> Warnings {
 
 fn class_cells(class: &Map, now: Timestamp) -> Vec<Value> {
     vec![
-        name_or_default(class, DEFAULT_CLASS),
+        name_or_default(class, DEFAULT_STORAGE_CLASS),
         Value::from(string(class, "provisioner")),
         Value::from(string(class, "reclaimPolicy")),
         Value::from(string(class, "volumeBindingMode")),

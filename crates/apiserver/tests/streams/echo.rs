@@ -1,23 +1,21 @@
-//! A [`PodHost`] that leads to an HTTP server on loopback, which plays both the host's API server and the Pods.
+//! An HTTP server on loopback, which plays both the host's API server and the Pods.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
-use allotment_apiserver::server::{PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest};
-use allotment_store::Tenant;
+use allotment_apiserver::server::PodStream;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::request::Parts;
 use http::{Request, Response};
 use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Empty, Full, StreamBody};
+use http_body_util::{BodyExt as _, Full, StreamBody};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
@@ -25,63 +23,6 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 pub(super) const FAREWELL: &[u8] = b"bye";
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
-
-/// Runs the Pods of every tenant whose name starts with `virtual`. Unlike the fixture's host, it can reach them.
-#[derive(Debug)]
-pub(super) struct LoopbackHost {
-    /// The server that receives relayed requests.
-    api: SocketAddr,
-    /// The servers behind each Pod's ports.
-    ports: Mutex<BTreeMap<(String, u16), SocketAddr>>,
-    /// The UID and port of each connection so far.
-    pub(super) dialed: Mutex<Vec<(String, u16)>>,
-}
-
-impl LoopbackHost {
-    pub(super) fn new(api: SocketAddr) -> Self {
-        LoopbackHost { api, ports: Mutex::default(), dialed: Mutex::default() }
-    }
-
-    pub(super) fn listen(&self, pod: &str, port: u16, server: SocketAddr) {
-        self.ports.lock().expect("not poisoned").insert((pod.to_owned(), port), server);
-    }
-}
-
-#[async_trait::async_trait]
-impl PodHost for LoopbackHost {
-    fn runs_pods(&self, tenant: &Tenant) -> bool {
-        tenant.as_str().starts_with("virtual")
-    }
-
-    async fn relay(&self, pod: PodId<'_>, relay: RelayRequest) -> Result<Response<RelayBody>, PodError> {
-        if pod.name == "starting" {
-            let message = "container \"app\" in pod \"starting-allot-v-1\" of allot-v-1 is waiting to start".to_owned();
-            let (host_namespace, host_name) = ("allot-v-1".to_owned(), "starting-allot-v-1".to_owned());
-            return Err(PodError::Rejected { code: 400, message, host_namespace, host_name });
-        }
-        let uri = format!("/{}/{}?{}", pod.uid, relay.subresource, relay.query);
-        let mut request = Request::builder().method(relay.method).uri(uri).body(Empty::new()).expect("a request");
-        *request.headers_mut() = relay.headers;
-        let stream = TcpStream::connect(self.api).await.expect("a connection");
-        Ok(exchange(stream, request.map(Body::new)).await.map(RelayBody::new))
-    }
-
-    async fn connect(&self, pod: PodId<'_>, port: u16) -> Result<PodStream, PodError> {
-        self.dialed.lock().expect("not poisoned").push((pod.uid.to_owned(), port));
-        let server = self.ports.lock().expect("not poisoned").get(&(pod.name.to_owned(), port)).copied();
-        Ok(Box::new(TcpStream::connect(server.ok_or(PodError::NotRunning)?).await.expect("a connection")))
-    }
-}
-
-/// Sends one HTTP/1.1 request over `stream`.
-pub(super) async fn exchange<S>(stream: S, request: Request<Body>) -> Response<Incoming>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let (mut sender, driver) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.expect("a handshake");
-    TaskTracker::new().spawn(driver.with_upgrades());
-    sender.send_request(request).await.expect("a response")
-}
 
 /// A server that echoes an upgraded connection or a request's body. A header `x-reply-NAME` sets a header of the
 /// response, and `follow=true` or `watch=true` keeps the response open.
