@@ -1,4 +1,5 @@
-//! Computes the status of PodDisruptionBudgets, which decides whether the API server allows an eviction.
+//! Computes the status of PodDisruptionBudgets, which decides whether the API server allows an eviction. Also
+//! resets the condition of a Pod whose announced disruption did not happen.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use crate::{Controller, Event, Fields, Kind, Object, Observed, Plan, Related, in
 const CONDITION: &str = "DisruptionAllowed";
 /// How long a Pod whose eviction was allowed counts as disrupted without being deleted.
 const DELETION_TIMEOUT_SECS: i64 = 120;
+const TARGET: &str = "DisruptionTarget";
 const SCALABLE: [Kind; 4] = [Kind::Deployment, Kind::ReplicaSet, Kind::ReplicationController, Kind::StatefulSet];
 
 pub(crate) const DISRUPTION_BUDGETS: Controller = Controller {
@@ -27,6 +29,31 @@ pub(crate) const DISRUPTION_BUDGETS: Controller = Controller {
     ],
     decide,
 };
+
+pub(crate) const STALE_DISRUPTIONS: Controller =
+    Controller { name: DISRUPTION_BUDGETS.name, kind: Kind::Pod, related: &[], decide: decide_stale };
+
+fn decide_stale(observed: &Observed<'_>) -> Plan {
+    let pod = observed.object;
+    // A kubelet can take any time to stop a Pod.
+    let is_pending =
+        |target: &&Value| target.text("status") == "True" && target.text("reason") != "TerminationByKubelet";
+    let Some(target) = pod.condition(TARGET).filter(is_pending).filter(|_| pods::is_active(pod)) else {
+        return Plan::default();
+    };
+    let expiry = add_seconds(target.time("lastTransitionTime").unwrap_or_default(), DELETION_TIMEOUT_SECS);
+    if expiry > observed.now {
+        return Plan { requeue_at: Some(expiry), ..Plan::default() };
+    }
+    let mut reset = json!({
+        "type": TARGET, "status": "False", "lastProbeTime": null, "lastTransitionTime": (time::format(observed.now)),
+    });
+    reset.set("observedGeneration", pod.field("metadata.generation").clone());
+    let conditions = pod.list("status.conditions").iter().map(|it| if it == target { &reset } else { it });
+    let mut status = pod.field("status").clone();
+    status.set("conditions", conditions.cloned().collect::<Vec<_>>());
+    Plan { status: Some(status), ..Plan::default() }
+}
 
 fn decide(observed: &Observed<'_>) -> Plan {
     let budget = observed.object;
@@ -195,6 +222,23 @@ mod tests {
         ] {
             check(&mut fixture(spec, owner), expect);
         }
+    }
+
+    #[test]
+    fn resets_the_target_condition_of_a_pod_that_stays() {
+        let mut fake = Fake::new(&[STALE_DISRUPTIONS]);
+        let pods = [("stays", "Running", ""), ("done", "Failed", ""), ("stops", "Running", "TerminationByKubelet")];
+        for (name, phase, reason) in pods {
+            let since = "'lastTransitionTime':'2026-01-01T00:00:00Z'";
+            let target = format!("{{'type':'{TARGET}','status':'True','reason':'{reason}',{since}}}");
+            fake.patch(Kind::Pod, name, &format!("{{'status':{{'phase':'{phase}','conditions':[{target}]}}}}"));
+        }
+        for expect in [[true, true, true], [false, true, true]] {
+            fake.converge();
+            assert_eq!(pods.map(|(name, ..)| fake.get(Kind::Pod, name).is(TARGET)), expect);
+            fake.now = fake.plan(&STALE_DISRUPTIONS, "stays").requeue_at.unwrap_or(fake.now);
+        }
+        assert_eq!(time::format(fake.now), "2026-01-01T00:02:00Z");
     }
 
     #[test]

@@ -52,6 +52,7 @@ pub const CONTROLLERS: &[Controller] = &[
     job::TTL_AFTER_FINISHED,
     cron_job::CRON_JOBS,
     disruption::DISRUPTION_BUDGETS,
+    disruption::STALE_DISRUPTIONS,
     claims::CLAIM_PROTECTION,
     claims::EPHEMERAL_VOLUMES,
 ];

@@ -37,6 +37,7 @@ pub(crate) fn of_running(pod: &Object, host: &Object, restore: &dyn Fn(&str) -> 
             condition.set("observedGeneration", generation(condition.field("observedGeneration")).clone());
         }
     }
+    conditions.iter_mut().for_each(|condition| keep_later_disruption(pod, host, condition));
     let is_own = |condition: &&Value| {
         let type_ = condition.text("type");
         is_gate(pod, condition) || (host.condition(type_).is_none() && !type_.starts_with("PodResize"))
@@ -57,6 +58,18 @@ pub(crate) fn of_running(pod: &Object, host: &Object, restore: &dyn Fn(&str) -> 
         }
     }
     status
+}
+
+/// Both clusters set and reset `DisruptionTarget`. The later change counts, unless the host has carried its disruption out.
+fn keep_later_disruption(pod: &Object, host: &Object, reported: &mut Value) {
+    const TARGET: &str = "DisruptionTarget";
+    if reported.text("type") == TARGET
+        && !(host.is(TARGET) && (host.is_terminating() || is_finished(host)))
+        && let Some(own) = pod.condition(TARGET)
+        && own.time("lastTransitionTime") > reported.time("lastTransitionTime")
+    {
+        *reported = own.clone();
+    }
 }
 
 /// Returns the host Pod with the tenant's readiness gate conditions, if they differ.

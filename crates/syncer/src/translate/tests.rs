@@ -247,6 +247,24 @@ fn status_hides_the_host_and_keeps_the_tenants_fields() {
 }
 
 #[test]
+fn later_disruption_condition_counts_until_the_host_pod_ends() {
+    let pod = |phase: &str, status: &str, minute: u8| {
+        let since = format!("lastTransitionTime: '2026-01-01T00:0{minute}:00Z'");
+        object(&format!(
+            "status: {{phase: {phase}, conditions: [{{type: DisruptionTarget, status: '{status}', {since}}}]}}"
+        ))
+    };
+    for (own, host, expect) in [
+        (pod("Running", "False", 2), pod("Running", "True", 0), "False"),
+        (pod("Running", "False", 2), pod("Running", "True", 3), "True"),
+        (pod("Running", "False", 2), pod("Failed", "True", 0), "True"),
+        (pod("Running", "True", 2), pod("Failed", "False", 0), "True"),
+    ] {
+        assert_eq!(status::of_running(&own, &host, &str::to_owned).list("conditions")[0].text("status"), expect);
+    }
+}
+
+#[test]
 fn secret_copy_cannot_become_a_host_token() {
     let source = object(
         "metadata: {annotations: {kubernetes.io/service-account.name: default}}, type: kubernetes.io/service-account-token",
