@@ -22,8 +22,11 @@ pub struct Controller {
 /// A kind that a controller reads, and the reconciles that a change of one of its objects causes.
 #[derive(Clone, Copy, Debug)]
 pub enum Related {
-    /// A change reconciles the object's controller. If it has none, all objects in the namespace are reconciled.
+    /// A change reconciles the object's controller. If it has none, all objects in the namespace are reconciled, or
+    /// for a Pod those that select it.
     Owned(Kind),
+    /// A change of a Pod reconciles the objects whose [`crate::pod_selector`] matches its old or new labels.
+    SelectedPods,
     /// A change reconciles all objects in the namespace, or in the cluster if the kind is cluster-scoped.
     Any(Kind),
     /// A change reconciles the object with the same name, and the decision reads no other object of this kind.
@@ -36,12 +39,14 @@ pub enum Related {
 
 impl Related {
     pub fn kind(self) -> Kind {
-        let (Related::Owned(kind)
-        | Related::Any(kind)
-        | Related::SameName(kind)
-        | Related::Released(kind, _)
-        | Related::Read(kind)) = self;
-        kind
+        match self {
+            Related::SelectedPods => Kind::Pod,
+            Related::Owned(kind)
+            | Related::Any(kind)
+            | Related::SameName(kind)
+            | Related::Released(kind, _)
+            | Related::Read(kind) => kind,
+        }
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) const DISRUPTION_BUDGETS: Controller = Controller {
     kind: Kind::PodDisruptionBudget,
     // A change of scale takes effect with the change of a Pod that follows it.
     related: &[
-        Related::Any(Kind::Pod),
+        Related::SelectedPods,
         Related::Read(SCALABLE[0]),
         Related::Read(SCALABLE[1]),
         Related::Read(SCALABLE[2]),

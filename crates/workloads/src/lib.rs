@@ -33,6 +33,7 @@ pub use controller::{Controller, Failure, Observed, Related};
 pub use cron_job::{Schedule, time_zone};
 pub use kind::Kind;
 pub use object::{Fields, Object, OwnerRef};
+pub use ownership::pod_selector;
 pub use plan::{Action, Event, Plan, Write};
 pub use pods::is_finished;
 

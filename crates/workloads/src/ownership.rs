@@ -43,6 +43,21 @@ pub(crate) fn selector(owner: &Object) -> LabelSelector {
     LabelSelector::from_object(Some(owner.field("spec.selector"))).unwrap_or(LabelSelector::nothing())
 }
 
+/// Returns a selector for the labels in the map at `path`.
+pub(crate) fn with_labels(set: &Object, path: &str) -> LabelSelector {
+    let selector = json!({"matchLabels": (set.field(path).clone())});
+    LabelSelector::from_object(Some(&selector)).unwrap_or(LabelSelector::nothing())
+}
+
+/// Returns the selector for the Pods of a workload, a Service or a budget.
+pub fn pod_selector(kind: Kind, object: &Object) -> LabelSelector {
+    match kind {
+        Kind::Service if object.map("spec.selector").is_none_or(|labels| labels.is_empty()) => LabelSelector::nothing(),
+        Kind::Service | Kind::ReplicationController => with_labels(object, "spec.selector"),
+        _ => selector(object),
+    }
+}
+
 /// Adopts the matching candidates that have no controller, and releases the owner's that no longer match.
 ///
 /// A terminating owner does neither, and a terminating candidate is not adopted.

@@ -22,7 +22,9 @@ pub(crate) const REPLICATION_CONTROLLER: Controller = Controller {
     name: "replication-controller",
     kind: Kind::ReplicationController,
     related: &[Related::Owned(Kind::Pod), Related::Read(Kind::ReplicationController)],
-    decide: |observed| decide(observed, Kind::ReplicationController, &with_labels(observed.object, "spec.selector")),
+    decide: |observed| {
+        decide(observed, Kind::ReplicationController, &ownership::with_labels(observed.object, "spec.selector"))
+    },
 };
 
 /// The condition that reports a rejected creation or deletion.
@@ -39,7 +41,7 @@ fn decide(observed: &Observed<'_>, kind: Kind, selector: &LabelSelector) -> Plan
     }
 
     let availability = Availability::new(set, observed.now);
-    let template_labels = with_labels(set, "spec.template.metadata.labels");
+    let template_labels = ownership::with_labels(set, "spec.template.metadata.labels");
     let count = |test: &dyn Fn(&Object) -> bool| active.iter().filter(|pod| test(pod)).count() as i64;
     let mut status = set.field("status").clone();
     status.set("replicas", active.len() as i64);
@@ -55,12 +57,6 @@ fn decide(observed: &Observed<'_>, kind: Kind, selector: &LabelSelector) -> Plan
     status::replace_condition(&mut status, REPLICA_FAILURE, failure_condition(observed));
     let events = observed.failure.map(pods::failure_event).into_iter().collect();
     Plan { writes, status: Some(status), events, requeue_at: availability.next_change(&active) }
-}
-
-/// Returns a selector for the labels in the map at `path`.
-fn with_labels(set: &Object, path: &str) -> LabelSelector {
-    let selector = json!({"matchLabels": (set.field(path).clone())});
-    LabelSelector::from_object(Some(&selector)).unwrap_or(LabelSelector::nothing())
 }
 
 /// Keeps the first failure's condition, because later messages differ in the generated name.

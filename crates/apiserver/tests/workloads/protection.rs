@@ -59,3 +59,16 @@ async fn the_ephemeral_claim_of_an_unscheduled_pod_is_recreated() {
     cluster.settle().await;
     assert!(matches!(&cluster.list(CLAIM).await[..], [claim] if claim.uid() != first.uid()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn disruption_condition_is_reset_after_two_minutes() {
+    let cluster = Cluster::new().await;
+    cluster.create(Kind::Pod, json!({"metadata": {"name": "web"}, "spec": (pod_spec("v1"))})).await;
+    let now = time::format(cluster.0.server.clock().now());
+    let target = json!({"type": "DisruptionTarget", "status": "True", "lastTransitionTime": now});
+    cluster.patch(Kind::Pod, "web/status", json!({"status": {"conditions": [target]}})).await;
+    for (seconds, is_target) in [(118, true), (4, false)] {
+        wait(seconds).await;
+        assert_eq!(cluster.get(Kind::Pod, "web").await.is("DisruptionTarget"), is_target);
+    }
+}

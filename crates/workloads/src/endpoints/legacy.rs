@@ -15,7 +15,7 @@ const MAX_ADDRESSES: usize = 1000;
 pub(crate) const ENDPOINTS: Controller = Controller {
     name: NAME,
     kind: Kind::Service,
-    related: &[Related::Any(Kind::Pod), Related::SameName(Kind::Endpoints)],
+    related: &[Related::SelectedPods, Related::SameName(Kind::Endpoints)],
     decide,
 };
 

@@ -12,7 +12,7 @@ const MAX_ENDPOINTS_PER_SLICE: usize = 100;
 pub(crate) const ENDPOINT_SLICES: Controller = Controller {
     name: "endpointslice-controller",
     kind: Kind::Service,
-    related: &[Related::Any(Kind::Pod), Related::Owned(Kind::EndpointSlice), Related::Read(Kind::Node)],
+    related: &[Related::SelectedPods, Related::Owned(Kind::EndpointSlice), Related::Read(Kind::Node)],
     decide,
 };
 

@@ -83,7 +83,12 @@ impl ParseCache {
         self.0.lock().ignore_poison().evict_unused();
     }
 
-    async fn list(&self, client: &Client, kind: Kind, namespace: Arc<str>) -> Result<Vec<Object>, ReconcileError> {
+    pub(super) async fn list(
+        &self,
+        client: &Client,
+        kind: Kind,
+        namespace: Arc<str>,
+    ) -> Result<Vec<Object>, ReconcileError> {
         let (entries, _) = client.list(&resource(kind), Some(&namespace).filter(|it| !it.is_empty()), 0).await?;
         let key = (client.tenant().tenant.clone(), kind, namespace);
         let cached = self.0.lock().ignore_poison().get(&key).unwrap_or_default();

@@ -2,15 +2,16 @@
 //!
 //! The runner shares the built-in controllers' watch. It has its own queue and workers, because its writes wait for
 //! tenants' webhooks. It keeps no index: a change names its object and that object's controller, and otherwise the
-//! store lists the objects to reconcile.
+//! store lists the objects to reconcile. After a change of a Pod, their selectors narrow that list.
 
+mod changes;
 mod inputs;
 mod reconcile;
 mod recorder;
 mod state;
 mod writer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use super::client::ReconcileError;
 use super::index::{head, may_be_deleting};
 use super::queue::{Item, Queue, Workers};
 use crate::server::{ApiServer, Component};
+use changes::Changes;
 use reconcile::Outcome;
 use state::{Shared, Target};
 
@@ -36,12 +38,15 @@ pub(super) struct Runner {
     server: ApiServer,
     shared: Arc<Shared>,
     queue: Queue<Target>,
+    /// The changes that each queued item without a name stands for.
+    changes: BTreeMap<Item<Target>, Changes>,
     workers: JoinSet<(Item<Target>, Result<Outcome, ReconcileError>)>,
 }
 
 impl Runner {
     pub(super) fn new(server: ApiServer) -> Self {
-        Runner { server, shared: Arc::default(), queue: Queue::new(WORKERS), workers: JoinSet::new() }
+        let (shared, changes, workers) = Default::default();
+        Runner { server, shared, queue: Queue::new(WORKERS), changes, workers }
     }
 
     /// Enqueues an object from the initial list.
@@ -57,14 +62,22 @@ impl Runner {
         let Some(kind) = self.kind(tenant, entry) else { return };
         self.add_object(tenant, kind, entry);
         let mut owners: Option<Vec<Option<Value>>> = None;
+        let changes = match kind {
+            Kind::Pod => Changes::of_pod(event.previous.iter().chain([entry]).map(|entry| &**entry)),
+            _ => Changes::Unknown,
+        };
         for (index, controller) in CONTROLLERS.iter().enumerate() {
             let mut add = |name: Option<&str>| {
                 let namespace = if controller.kind.is_namespaced() { entry.namespace.clone() } else { "".into() };
                 let work = Target { controller: index, namespace, name: name.map(Arc::from) };
-                self.queue.add(Item { tenant: tenant.clone(), work });
+                let item = Item { tenant: tenant.clone(), work };
+                if name.is_none() {
+                    self.changes.entry(item.clone()).or_insert(Changes::Pods(Vec::new())).merge(&changes);
+                }
+                self.queue.add(item);
             };
             match controller.related.iter().find(|related| related.kind() == kind) {
-                Some(Related::Any(_)) => add(None),
+                Some(Related::Any(_) | Related::SelectedPods) => add(None),
                 Some(Related::Owned(_)) => {
                     let read = || event.previous.iter().chain([entry]).map(|entry| controller_of(entry)).collect();
                     let owners = owners.get_or_insert_with(read);
@@ -87,8 +100,9 @@ impl Runner {
     pub(super) fn start_ready(&mut self) {
         while let Some(item) = self.queue.take(Instant::now()) {
             let (server, shared) = (self.server.clone(), Arc::clone(&self.shared));
+            let changes = self.changes.remove(&item).unwrap_or_default();
             self.workers.spawn(async move {
-                let result = AssertUnwindSafe(reconcile::run(&server, &shared, &item)).catch_unwind().await;
+                let result = AssertUnwindSafe(reconcile::run(&server, &shared, &item, &changes)).catch_unwind().await;
                 (item, result.unwrap_or(Err(ReconcileError::Panicked)))
             });
         }
@@ -115,6 +129,9 @@ impl Runner {
                     let (tenant, controller) = (item.tenant.as_str(), item.work.controller().name);
                     tracing::warn!(tenant, controller, work = ?item.work, %error, "reconcile failed, retrying");
                 }
+                if item.work.name.is_none() {
+                    self.changes.insert(item.clone(), Changes::Unknown);
+                }
                 self.queue.failed(item, Instant::now());
             }
         }
@@ -132,6 +149,7 @@ impl Runner {
     /// Forgets the tenants that `keep` rejects.
     pub(super) fn retain_tenants(&mut self, keep: impl Fn(&Tenant) -> bool) {
         self.queue.retain(|item| keep(&item.tenant));
+        self.changes.retain(|item, _| keep(&item.tenant));
         self.shared.retain_tenants(keep);
     }
 

@@ -7,11 +7,12 @@ use std::time::Duration;
 use allotment_machinery::backoff;
 use allotment_machinery::json::Value;
 use allotment_store::with_one_read_barrier;
-use allotment_workloads::{Action, Event, Failure, Fields as _, Object, Observed, Plan, Write};
+use allotment_workloads::{Action, Event, Failure, Fields as _, Object, Observed, Plan, Write, pod_selector};
 use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use super::changes::Changes;
 use super::inputs::{self, Inputs, STEPS_PER_OBJECT};
 use super::recorder::hash;
 use super::state::{Rejection, Shared, Target};
@@ -33,6 +34,8 @@ const MAX_DELAY: Duration = Duration::from_secs(600);
 /// changes.
 const PAUSE_PER_OBJECT: Duration = Duration::from_micros(20);
 const MIN_PAUSE: Duration = Duration::from_millis(2);
+/// The cost of parsing a selector and comparing it with the changed labels, for the CPU meter.
+const STEPS_PER_SELECTOR: usize = 1000;
 
 /// The result of a work item.
 pub(super) enum Outcome {
@@ -42,12 +45,22 @@ pub(super) enum Outcome {
     Listed(Vec<Target>),
 }
 
-pub(super) async fn run(server: &ApiServer, shared: &Shared, item: &Item<Target>) -> Result<Outcome, ReconcileError> {
+pub(super) async fn run(
+    server: &ApiServer,
+    shared: &Shared,
+    item: &Item<Target>,
+    changes: &Changes,
+) -> Result<Outcome, ReconcileError> {
     let tenant = server.tenant(&item.tenant).filter(|_| !server.has_paused_controllers(&item.tenant));
     let tenant = tenant.ok_or(ReconcileError::NotServed)?;
     let (client, target) = (Client::new(server.clone(), Arc::clone(&tenant)), &item.work);
     let work = async {
-        let Some(name) = &target.name else { return list(&client, target).await };
+        let Some(name) = &target.name else {
+            return match changes {
+                Changes::Unknown => list(&client, target).await,
+                Changes::Pods(_) => list_selecting(&client, shared, target, changes).await,
+            };
+        };
         let (activity, controller) = (shared.activity(&item.tenant), target.controller());
         let writer =
             Writer { client: &client, activity: &activity, account: controller.name, namespace: &target.namespace };
@@ -69,6 +82,29 @@ async fn list(client: &Client, target: &Target) -> Result<Outcome, ReconcileErro
         name: Some(entry.name.clone()),
     });
     Ok(Outcome::Listed(targets.collect()))
+}
+
+/// Lists the objects that select a changed Pod.
+async fn list_selecting(
+    client: &Client,
+    shared: &Shared,
+    target: &Target,
+    changes: &Changes,
+) -> Result<Outcome, ReconcileError> {
+    let (kind, activity, mut targets) =
+        (target.controller().kind, shared.activity(&client.tenant().tenant), Vec::new());
+    let deciding = activity.deciding.lock().await;
+    let objects = shared.cache.list(client, kind, target.namespace.clone()).await?;
+    let count = objects.len();
+    for object in objects {
+        client.context().meter.spend(STEPS_PER_SELECTOR).await;
+        if changes.affect(&pod_selector(kind, &object)) {
+            targets.push(Target { name: Some(object.name().into()), ..target.clone() });
+        }
+    }
+    drop(deciding);
+    pause(count).await;
+    Ok(Outcome::Listed(targets))
 }
 
 async fn pause(objects: usize) {
