@@ -363,6 +363,12 @@ impl ExternalLandscape {
         }
     }
 
+    /// On a shared store, serves the virtual clusters to their Pods until `tasks` stop, also as a standby.
+    #[doc(hidden)]
+    pub fn serve_pods(&self, clusters: &LogicalClusters, tasks: &Tasks) {
+        clusters.serve_pods(tasks, &self.optional);
+    }
+
     /// Stops admission from using the caches. Call it when their watches end, because they then become stale.
     pub fn clear_caches(&self) {
         self.admission.controllers.clear();

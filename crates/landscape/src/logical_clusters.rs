@@ -24,7 +24,7 @@ use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
-use allotment_syncer::{ProviderOptions, VirtualClusters, VirtualProvider};
+use allotment_syncer::{PodListeners, ProviderOptions, VirtualClusters, VirtualProvider};
 use kube::Client;
 
 use crate::access_drift::AccessDrift;
@@ -72,6 +72,8 @@ pub struct LogicalClusters {
     workloads: Arc<Workloads>,
     directory: Arc<ClusterDirectory>,
     virtual_clusters: Arc<VirtualClusters>,
+    /// Set if the listeners for Pods outlast a leader term.
+    pod_listeners: OnceLock<Arc<PodListeners>>,
     pub(crate) metrics: Arc<ControllerMetrics>,
     fleets: OnceLock<FleetOptions>,
     tenants: Arc<LogicalTenants>,
@@ -174,6 +176,7 @@ impl LogicalClusters {
             workloads,
             directory,
             virtual_clusters,
+            pod_listeners: OnceLock::new(),
             metrics,
             fleets: OnceLock::new(),
             tenants,
@@ -299,6 +302,18 @@ impl LogicalClusters {
         controllers
     }
 
+    /// On a shared store, serves the virtual clusters to their Pods until `tasks` stop. Call it before the first term.
+    pub(crate) fn serve_pods(&self, tasks: &Tasks, optional: &OptionalAreas) {
+        if optional.hosts && self.shared.is_some() {
+            tasks.spawn(self.pod_listeners.get_or_init(|| self.new_pod_listeners(tasks)).clone().follow());
+        }
+    }
+
+    fn new_pod_listeners(&self, tasks: &Tasks) -> Arc<PodListeners> {
+        let tls = self.tenants.certificates.get().and_then(|certificates| server_config(certificates.clone()).ok());
+        PodListeners::new(self.virtual_clusters.clone(), tasks, tls)
+    }
+
     fn virtual_provider(&self, tasks: &Tasks, platform: &Client) -> VirtualProvider {
         let options = ProviderOptions {
             tasks: tasks.clone(),
@@ -306,7 +321,7 @@ impl LogicalClusters {
             tenants: self.backend(),
             keys: self.keys.clone(),
             env: self.env.clone(),
-            tls: self.tenants.certificates.get().and_then(|certificates| server_config(certificates.clone()).ok()),
+            listeners: self.pod_listeners.get().cloned().unwrap_or_else(|| self.new_pod_listeners(tasks)),
         };
         VirtualProvider::new(self.virtual_clusters.clone(), options)
     }

@@ -257,6 +257,7 @@ impl Replica {
                 let server = replica.start_server(claimed)?;
                 server.expect_stored_clusters().await?;
                 server.clusters.serve_shared_clusters();
+                replica.external.serve_pods(&server.clusters, &server.tasks);
                 replica.shared = Some(server);
             }
             Ok(replica)

@@ -2,6 +2,7 @@
 //! from the host.
 
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::shares::Priority;
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
@@ -86,6 +87,10 @@ impl InProcessAdmission for VirtualClusters {
             return Err(ApiError::already_exists(ErrorSubject { name: service.name(), ..subject(request) }));
         }
         let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        if let Some(share) = self.share(request.tenant).filter(|_| !request.user.is_in_process()) {
+            share.reserve(0, Priority::Ordinary)?;
+            share.admit_relayed()?;
+        }
         let address = within_timeout(allocate(&cluster, &connection, &service)).await.map_err(|error| {
             rejection(&error).map_or_else(host_unavailable, |message| {
                 let message = cluster.restore_names(message, request.namespace, std::slice::from_ref(&source));

@@ -1,5 +1,8 @@
 //! A client for JSON objects of the built-in kinds, on a host or in a virtual cluster.
 
+use std::sync::Arc;
+
+use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::framework::is_not_found;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -7,14 +10,32 @@ use allotment_workloads::{Fields as _, Kind, Object};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request};
 use kube::{Client, Error, Result};
+use tokio::sync::Semaphore;
 
 const FIELD_MANAGER: &str = "allot-syncer";
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Clone)]
-pub(crate) struct Api(pub(crate) Client);
+pub(crate) struct Api {
+    pub(crate) client: Client,
+    /// The reconcile whose cluster the requests count toward, and the host's slots for requests in flight.
+    limits: Option<(Arc<HostWork>, Arc<Semaphore>)>,
+}
 
 impl Api {
+    pub(crate) fn new(client: Client) -> Self {
+        Api { client, limits: None }
+    }
+
+    /// Returns a client whose requests wait for the share of `work`, and then for one of `slots`.
+    pub(crate) fn limited(&self, work: &Arc<HostWork>, slots: &Arc<Semaphore>) -> Self {
+        Api { client: self.client.clone(), limits: Some((work.clone(), slots.clone())) }
+    }
+
+    pub(crate) fn share(&self) -> Option<&HostShare> {
+        self.limits.as_ref().map(|(work, _)| work.share())
+    }
+
     pub(crate) async fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Object>> {
         optional(self.send(Method::GET, &kind.path(namespace, name), None).await)
     }
@@ -68,7 +89,18 @@ impl Api {
     }
 
     async fn request(&self, request: http::Result<Request<Vec<u8>>>) -> Result<Object> {
-        let response = self.0.request_text(request.map_err(Error::HttpError)?).await?;
+        let request = request.map_err(Error::HttpError)?;
+        let response = match &self.limits {
+            None => self.client.request_text(request).await?,
+            Some((work, slots)) => {
+                work.wait_to_send(request.body().len()).await;
+                let slot = slots.acquire().await;
+                let response = self.client.request_text(request).await?;
+                drop(slot);
+                work.spend(response.len()).await;
+                response
+            }
+        };
         json::parse(response.as_bytes()).map(Object::new).map_err(|error| Error::Service(Box::new(error)))
     }
 }

@@ -80,6 +80,12 @@ impl Problem {
 }
 
 impl Connection {
+    #[cfg(test)]
+    pub(crate) fn for_test(client: Client, config: HostConfig) -> Self {
+        let (api, settings, user) = (Api::new(client), Settings::new(&config.spec), "syncer".to_owned());
+        Connection { api, settings, user, credentials: String::new(), config, read_at: Instant::now() }
+    }
+
     pub(crate) fn is_ready(&self) -> bool {
         has_passed(&self.config, HostCondition::Ready)
     }
@@ -94,7 +100,12 @@ impl Connection {
         Wiring {
             user: self.user.clone(),
             platform,
-            platform_namespace: self.config.spec.host.in_cluster.then(|| self.api.0.default_namespace().to_owned()),
+            platform_namespace: self
+                .config
+                .spec
+                .host
+                .in_cluster
+                .then(|| self.api.client.default_namespace().to_owned()),
             nameservers: nameservers.iter().filter_map(|address| address.parse().ok()).collect(),
         }
     }
@@ -164,7 +175,7 @@ impl Connections {
 }
 
 async fn read_kubeconfig(platform: &Client, name: &str, key: &str) -> Result<Zeroizing<String>, Problem> {
-    let secret = within_timeout(Api(platform.clone()).get(Kind::Secret, PLANES_NAMESPACE, name)).await;
+    let secret = within_timeout(Api::new(platform.clone()).get(Kind::Secret, PLANES_NAMESPACE, name)).await;
     let secret = secret.map_err(|error| unreadable("its Secret", &error))?;
     let bytes = secret.and_then(|secret| STANDARD.decode(secret.entry("data", key)?).ok()).map(Zeroizing::new);
     let text = bytes.and_then(|bytes| Some(Zeroizing::new(yaml::decode(&bytes).ok()?.into_owned())));
@@ -182,7 +193,7 @@ async fn connect(kubeconfig: Option<&str>) -> Result<(Api, String), Problem> {
             None => Err("spec.host.inCluster: the platform does not run in a Pod; use `allot host add`".to_owned()),
         },
     };
-    let api = Api(client.map_err(invalid)?);
+    let api = Api::new(client.map_err(invalid)?);
     let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
     let review = api.send(Method::POST, "/apis/authentication.k8s.io/v1/selfsubjectreviews", Some(review));
     let review = within_timeout(review).await.map_err(|error| Problem::of_request(&error))?;

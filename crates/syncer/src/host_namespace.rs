@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use allotment_apiserver::shares::{HostMemory, Priority};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 use futures::future::try_join_all;
@@ -13,11 +14,13 @@ use kube::{Error, Result};
 
 use crate::api::{Api, code};
 use crate::cache::Cache;
-use crate::names::VirtualCluster;
+use crate::names::{SOURCE, VirtualCluster};
 use crate::settings::Settings;
 use crate::translate::namespace::{self, Wiring};
 use crate::translate::update;
 
+/// The reason of the rejection that a write gets if the cache has no room for its result.
+pub(crate) const EXCEEDED_SHARE: &str = "ExceededShare";
 /// A new RoleBinding takes effect once the host's authorizer has seen it.
 const BINDING_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_BINDING_POLLS: usize = 100;
@@ -33,12 +36,6 @@ pub(crate) struct HostNamespace<'a> {
 impl HostNamespace<'_> {
     pub(crate) fn cached(&self, kind: Kind, name: &str) -> Option<Object> {
         self.cache?.get(kind, &self.cluster.namespace, name).filter(|object| self.cluster.owns(object))
-    }
-
-    /// Returns all cached objects of a kind.
-    pub(crate) fn all(&self, kind: Kind) -> Vec<Object> {
-        let objects = self.cache.into_iter().flat_map(|cache| cache.list(kind, &self.cluster.namespace, usize::MAX));
-        objects.filter(|object| self.cluster.owns(object)).collect()
     }
 
     /// Reads an object from the host. Fails if it belongs to someone else.
@@ -66,10 +63,12 @@ impl HostNamespace<'_> {
     }
 
     pub(crate) async fn create(&self, kind: Kind, object: Value) -> Result<Object> {
+        let _reserved = self.reserve(kind, &object)?;
         Ok(self.record(kind, self.api.create(kind, object).await?))
     }
 
     pub(crate) async fn update(&self, kind: Kind, subresource: &str, object: Value) -> Result<Object> {
+        let _reserved = self.reserve(kind, &object)?;
         Ok(self.record(kind, self.api.update(kind, subresource, object).await?))
     }
 
@@ -128,6 +127,21 @@ impl HostNamespace<'_> {
         let [guards @ .., (kind, service)] = namespace::guards(self.cluster, settings, wiring);
         try_join_all(guards.map(|(kind, guard)| self.ensure(kind, guard))).await?;
         self.ensure(kind, service).await
+    }
+
+    /// Takes the memory that a write of a tenant's object adds to the cache. The guards of a namespace need no share.
+    fn reserve(&self, kind: Kind, object: &Value) -> Result<Option<HostMemory>> {
+        let is_copy = object.entry("metadata.annotations", SOURCE).is_some();
+        let cache = self.cache.filter(|cache| is_copy && cache.is_watched(kind));
+        let Some((cache, share)) = cache.zip(self.api.share()) else { return Ok(None) };
+        let (cached, priority) = match cache.text(kind, &self.cluster.namespace, object.text("metadata.name")) {
+            // Running Pods can still change when no new ones fit.
+            Some(text) => (text.len(), Priority::Deletion),
+            None => (0, Priority::Ordinary),
+        };
+        let growth = object.to_vec().len().saturating_sub(cached);
+        let reserved = (growth > 0).then(|| share.reserve(growth, priority)).transpose();
+        reserved.map_err(|error| Error::Api(Box::new(Status::failure(&error.message, EXCEEDED_SHARE).with_code(403))))
     }
 
     fn record(&self, kind: Kind, object: Object) -> Object {

@@ -20,6 +20,7 @@ mod settings;
 mod sync;
 mod translate;
 
+pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};
 pub use settings::validate_config;

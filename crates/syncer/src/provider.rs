@@ -22,7 +22,7 @@ use allotment_workloads::Kind;
 use kube::{Client, ResourceExt as _};
 
 use crate::connections::{Problem, has_passed, within_timeout};
-use crate::host::Hosts;
+use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
 use crate::names::{ID_PREFIX, VirtualCluster};
 use crate::replica::VirtualClusters;
@@ -39,8 +39,7 @@ pub struct ProviderOptions {
     pub tenants: Arc<dyn Tenants>,
     pub keys: Arc<dyn KeySource>,
     pub env: Env,
-    /// The configuration of the listeners for Pods.
-    pub tls: Option<Arc<rustls::ServerConfig>>,
+    pub listeners: Arc<PodListeners>,
 }
 
 /// The provider `builtin:virtual`.
@@ -58,11 +57,14 @@ impl fmt::Debug for VirtualProvider {
 
 impl VirtualProvider {
     pub fn new(replica: Arc<VirtualClusters>, options: ProviderOptions) -> Self {
-        let ProviderOptions { tasks, platform, tenants, keys, env, tls } = options;
+        let ProviderOptions { tasks, platform, tenants, keys, env, listeners } = options;
         let runtime =
             LogicalRuntime::new(platform.clone(), tenants.clone(), keys, env.clone()).with_id_prefix(ID_PREFIX);
         let leader = Arc::new(Leader { replica, platform, tenants, env, controllers: OnceLock::new() });
-        VirtualProvider { logical: Local::new(Arc::new(runtime)), hosts: Arc::new(Hosts::new(leader, tasks, tls)) }
+        VirtualProvider {
+            logical: Local::new(Arc::new(runtime)),
+            hosts: Arc::new(Hosts::new(leader, tasks, listeners)),
+        }
     }
 
     /// Starts reconciling the hosts. `controllers` are those that use this provider.

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use allotment_apiserver::server::{
     ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest, WeakApiServer,
 };
+use allotment_apiserver::shares::HostShare;
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
 use allotment_machinery::json;
@@ -84,6 +85,11 @@ impl VirtualClusters {
         self.server.get()?.upgrade()
     }
 
+    /// Returns the shares of a cluster, if it is served.
+    pub(crate) fn share(&self, tenant: &Tenant) -> Option<HostShare> {
+        self.server()?.host_share(tenant)
+    }
+
     pub(crate) fn set_api_service(&self, tenant: &Tenant, addresses: Option<ApiServiceAddresses>) {
         let mut known = self.api_services.lock().ignore_poison();
         let Some(addresses) = addresses else {
@@ -109,9 +115,13 @@ impl VirtualClusters {
         let (cluster, connection) = self.locate(pod.tenant).await.ok_or_else(unavailable)?;
         let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
         let name = Source::new(Kind::Pod, pod.namespace, pod.name).host_name();
+        if let Err(error) = self.share(pod.tenant).ok_or_else(unavailable)?.admit_relayed() {
+            let (code, message) = (error.code, error.message);
+            return Err(PodError::Rejected { code, message, host_namespace: cluster.namespace, host_name: name });
+        }
         let copy = within_timeout(host.fetch(Kind::Pod, &name)).await.map_err(|_| unavailable())?;
         copy.filter(|copy| copy.annotation(SOURCE_UID) == Some(pod.uid)).ok_or(PodError::NotRunning)?;
-        Ok(HostPod { client: connection.api.0.clone(), namespace: cluster.namespace, name })
+        Ok(HostPod { client: connection.api.client.clone(), namespace: cluster.namespace, name })
     }
 }
 
@@ -139,19 +149,13 @@ pub(crate) struct Sources(pub(crate) Arc<dyn Store>);
 
 impl Sources {
     pub(crate) async fn get(&self, tenant: &Tenant, source: &Source) -> Result<Option<Object>, StoreError> {
-        let (namespace, name) = (source.namespace.as_str().into(), source.name.as_str().into());
-        let key = Key { tenant: tenant.clone(), resource: resource(source.kind), namespace, name };
-        Ok(self.0.get(&key).await?.and_then(|entry| parse(&entry)))
+        Ok(self.entry(tenant, source).await?.and_then(|entry| parse(&entry.body())))
     }
 
-    /// Returns the objects in one namespace, or in all.
-    pub(crate) async fn list(
-        &self,
-        tenant: &Tenant,
-        kind: Kind,
-        namespace: Option<&str>,
-    ) -> Result<Vec<Object>, StoreError> {
-        Ok(self.entries(tenant, kind, namespace).await?.iter().filter_map(|entry| parse(entry)).collect())
+    pub(crate) async fn entry(&self, tenant: &Tenant, source: &Source) -> Result<Option<Arc<Entry>>, StoreError> {
+        let (namespace, name) = (source.namespace.as_str().into(), source.name.as_str().into());
+        let key = Key { tenant: tenant.clone(), resource: resource(source.kind), namespace, name };
+        self.0.get(&key).await
     }
 
     /// Returns the keys of all objects of a kind.
@@ -170,7 +174,8 @@ impl Sources {
         Ok(page.entries.len() + page.remaining)
     }
 
-    async fn entries(
+    /// Returns the objects in one namespace, or in all.
+    pub(crate) async fn entries(
         &self,
         tenant: &Tenant,
         kind: Kind,
@@ -185,6 +190,6 @@ fn resource(kind: Kind) -> Resource {
     Resource::new(kind.plural(), kind.group())
 }
 
-fn parse(entry: &Entry) -> Option<Object> {
-    json::parse(&entry.body()).ok().map(Object::new)
+pub(crate) fn parse(body: &[u8]) -> Option<Object> {
+    json::parse(body).ok().map(Object::new)
 }

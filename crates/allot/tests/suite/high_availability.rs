@@ -1,12 +1,15 @@
 //! Several replicas on one etcd, in both modes.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_api::hosts::{self, HostConfig};
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
 use allotment_testkit::ports;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::config::Kubeconfig;
 use kube::{Api, Client};
@@ -17,7 +20,7 @@ use crate::controlplanes::logical::Plane;
 use crate::etcd::EtcdCluster;
 use crate::harness::{
     LEADER_MESSAGE, STANDBY_MESSAGE, Server, TestEnv, allot, client, code, create, embedded_only, eventually,
-    external_only, is_external, wait_for_deletion,
+    external_only, is_external, wait_for, wait_for_deletion,
 };
 
 /// The host of the public URL, which no replica listens on.
@@ -89,8 +92,27 @@ async fn wait_for_code(client: &Client, expected: u16) {
     .await;
 }
 
+/// Makes the platform's own API server a host, with a node on loopback. Returns the address for its Pods.
+async fn add_host(admin: &Client, kubeconfig: &Path) -> String {
+    let status = json!({"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+        "conditions": [{"type": "Ready", "status": "True"}]});
+    let nodes = Api::<Node>::all(admin.clone());
+    create(&nodes, json!({"metadata": {"name": "node"}, "status": status})).await;
+    let kubeconfig = std::fs::read_to_string(kubeconfig).expect("a kubeconfig");
+    let secret = json!({"metadata": {"name": "lab"}, "stringData": {"kubeconfig": kubeconfig}});
+    create(&Api::<Secret>::namespaced(admin.clone(), PLANES_NAMESPACE), secret).await;
+    let provider = json!({"metadata": {"name": "virtual"}, "spec": {"package": hosts::PACKAGE}});
+    create(&Api::<ClusterProvider>::all(admin.clone()), provider).await;
+    let configs = Api::<HostConfig>::all(admin.clone());
+    let spec = json!({"providerRef": "virtual", "host": {"kubeconfigRef": {"name": "lab"}}});
+    create(&configs, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
+    let address = |host: &HostConfig| host.status.as_ref()?.platform_address.clone();
+    address(&wait_for(&configs, "lab", |host| address(host).is_some()).await).expect("an address")
+}
+
 /// Grants, uses and revokes access across two replicas. Then kills the leader and grants again.
-async fn check_failover(admin: &Client, leader: Replica, standby: &Replica) {
+async fn check_failover(admin: &Client, admin_kubeconfig: &Path, leader: Replica, standby: &Replica) {
+    let for_pods = add_host(admin, admin_kubeconfig).await;
     let (access, kubeconfig) = setup_access(admin, "revoked").await;
     let clients = [standby.connect(&kubeconfig).await, leader.connect(&kubeconfig).await];
     let maps = clients.clone().map(|client| Api::<ConfigMap>::namespaced(client, "default"));
@@ -107,7 +129,9 @@ async fn check_failover(admin: &Client, leader: Replica, standby: &Replica) {
     assert_eq!(list(&clients[1]).await, 404);
 
     let kept = standby.connect(&setup_access(admin, "kept").await.1).await;
+    standby.server.wait_for_log("serving virtual clusters to the Pods of a host").await;
     leader.server.kill();
+    TcpStream::connect(for_pods).expect("the standby listens for Pods");
     assert_eq!(list(&kept).await, 200, "the standby serves without a leader");
     shorten_lease(admin).await;
     if is_external() {
@@ -139,7 +163,7 @@ async fn replicas_of_allot_up_share_clusters_and_fail_over() {
     let plane = Plane::create(&admin, "nested").await;
     let nested = standby.connect(&plane.secret("kubeconfig", "value").await).await;
     assert_eq!(list(&nested).await, 200);
-    check_failover(&admin, leader, &standby).await;
+    check_failover(&admin, &env.path().join("second/kubeconfig"), leader, &standby).await;
     assert_eq!(list(&nested).await, 200);
     plane.delete().await;
 
@@ -185,7 +209,7 @@ async fn replicas_of_allot_controllers_share_clusters_and_fail_over() {
         installation.start(&["controllers", "--kubeconfig", kubeconfig.to_str().expect("a path")]).await;
     assert!(standby.server.log().contains(STANDBY_MESSAGE), "{}", standby.server.log());
     let admin = client(&env.kubeconfig()).await;
-    check_failover(&admin, leader, &standby).await;
+    check_failover(&admin, &env.kubeconfig(), leader, &standby).await;
 }
 
 #[tokio::test]

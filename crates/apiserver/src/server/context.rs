@@ -53,6 +53,11 @@ impl Context {
         Context { meter: Meter::background(inline_steps), ..Context::new(server, tenant, user, RequestInfo::default()) }
     }
 
+    /// Like [`Context::background`], for a task whose parsed objects count toward `share`.
+    pub(crate) fn background_with(server: ApiServer, tenant: Arc<TenantState>, share: RequestShare) -> Self {
+        Context { share, ..Context::background(server, tenant, super::INLINE_STEPS) }
+    }
+
     /// Creates the context of a background task that waits for the CPU in the queue of `user`.
     pub(crate) fn background_for(server: ApiServer, tenant: Arc<TenantState>, user: UserInfo) -> Self {
         Context { meter: Meter::background(0), ..Context::new(server, tenant, Arc::new(user), RequestInfo::default()) }

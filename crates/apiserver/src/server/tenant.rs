@@ -20,6 +20,7 @@ use crate::auth::{Access, AccessConfig};
 use crate::endpoints::ConfigurationCache;
 use crate::registry::Registry;
 use crate::resource_quota::Ledgers;
+use crate::shares::CachedHolder;
 use crate::webhook::TenantCalls;
 
 /// The configuration of a tenant.
@@ -77,6 +78,8 @@ pub struct TenantState {
     pub(super) interner: Arc<Interner>,
     pub(super) custom_kinds: CustomKinds,
     pub(super) cpu: Ledger,
+    /// Keeps the accounts for the use of a host between two uses.
+    pub(crate) host_holder: CachedHolder,
     /// The memory of the tenant's compiled patterns.
     pub(super) patterns: Arc<PatternAccount>,
     ready: AtomicBool,
@@ -114,6 +117,7 @@ impl TenantState {
             interner: Arc::clone(&server.shared.interner),
             custom_kinds: CustomKinds::default(),
             cpu: Ledger::default(),
+            host_holder: CachedHolder::default(),
             patterns: server.shared.cpu.pattern_account(),
             ready: AtomicBool::new(false),
             removed: CancellationToken::new(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_machinery::rbac::ResourceRequest;
 use allotment_machinery::sync::IgnorePoison;
+use allotment_store::Tenant;
 use tokio::time::Instant;
 
 use super::{Holder, Party, ShareLimits, SharePolicy};
@@ -17,6 +18,14 @@ const HOLDER_LIFETIME: Duration = Duration::from_secs(5);
 /// The holder of a connection's last request, and its expiry.
 #[derive(Debug, Default)]
 pub(crate) struct CachedHolder(Mutex<Option<(Arc<Holder>, Instant)>>);
+
+impl CachedHolder {
+    pub(super) fn get(&self, cluster: &Tenant, user: &str) -> Option<Arc<Holder>> {
+        let cached = self.0.lock().ignore_poison();
+        let (holder, expiry) = cached.as_ref()?;
+        (Instant::now() < *expiry && holder.is(cluster, user)).then(|| Arc::clone(holder))
+    }
+}
 
 impl ApiServer {
     /// Sets the limits from which shares are derived. Only the first call has an effect.
@@ -53,23 +62,22 @@ impl ApiServer {
         if user.is_in_process() || (cluster.is_platform() && user.is_in(GROUP_MASTERS)) {
             return None;
         }
-        let now = Instant::now();
-        if let Some(cache) = cache
-            && let Some((holder, expiry)) = &*cache.0.lock().ignore_poison()
-            && now < *expiry
-            && holder.is(cluster, &user.name)
-        {
-            return Some(Arc::clone(holder));
+        if let Some(holder) = cache.and_then(|cache| cache.get(cluster, &user.name)) {
+            return Some(holder);
         }
         if cluster.is_platform() && Box::pin(self.has_all_permissions(state, user)).await {
             return None;
         }
-        let party = self.storage().policy.get().map_or_else(Party::default, |policy| policy.party(cluster, &user.name));
-        let holder = self.ledger().holder(cluster, &user.name, party);
+        Some(self.find_holder(cluster, &user.name, cache))
+    }
+
+    pub(super) fn find_holder(&self, cluster: &Tenant, user: &str, cache: Option<&CachedHolder>) -> Arc<Holder> {
+        let party = self.storage().policy.get().map_or_else(Party::default, |policy| policy.party(cluster, user));
+        let holder = self.ledger().holder(cluster, user, party);
         if let Some(cache) = cache {
-            *cache.0.lock().ignore_poison() = Some((Arc::clone(&holder), now + HOLDER_LIFETIME));
+            *cache.0.lock().ignore_poison() = Some((Arc::clone(&holder), Instant::now() + HOLDER_LIFETIME));
         }
-        Some(holder)
+        holder
     }
 
     async fn has_all_permissions(&self, state: &TenantState, user: &UserInfo) -> bool {

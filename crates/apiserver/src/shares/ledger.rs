@@ -13,6 +13,7 @@ use allotment_store::Tenant;
 use tokio::time::Instant;
 
 use super::limits::UNLIMITED;
+use super::rate::{Flow, Rate};
 use super::{Party, ShareLimits};
 use crate::status::ApiError;
 
@@ -39,11 +40,14 @@ pub(crate) enum Resource {
     Parsing,
     /// The bytes of responses that have not been sent yet.
     Responses,
+    /// The bytes of the host objects and the queued work that the syncer keeps. No identity holds them.
+    Syncer,
 }
 
 /// How far a request may go beyond a limit. A holder whose watches are at the limit can still read and delete.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Priority {
+pub enum Priority {
     /// Not at all.
     Watch = 0,
     /// By an eighth.
@@ -63,6 +67,7 @@ pub(super) enum Level {
 }
 
 type Amounts = [AtomicU64; Resource::ALL.len()];
+type Flows = Mutex<[Flow; Rate::ALL.len()]>;
 
 /// The identity of an account. An owner's has no cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,6 +81,7 @@ pub(super) struct AccountKey {
 pub(super) struct Account {
     pub(super) key: AccountKey,
     held: Amounts,
+    pub(super) flows: Flows,
 }
 
 /// The accounts of one server.
@@ -86,6 +92,9 @@ pub(crate) struct Ledger {
     pub(super) connections: OnceLock<u64>,
     pub(super) used: Amounts,
     pub(super) rejections: Amounts,
+    pub(super) flows: Flows,
+    /// The number of times that a rate delayed or rejected something.
+    pub(super) throttled: [AtomicU64; Rate::ALL.len()],
     accounts: Mutex<Accounts>,
     large_amounts: Mutex<()>,
 }
@@ -122,12 +131,18 @@ struct Exceeded<'a> {
 }
 
 impl Resource {
-    pub(super) const ALL: [Resource; 5] =
-        [Resource::Connections, Resource::Watches, Resource::Requests, Resource::Parsing, Resource::Responses];
+    pub(super) const ALL: [Resource; 6] = [
+        Resource::Connections,
+        Resource::Watches,
+        Resource::Requests,
+        Resource::Parsing,
+        Resource::Responses,
+        Resource::Syncer,
+    ];
 
     /// Returns the name in metrics and reports.
     pub(super) fn name(self) -> &'static str {
-        ["connections", "watches", "request_bytes", "parsing_bytes", "response_bytes"][self as usize]
+        ["connections", "watches", "request_bytes", "parsing_bytes", "response_bytes", "syncer_bytes"][self as usize]
     }
 
     fn is_memory(self) -> bool {
@@ -142,12 +157,13 @@ impl Resource {
             Resource::Requests => ("bytes of requests in flight", "send fewer requests at once"),
             Resource::Parsing => ("bytes of parsed objects", "send fewer large objects at once"),
             Resource::Responses => ("bytes of unsent responses", "read the open responses, or list in smaller pages"),
+            Resource::Syncer => ("bytes of copies on hosts", "delete Pods or Services, or make them smaller"),
         }
     }
 }
 
 impl Priority {
-    fn extend(self, limit: u64) -> u64 {
+    pub(super) fn extend(self, limit: u64) -> u64 {
         limit + limit / 8 * self as u64
     }
 }
@@ -155,6 +171,11 @@ impl Priority {
 impl Account {
     pub(super) fn held(&self, resource: Resource) -> u64 {
         self.held[resource as usize].load(Relaxed)
+    }
+
+    /// Returns the amount per second that a cluster or an owner can use.
+    pub(super) fn limit(&self, rate: Rate) -> u64 {
+        rate.per_cluster() * if self.key.level == Level::Owner { OWNER_WEIGHT } else { 1 }
     }
 }
 
@@ -193,7 +214,7 @@ impl Ledger {
         let mut open = |level, name| {
             let key = AccountKey { level, cluster: (level != Level::Owner).then(|| cluster.clone()), name };
             accounts.by_key.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-                let account = Arc::new(Account { key: key.clone(), held: Amounts::default() });
+                let account = Arc::new(Account { key: key.clone(), held: Amounts::default(), flows: Flows::default() });
                 accounts.by_key.insert(key, Arc::downgrade(&account));
                 account
             })
@@ -360,8 +381,23 @@ impl Holder {
         ))
     }
 
+    /// Returns the time until the cluster and its owner have regained all that they have used of a rate.
+    pub(super) fn debt(&self, rate: Rate) -> Duration {
+        let debt = |account: &Arc<Account>| account.flows.lock().ignore_poison()[rate as usize].bucket.debt();
+        self.owner.iter().map(debt).fold(debt(&self.cluster), Duration::max)
+    }
+
+    /// Charges `amount` of a rate, whatever the limits.
+    pub(super) fn consume(&self, rate: Rate, amount: f64) {
+        for account in self.owner.iter().chain([&self.cluster]) {
+            account.flows.lock().ignore_poison()[rate as usize].add(amount, account.limit(rate));
+        }
+        self.ledger.flows.lock().ignore_poison()[rate as usize].add(amount, UNLIMITED);
+    }
+
     fn counters(&self, resource: Resource) -> impl Iterator<Item = &AtomicU64> {
-        let accounts = [&self.identity, &self.cluster].into_iter().chain(&self.tenant).chain(&self.owner);
+        let identity = Some(&self.identity).filter(|_| resource != Resource::Syncer);
+        let accounts = identity.into_iter().chain([&self.cluster]).chain(&self.tenant).chain(&self.owner);
         accounts.map(|account| &account.held).chain([&self.ledger.used]).map(move |all| &all[resource as usize])
     }
 }
@@ -378,6 +414,10 @@ pub(super) fn owner_limit(held: u64, free: u64) -> u64 {
 impl Permit {
     pub(super) fn amount(&self) -> u64 {
         self.amount
+    }
+
+    pub(super) fn holder(&self) -> &Arc<Holder> {
+        &self.holder
     }
 
     /// Adds a permit of the same holder and resource.

@@ -46,7 +46,7 @@ impl ShareLimits {
         let total = match resource {
             Resource::Connections => UNLIMITED,
             Resource::Watches => memory / MEMORY_PER_WATCH,
-            Resource::Requests => memory / 16,
+            Resource::Requests | Resource::Syncer => memory / 16,
             Resource::Parsing => memory / 4,
             Resource::Responses => memory / 8,
         };

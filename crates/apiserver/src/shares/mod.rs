@@ -1,4 +1,4 @@
-//! Fair shares of everything that the server counts: connections, watches, memory and storage.
+//! Fair shares of everything that the server counts: connections, watches, memory, storage and the use of hosts.
 //!
 //! Each request has a `Holder`: the authenticated identity, its tenant in a shared cluster, the cluster, and the owner
 //! of that tenant or cluster. A `Permit` charges an amount to all of them until it is dropped. In-process users and
@@ -8,9 +8,11 @@
 
 mod estimate;
 mod holder;
+mod host;
 mod ledger;
 mod limits;
 mod policy;
+mod rate;
 mod report;
 mod request;
 mod storage;
@@ -18,9 +20,12 @@ mod unshared;
 
 pub(crate) use estimate::{MIN_ELEMENT_COST, body_cost, json_cost, may_have_aliases};
 pub(crate) use holder::CachedHolder;
-pub(crate) use ledger::{Holder, Ledger, Permit, Priority, Resource};
+pub use host::{HostMemory, HostShare, HostWork};
+pub use ledger::Priority;
+pub(crate) use ledger::{Holder, Ledger, Permit, Resource};
 pub use limits::ShareLimits;
 pub use policy::{OwnedPart, Party, PlatformScope, SharePolicy};
+pub(crate) use rate::{MovingAverage, TokenBucket};
 pub(crate) use report::OWN_USAGE_PATH;
 pub(crate) use request::{RequestShare, metered};
 pub(crate) use storage::Storage;

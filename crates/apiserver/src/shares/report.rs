@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_store::Tenant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::ledger::{Account, Level, owner_limit};
 use super::limits::UNLIMITED;
+use super::rate::Rate;
 use super::{Holder, PlatformScope, Resource};
 use crate::server::ApiServer;
 
@@ -54,10 +56,17 @@ impl ApiServer {
             let limit = owner_limit(usage.total, self.share_limits().storage().saturating_sub(stored));
             json!({"owner": owner, "used": usage.total, "released": usage.released, "limit": finite(limit)})
         });
-        let rows = Resource::ALL.into_iter().flat_map(|resource| {
-            holder.own_accounts().map(move |account| Row { cluster: None, ..self.account_row(account, resource) })
-        });
-        let shares: Value = rows.map(|row| self.encode_row(row)).collect();
+        let mut rows = Vec::new();
+        for resource in Resource::ALL.into_iter().filter(|resource| *resource != Resource::Syncer) {
+            rows.extend(holder.own_accounts().map(|account| self.account_row(account, resource)));
+        }
+        if self.pod_host(cluster).is_some() {
+            for account in holder.own_accounts().filter(|account| account.key.level <= Level::Cluster) {
+                rows.push(self.account_row(account, Resource::Syncer));
+                rows.extend(Rate::ALL.map(|rate| rate_row(account, rate)));
+            }
+        }
+        let shares: Value = rows.into_iter().map(|row| self.encode_row(Row { cluster: None, ..row })).collect();
         Some(json!({"quota": quota, "storage": storage, "shares": shares}))
     }
 
@@ -95,7 +104,8 @@ impl ApiServer {
         }
         let rejections = Family::<[(&str, &str); 1], Counter>::default();
         let counts = Resource::ALL.map(|resource| (resource.name(), &self.ledger().rejections[resource as usize]));
-        for (resource, count) in counts.into_iter().chain([(STORAGE, &self.storage().rejections)]) {
+        let throttled = Rate::ALL.map(|rate| (rate.name(), &self.ledger().throttled[rate as usize]));
+        for (resource, count) in counts.into_iter().chain(throttled).chain([(STORAGE, &self.storage().rejections)]) {
             rejections.get_or_create(&[("resource", resource)]).inc_by(count.load(Relaxed));
         }
         registry.register("share_used", "Amount of each shared resource that is in use", used);
@@ -103,7 +113,7 @@ impl ApiServer {
         if with_owners {
             registry.register("share_owner_used", "Amount that each of the five largest owners uses", owners);
         }
-        registry.register("share_rejections", "Requests rejected for exceeding a share", rejections);
+        registry.register("share_rejections", "Requests rejected or delayed for exceeding a share", rejections);
     }
 
     fn share_rows(&self) -> Vec<Row> {
@@ -130,19 +140,30 @@ impl ApiServer {
             let holders = accounts.iter().filter(|account| account.held(resource) > 0);
             rows.extend(largest(holders.map(|account| self.account_row(account, resource))));
         }
+        for rate in Rate::ALL {
+            rows.push(total(rate.name(), ledger.flows.lock().ignore_poison()[rate as usize].per_second(), UNLIMITED));
+            let holders = accounts.iter().map(|account| rate_row(account, rate));
+            rows.extend(largest(holders.filter(|row| row.used > 0)));
+        }
         rows
     }
 
     fn account_row(&self, account: &Account, resource: Resource) -> Row {
-        Row {
-            resource: resource.name(),
-            level: Some(account.key.level),
-            cluster: account.key.cluster.clone(),
-            name: account.key.name.chars().take(MAX_NAME_CHARS).collect(),
-            used: account.held(resource),
-            limit: self.ledger().share(resource, account.key.level),
-        }
+        let limit = self.ledger().share(resource, account.key.level);
+        Row::of(account, resource.name(), account.held(resource), limit)
     }
+}
+
+impl Row {
+    fn of(account: &Account, resource: &'static str, used: u64, limit: u64) -> Self {
+        let name = account.key.name.chars().take(MAX_NAME_CHARS).collect();
+        Row { resource, level: Some(account.key.level), cluster: account.key.cluster.clone(), name, used, limit }
+    }
+}
+
+fn rate_row(account: &Account, rate: Rate) -> Row {
+    let used = account.flows.lock().ignore_poison()[rate as usize].per_second();
+    Row::of(account, rate.name(), used, account.limit(rate))
 }
 
 /// Returns `None` for a limit that derives from an unlimited total.

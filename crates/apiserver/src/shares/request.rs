@@ -79,6 +79,11 @@ impl RequestShare {
         Ok(RequestShare { holder: Some(holder), priority, head, permits, reserved: AtomicU64::new(0) })
     }
 
+    /// Returns a share without permits, for work that no request waits for.
+    pub(super) fn background(holder: Arc<Holder>, priority: Priority) -> Self {
+        RequestShare { holder: Some(holder), priority, ..RequestShare::default() }
+    }
+
     /// Returns a share without permits, for work that the holder's request does after its response has started.
     pub(crate) fn for_stream(&self) -> Self {
         RequestShare { holder: self.holder.clone(), ..RequestShare::default() }

@@ -1,6 +1,7 @@
 //! The shares of watches, memory and storage, and streamed lists, as clients see them.
 
 mod growth;
+mod hosts;
 
 use std::io::Read as _;
 use std::sync::Arc;

@@ -45,6 +45,7 @@ impl Landscape {
     pub async fn run_replica(self, tasks: &Tasks, settings: Settings, identity: String, timing: LeaseTiming) {
         let (client, env) = (self.client.clone(), self.clusters.env().clone());
         let elector = LeaderElector::new(client, SYSTEM_NAMESPACE, LEASE, identity, env, timing);
+        self.clusters.serve_pods(tasks, &self.optional);
         let started = CancellationToken::new();
         let candidate = Arc::new(Candidate { landscape: self, settings, started: started.clone() });
         tasks.spawn_draining(candidate.run(tasks.clone(), elector));

@@ -37,7 +37,7 @@ pub(super) struct ClusterServer {
     pub(super) clusters: LogicalClusters,
     store: Storage,
     /// The tasks for the listener and its connections.
-    tasks: Tasks,
+    pub(super) tasks: Tasks,
     /// The listener, until it starts accepting connections.
     pending: Mutex<Option<PendingListener>>,
 }

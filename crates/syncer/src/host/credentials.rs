@@ -55,7 +55,7 @@ pub(super) async fn provision(leader: &Leader, config: &HostConfig) -> Result<()
         "metadata": {"name": (name.as_str()), "namespace": PLANES_NAMESPACE, "ownerReferences": [owner]},
         "data": {field: (STANDARD.encode(kubeconfig.to_yaml().as_bytes()))},
     });
-    let platform = Api(leader.platform.clone());
+    let platform = Api::new(leader.platform.clone());
     let written = async {
         match platform.get(Kind::Secret, PLANES_NAMESPACE, &name).await? {
             Some(current) => {

@@ -29,7 +29,7 @@ use crate::connections::{Connection, Problem};
 use crate::names::VirtualCluster;
 use crate::sync::{Leader, Syncer};
 use crate::translate::namespace::Wiring;
-use listener::Listener;
+pub use listener::PodListeners;
 use probe::Findings;
 
 /// The interval between checks of a host's API server and nodes.
@@ -43,8 +43,7 @@ const MAX_CONCURRENCY: usize = 16;
 pub(crate) struct Hosts {
     pub(crate) leader: Arc<Leader>,
     tasks: Tasks,
-    /// Unset if the server has no TLS listener.
-    tls: Option<Arc<rustls::ServerConfig>>,
+    listeners: Arc<PodListeners>,
     queue: Arc<Queue<ObjectKey>>,
     state: Mutex<State>,
 }
@@ -63,7 +62,6 @@ struct State {
 struct Host {
     /// The credentials whose permissions were checked.
     authorized: Option<String>,
-    listener: Option<Listener>,
     probe: Option<Probe>,
     syncer: Option<(Inputs, Arc<Syncer>, DropGuard)>,
 }
@@ -85,8 +83,8 @@ struct Inputs {
 }
 
 impl Hosts {
-    pub(crate) fn new(leader: Arc<Leader>, tasks: Tasks, tls: Option<Arc<rustls::ServerConfig>>) -> Self {
-        Hosts { leader, tasks, tls, queue: Arc::default(), state: Mutex::default() }
+    pub(crate) fn new(leader: Arc<Leader>, tasks: Tasks, listeners: Arc<PodListeners>) -> Self {
+        Hosts { leader, tasks, listeners, queue: Arc::default(), state: Mutex::default() }
     }
 
     pub(crate) fn start(self: &Arc<Self>) {
@@ -146,6 +144,11 @@ impl Hosts {
         edit(self.state.lock().ignore_poison().hosts.entry(name.to_owned()).or_default())
     }
 
+    fn stop_host(&self, name: &str) {
+        self.state.lock().ignore_poison().hosts.remove(name);
+        self.listeners.close(name);
+    }
+
     /// Runs `task` until `stop` is cancelled or the term ends.
     fn spawn(&self, stop: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) {
         let task = stop.clone().run_until_cancelled_owned(task);
@@ -162,7 +165,7 @@ impl Hosts {
             self.with_host(&name, |host| host.authorized = Some(connection.credentials.clone()));
         }
         let node = checks::node_address(&connection).await?;
-        let address = self.with_host(&name, |host| self.listen(&mut host.listener, &connection, node))?;
+        let address = self.listeners.listen(&connection, node)?;
         Ok((connection, version, address))
     }
 
@@ -239,7 +242,7 @@ impl Reconcile for Hosts {
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let config = self.state.lock().ignore_poison().configs.as_ref().and_then(|it| it.get(&key.name).cloned());
         let Some(config) = config else {
-            self.state.lock().ignore_poison().hosts.remove(&key.name);
+            self.stop_host(&key.name);
             return Ok(Next::Change);
         };
         let name = &config.spec.provider_ref;
@@ -247,7 +250,7 @@ impl Reconcile for Hosts {
             Some(provider) if provider.spec.package == PACKAGE => self.connect_or_install(&config).await,
             // The ProviderConfig and its status belong to that provider.
             Some(_) => {
-                self.state.lock().ignore_poison().hosts.remove(&key.name);
+                self.stop_host(&key.name);
                 return Ok(Next::After(CHECK_INTERVAL));
             }
             None => {

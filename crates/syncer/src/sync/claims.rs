@@ -38,7 +38,11 @@ impl Scope<'_> {
             None if stale.is_some() || claim.is_terminating() => return Ok(Next::Change),
             None => match self.violations(CLAIM, &claim) {
                 Some(violations) => return Ok(self.report_rejection(source, &claim, &violations).await),
-                None => self.create_claim(source, &claim).await,
+                None => {
+                    // Register first, so that a change during this attempt causes another.
+                    self.state.memory().waiting.insert(source.clone());
+                    self.with_backoff(source, &claim, self.create_claim(&claim)).await
+                }
             },
         };
         match result {
@@ -50,8 +54,7 @@ impl Scope<'_> {
         }
     }
 
-    async fn create_claim(&self, source: &Source, claim: &Object) -> Result<Next> {
-        self.state.memory().waiting.insert(source.clone());
+    async fn create_claim(&self, claim: &Object) -> Result<Next> {
         self.prepare().await?;
         // The host enforces a quota only once it has a status.
         if self.host.cached(Kind::ResourceQuota, GUARD).is_none_or(|quota| !quota.has("status.used")) {
@@ -60,7 +63,6 @@ impl Scope<'_> {
         let default = self.storage_classes().into_iter().next().unwrap_or_default();
         let class = claim.field("spec.storageClassName").as_str().unwrap_or(&default);
         self.host.create(CLAIM, objects::claim(self.cluster, claim, class)).await?;
-        self.state.memory().waiting.remove(source);
         Ok(Next::Change)
     }
 
@@ -81,7 +83,8 @@ impl Scope<'_> {
         if claim.field(SIZE) != copy.field(SIZE) {
             let mut resized = copy.to_value();
             resized.set(SIZE, claim.field(SIZE).clone());
-            self.host.update(CLAIM, "", resized).await?;
+            let attempt = async { Ok(self.host.update(CLAIM, "", resized).await?) };
+            self.with_backoff(&Source::of(CLAIM, &claim), &claim, attempt).await?;
         }
         Ok(Next::Change)
     }

@@ -10,6 +10,8 @@ use crate::translate::objects;
 
 /// The time for which an unused copy stays, because the next Pod of a rollout usually needs it.
 const UNUSED_DELAY: Duration = Duration::from_secs(10);
+/// A search is this many times faster than parsing.
+const SEARCHED_BYTES_PER_STEP: usize = 8;
 
 impl Scope<'_> {
     /// Copies those of `used` that are ConfigMaps or Secrets, for an object that is or will be on the host.
@@ -26,14 +28,18 @@ impl Scope<'_> {
         self.syncer.queue.add_after(Work::Unused.key(&self.cluster.namespace), UNUSED_DELAY);
     }
 
-    pub(super) fn enqueue_unused_data(&self) {
+    pub(super) async fn enqueue_unused_data(&self) {
         let copies: Vec<Source> = self.state.memory().copies.keys().cloned().collect();
-        copies.into_iter().filter(|source| !self.is_used(source)).for_each(|it| self.enqueue(&Work::Object(it)));
+        for source in copies {
+            if !self.is_used(&source).await {
+                self.enqueue(&Work::Object(source));
+            }
+        }
     }
 
     pub(super) async fn sync_data(&self, source: &Source) -> Result<()> {
         let _copying = self.state.copying.lock().await;
-        if self.is_used(source) {
+        if self.is_used(source).await {
             return self.copy_data(source).await;
         }
         self.delete_data(source).await?;
@@ -62,8 +68,16 @@ impl Scope<'_> {
     }
 
     /// A copy's name ends in a hash, so it occurs in the text of an object only as a reference.
-    fn is_used(&self, source: &Source) -> bool {
+    async fn is_used(&self, source: &Source) -> bool {
         let (cache, name) = (&self.syncer.cache, source.host_name());
-        [Kind::Pod, Kind::Ingress].into_iter().any(|kind| cache.mentions(kind, &self.cluster.namespace, &name))
+        for text in
+            [Kind::Pod, Kind::Ingress].map(|kind| cache.texts(kind, &self.cluster.namespace, usize::MAX)).concat()
+        {
+            self.turn.spend(text.len() / SEARCHED_BYTES_PER_STEP).await;
+            if text.contains(&name) {
+                return true;
+            }
+        }
+        false
     }
 }

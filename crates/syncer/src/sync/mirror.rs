@@ -1,6 +1,7 @@
 //! Shows a tenant the host's Nodes, classes and Events.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use allotment_machinery::json::Value;
 use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
@@ -16,13 +17,15 @@ use crate::translate::update::contains;
 
 /// The number of Nodes that a cluster sees in addition to those that run its Pods.
 const MAX_SPARE_NODES: usize = 10;
+/// The time for which deletions of Pods are collected, because finding the unused Nodes reads all Pods.
+const UNUSED_NODE_DELAY: Duration = Duration::from_secs(10);
 
 impl Scope<'_> {
     pub(super) async fn sync_nodes(&self) -> Result<()> {
         let cache = &self.syncer.cache;
         let mut nodes = cache.list(Kind::Node, "", MAX_SPARE_NODES);
-        let pods = self.host.all(Kind::Pod);
-        let mut used: BTreeSet<&str> = pods.iter().map(|pod| pod.text("spec.nodeName")).collect();
+        let names = self.map_copies(Kind::Pod, |pod| Some(pod.text("spec.nodeName").to_owned())).await;
+        let mut used: BTreeSet<&str> = names.iter().map(String::as_str).collect();
         used.retain(|name| nodes.iter().all(|node| node.name() != *name));
         nodes.extend(used.into_iter().filter_map(|name| cache.get(Kind::Node, "", name)));
         self.mirror_all(Kind::Node, nodes.iter().map(Object::to_value).collect()).await
@@ -30,8 +33,8 @@ impl Scope<'_> {
 
     /// Schedules the removal of Nodes that no longer run a Pod. On a small host, a cluster always sees all of them.
     pub(super) fn enqueue_nodes_if_needed(&self) {
-        if self.syncer.cache.list(Kind::Node, "", MAX_SPARE_NODES + 1).len() > MAX_SPARE_NODES {
-            self.enqueue(&Work::Nodes);
+        if self.syncer.cache.texts(Kind::Node, "", MAX_SPARE_NODES + 1).len() > MAX_SPARE_NODES {
+            self.syncer.queue.add_after(Work::Nodes.key(&self.cluster.namespace), UNUSED_NODE_DELAY);
         }
     }
 

@@ -4,15 +4,20 @@
 //! - Every reconcile compares one source with its copy, so a crash or an outage at any point is repaired.
 //! - A copy is deleted only if the cluster is served and the store does not have its source.
 //! - A source is deleted, or marked as lost, only after a live read shows that the host does not have its copy.
-//! - Clusters take turns, and an idle cluster has no task and no timer.
+//! - A cluster's backlog delays neither other clusters nor its own deletions. An idle cluster has no task and no timer.
 
 mod claims;
 mod data;
+mod dispatcher;
+mod lanes;
 mod mirror;
 mod namespace;
 mod objects;
 mod pods;
+mod rejections;
 mod state;
+#[cfg(test)]
+mod tests;
 mod tokens;
 mod watches;
 mod work;
@@ -21,25 +26,26 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
+use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::Controllers;
-use allotment_controllers::framework::{Env, Next, ObjectKey, Queue, Reconcile, ReconcileError};
+use allotment_controllers::framework::{Env, Next, ObjectKey, Queue, ReconcileError};
 use allotment_controllers::runtimes::logical::Tenants;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::time;
-use allotment_macros::async_impl;
-use allotment_store::Tenant;
+use allotment_store::{Entry, Tenant};
 use allotment_workloads::{Kind, Object};
 use kube::Client;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::debug;
 
 use crate::api::Api;
-use crate::cache::Cache;
+use crate::cache::{self, Cache};
 use crate::connections::Connection;
 use crate::host_namespace::HostNamespace;
 use crate::names::{Source, VirtualCluster};
 use crate::policy::Policy;
-use crate::replica::VirtualClusters;
+use crate::replica::{self, VirtualClusters};
 use crate::settings::Settings;
 use crate::translate::mirror::new_event;
 use crate::translate::namespace::Wiring;
@@ -47,8 +53,12 @@ use state::ClusterState;
 pub(crate) use watches::{OWNED_KINDS, SHARED_KINDS};
 use work::Work;
 
-/// The delay before the syncer offers the host a rejected object again, unless something that it waits for changes.
+/// The longest delay before the syncer offers the host a rejected object again, unless something that it waits for changes.
 const REJECTION_RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The requests of all clusters that a host has in flight.
+const MAX_HOST_REQUESTS: usize = 64;
+/// The memory of a key that waits for a worker.
+const QUEUED_KEY_BYTES: usize = 1 << 10;
 
 type Result<T> = std::result::Result<T, ReconcileError>;
 
@@ -76,9 +86,9 @@ pub(crate) struct Syncer {
     wiring: Wiring,
     cache: Cache,
     /// Each key holds a host namespace and a [`Work`].
-    queue: Arc<Queue<ObjectKey, u64>>,
+    queue: Arc<Queue<ObjectKey>>,
     clusters: Mutex<Clusters>,
-    started: Instant,
+    requests: Arc<Semaphore>,
 }
 
 #[derive(Default)]
@@ -96,12 +106,16 @@ struct Scope<'a> {
     host: HostNamespace<'a>,
     /// A client for the virtual cluster.
     tenant: Api,
+    turn: &'a HostWork,
+    /// The end of the backoff, if the host has rejected the object.
+    retry_at: OnceLock<Instant>,
 }
 
 impl Syncer {
     pub(crate) fn new(leader: Arc<Leader>, name: &str, connection: Arc<Connection>, wiring: Wiring) -> Self {
         let (cache, queue, clusters) = Default::default();
-        Syncer { leader, name: name.to_owned(), connection, wiring, cache, queue, clusters, started: Instant::now() }
+        let requests = Arc::new(Semaphore::new(MAX_HOST_REQUESTS));
+        Syncer { leader, name: name.to_owned(), connection, wiring, cache, queue, clusters, requests }
     }
 
     /// Starts syncing a cluster that is served, unless that has started.
@@ -119,7 +133,8 @@ impl Syncer {
     pub(crate) fn remove(&self, cluster: &VirtualCluster) {
         let mut clusters = self.clusters.lock().ignore_poison();
         clusters.by_namespace.remove(&cluster.namespace);
-        clusters.by_tenant.remove(&cluster.tenant);
+        clusters.by_tenant.remove(&cluster.tenant).inspect(|state| state.lanes.close());
+        self.cache.forget_all(Kind::Event, &cluster.namespace);
         self.queue.add(Work::Namespace.key(&cluster.namespace));
     }
 
@@ -128,38 +143,50 @@ impl Syncer {
     }
 
     fn enqueue(&self, state: &ClusterState, work: &Work) {
-        let rank = state.next_rank(self.started.elapsed().as_secs(), self.queue.is_empty());
-        self.queue.add_ranked(work.key(&state.cluster.namespace), rank);
+        self.enqueue_as(state, work, false);
+    }
+
+    fn enqueue_as(&self, state: &ClusterState, work: &Work, is_deletion: bool) {
+        let key = work.key(&state.cluster.namespace);
+        if state.lanes.add(&key.name, is_deletion) {
+            self.queue.add(key);
+        }
+    }
+
+    /// Charges the cluster for its cached objects and its backlog. Returns its shares, if it is served.
+    fn account(&self, state: &ClusterState) -> Option<HostShare> {
+        let share = self.leader.replica.share(&state.cluster.tenant)?;
+        let mut memory = state.memory();
+        let bytes = self.cache.bytes(None, &state.cluster.namespace) + state.lanes.backlog() * QUEUED_KEY_BYTES;
+        share.set_memory(&mut memory.charged, bytes);
+        Some(share)
     }
 
     fn enqueue_all(&self, work: &Work) {
         let states: Vec<_> = self.clusters.lock().ignore_poison().by_tenant.values().cloned().collect();
         states.iter().for_each(|state| self.enqueue(state, work));
     }
-}
 
-#[async_impl]
-impl Reconcile for Syncer {
-    fn name(&self) -> &'static str {
-        "syncer"
-    }
-
-    async fn reconcile(&self, key: &ObjectKey) -> Result<Next> {
-        let Some(work) = Work::of(key) else { return Ok(Next::Change) };
-        let Some(state) = self.state(&key.namespace) else {
-            return if work == Work::Namespace { self.sweep(&key.namespace).await } else { Ok(Next::Change) };
-        };
+    async fn reconcile(&self, state: &ClusterState, work: Work, turn: &Arc<HostWork>) -> Result<Next> {
         let (cluster, tenants) = (&state.cluster, &self.leader.tenants);
-        if !tenants.is_served(cluster.tenant.as_str()) {
+        if state.lanes.is_closed() || !tenants.is_served(cluster.tenant.as_str()) {
             return Ok(Next::After(Duration::ZERO));
         }
+        if let Work::Object(source) = &work
+            && let Some(copy) = self.cache.text(source.kind, &cluster.namespace, &source.host_name())
+        {
+            turn.keep_parsed(copy.as_bytes()).await.map_err(ReconcileError::other)?;
+        }
+        let api = self.connection.api.limited(turn, &self.requests);
         let scope = Scope {
             syncer: self,
-            state: &state,
+            state,
             cluster,
             settings: &self.connection.settings,
-            host: HostNamespace { api: &self.connection.api, cache: Some(&self.cache), cluster },
-            tenant: Api(tenants.admin(cluster.tenant.as_str())),
+            host: HostNamespace { api: &api, cache: Some(&self.cache), cluster },
+            tenant: Api::new(tenants.admin(cluster.tenant.as_str())),
+            turn,
+            retry_at: OnceLock::new(),
         };
         let done = match work {
             Work::Resync => return Box::pin(scope.resync()).await,
@@ -167,7 +194,7 @@ impl Reconcile for Syncer {
             Work::Dns => Box::pin(scope.sync_dns()).await,
             Work::Usage => Box::pin(scope.report_usage()).await,
             Work::Unused => {
-                scope.enqueue_unused_data();
+                Box::pin(scope.enqueue_unused_data()).await;
                 Ok(())
             }
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
@@ -188,12 +215,34 @@ impl Reconcile for Syncer {
 
 impl Scope<'_> {
     async fn read(&self, source: &Source) -> Result<Option<Object>> {
-        self.syncer.leader.replica.sources.get(&self.cluster.tenant, source).await.map_err(ReconcileError::other)
+        let entry = self.syncer.leader.replica.sources.entry(&self.cluster.tenant, source).await;
+        let Some(entry) = entry.map_err(ReconcileError::other)? else { return Ok(None) };
+        self.parse(&entry).await
     }
 
     async fn list(&self, kind: Kind, namespace: Option<&str>) -> Result<Vec<Object>> {
-        let sources = &self.syncer.leader.replica.sources;
-        sources.list(&self.cluster.tenant, kind, namespace).await.map_err(ReconcileError::other)
+        let entries = self.syncer.leader.replica.sources.entries(&self.cluster.tenant, kind, namespace).await;
+        let mut objects = Vec::new();
+        for entry in entries.map_err(ReconcileError::other)? {
+            objects.extend(self.parse(&entry).await?);
+        }
+        Ok(objects)
+    }
+
+    async fn parse(&self, entry: &Entry) -> Result<Option<Object>> {
+        let body = entry.body();
+        self.turn.keep_parsed(&body).await.map_err(ReconcileError::other)?;
+        Ok(replica::parse(&body))
+    }
+
+    /// Maps the cluster's cached objects of a kind, with one of them parsed at a time.
+    async fn map_copies<T>(&self, kind: Kind, map: fn(&Object) -> Option<T>) -> Vec<T> {
+        let mut results = Vec::new();
+        for text in self.syncer.cache.texts(kind, &self.cluster.namespace, usize::MAX) {
+            self.turn.spend(text.len()).await;
+            results.extend(cache::parse(&text).filter(|copy| self.cluster.owns(copy)).as_ref().and_then(map));
+        }
+        results
     }
 
     async fn keys(&self, kind: Kind) -> Result<Vec<Source>> {
@@ -221,22 +270,5 @@ impl Scope<'_> {
         if let Err(error) = self.tenant.create(Kind::Event, event).await {
             debug!(%error, "did not record an Event");
         }
-    }
-
-    /// Returns the host's message, with the tenant's names, if `error` is a rejection. Otherwise returns the error.
-    fn rejection(&self, error: ReconcileError, namespace: &str, sources: &[Source]) -> Result<String> {
-        match &error {
-            ReconcileError::Api(cause) => crate::api::rejection(cause).map(|message| {
-                format!("the host rejected the request: {}", self.cluster.restore_names(message, namespace, sources))
-            }),
-            _ => None,
-        }
-        .ok_or(error)
-    }
-
-    /// Tells the tenant why an object has no copy, and schedules the next attempt.
-    async fn report_rejection(&self, source: &Source, object: &Object, message: &str) -> Next {
-        self.warn(source.kind, object, "FailedSync", message).await;
-        Next::After(REJECTION_RETRY_INTERVAL)
     }
 }

@@ -34,7 +34,7 @@ impl Scope<'_> {
         let (mut sources, mut unwatched) = (Vec::new(), Vec::new());
         for kind in SYNCED_KINDS {
             sources.extend(self.keys(kind).await?);
-            sources.extend(self.host.all(kind).iter().filter_map(Source::of_copy));
+            sources.extend(self.map_copies(kind, Source::of_copy).await);
         }
         sources.iter().for_each(|source| self.enqueue(&Work::Object(source.clone())));
         for kind in [Kind::ConfigMap, Kind::Secret].into_iter().filter(|_| has_namespace) {
@@ -138,7 +138,7 @@ impl Scope<'_> {
         let (uid, usage) = (cluster.uid().unwrap_or_default(), usage.map_or(Value::Null, Value::from));
         let patch = json!({"metadata": {"uid": uid, "annotations": {HOST_USAGE: usage}}});
         let path = format!("{}/{}", Cluster::url_path(&(), Some(&self.cluster.key.namespace)), self.cluster.key.name);
-        Ok(Api(leader.platform.clone()).send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
+        Ok(Api::new(leader.platform.clone()).send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
     }
 }
 

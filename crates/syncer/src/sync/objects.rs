@@ -73,7 +73,7 @@ impl Scope<'_> {
             self.ensure_data(used).await?;
             Ok(self.host.ensure(source.kind, desired).await?)
         };
-        match attempt.await {
+        match self.with_backoff(source, object, attempt).await {
             Ok(copy) => Ok(Ok(copy)),
             Err(error) => {
                 let message =

@@ -52,7 +52,7 @@ impl Scope<'_> {
     async fn start(&self, source: &Source, pod: &Object, references: &References<'_>) -> Result<Next> {
         // Register first, so that a change during this attempt causes another.
         self.state.memory().waiting.insert(source.clone());
-        let message = match self.try_start(pod, references).await {
+        let message = match self.with_backoff(source, pod, self.try_start(pod, references)).await {
             Ok(None) => return Ok(Next::After(REJECTION_RETRY_INTERVAL)),
             Ok(Some(obstacle)) => obstacle,
             Err(error) => {
@@ -189,7 +189,8 @@ impl Scope<'_> {
         let desired = self.render(pod, count(pod) > count(copy)).await?.map_err(ReconcileError::other)?;
         let gates = || status::with_gates(pod, copy).map(|updated| ("status", updated));
         if let Some((subresource, updated)) = gates().or_else(|| update::pod(copy, &desired)) {
-            self.host.update(Kind::Pod, subresource, updated).await?;
+            let attempt = async { Ok(self.host.update(Kind::Pod, subresource, updated.clone()).await?) };
+            self.with_backoff(&Source::of(Kind::Pod, pod), &updated, attempt).await?;
         }
         Ok(())
     }

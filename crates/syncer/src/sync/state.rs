@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard};
 
+use allotment_apiserver::shares::HostMemory;
 use allotment_machinery::sync::IgnorePoison as _;
 use jiff::Timestamp;
+use kube::core::Status;
+use tokio::time::Instant;
 
+use super::lanes::Lanes;
 use crate::names::{Source, VirtualCluster};
 
 pub(super) struct ClusterState {
@@ -17,35 +21,51 @@ pub(super) struct ClusterState {
     pub(super) dns_address: tokio::sync::Mutex<Option<IpAddr>>,
     /// Held while a ConfigMap or a Secret is copied, because many Pods can need the same one.
     pub(super) copying: tokio::sync::Mutex<()>,
+    pub(super) lanes: Lanes,
     memory: Mutex<Memory>,
 }
 
 #[derive(Default)]
 pub(super) struct Memory {
-    last_rank: u64,
+    /// The cached objects and the backlog.
+    pub(super) charged: HostMemory,
     /// The ConfigMaps and Secrets that are used or may have a copy, and whether the copy is known to be current.
     pub(super) copies: BTreeMap<Source, bool>,
     /// The Pods that have a Secret with tokens, with `POD_UID/EPOCH` and the time of renewal if they are known.
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
     /// The objects that wait for the quota or for a claim.
     pub(super) waiting: BTreeSet<Source>,
+    /// The number of times that something happened for which objects can wait.
+    pub(super) wakes: u64,
+    pub(super) rejections: BTreeMap<Source, Rejection>,
+}
+
+/// The host's last rejection of an object.
+#[derive(Clone)]
+pub(super) struct Rejection {
+    /// A digest of the object, and [`Memory::wakes`], before the attempt.
+    pub(super) object: String,
+    pub(super) wakes: u64,
+    pub(super) status: Box<Status>,
+    pub(super) retries: u32,
+    pub(super) retry_at: Instant,
 }
 
 impl ClusterState {
     pub(super) fn new(cluster: VirtualCluster) -> Self {
-        let (api_address, dns_address, copying, memory) = Default::default();
-        ClusterState { cluster, api_address, dns_address, copying, memory }
+        let (api_address, dns_address, copying, lanes, memory) = Default::default();
+        ClusterState { cluster, api_address, dns_address, copying, lanes, memory }
     }
 
     pub(super) fn memory(&self) -> MutexGuard<'_, Memory> {
         self.memory.lock().ignore_poison()
     }
+}
 
-    /// Returns the position of the cluster's next key in the queue. Each key counts as one second of service, so the
-    /// key of a quiet cluster precedes the backlog of a busy one.
-    pub(super) fn next_rank(&self, now_secs: u64, is_queue_empty: bool) -> u64 {
-        let mut memory = self.memory();
-        memory.last_rank = if is_queue_empty { now_secs } else { memory.last_rank.max(now_secs) } + 1;
-        memory.last_rank
+impl Memory {
+    /// Forgets the obstacles of an object that has converged or is gone.
+    pub(super) fn settle(&mut self, source: &Source) {
+        self.waiting.remove(source);
+        self.rejections.remove(source);
     }
 }

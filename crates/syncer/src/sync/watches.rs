@@ -4,17 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::names::{ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT};
+use allotment_apiserver::shares::Priority;
 use allotment_controllers::framework::{LogThrottle, log_failure, run_controller, watch_json};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::{EventKind, StoreError, WatchScope};
+use allotment_store::{Entry, EventKind, StoreError, WatchScope};
 use allotment_workloads::{Fields as _, Kind, Object};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use kube::runtime::watcher::{Config, Event};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::dispatcher::Dispatcher;
 use super::state::ClusterState;
 use super::{Syncer, Work};
 use crate::cache::Collection;
@@ -40,8 +43,14 @@ pub(crate) const OWNED_KINDS: [Kind; 10] = [
 /// The kinds of which the syncer watches all objects.
 pub(crate) const SHARED_KINDS: [Kind; 4] = [Kind::Event, Kind::IngressClass, Kind::Node, Kind::StorageClass];
 
-const MAX_CONCURRENCY: usize = 32;
-const PAGE_SIZE: u32 = 500;
+/// A page is parsed as a whole, and tenants decide how large its objects are.
+const PAGE_SIZE: u32 = 100;
+/// The memory of a cluster's Events that wait to be copied. Further ones are dropped.
+const MAX_EVENT_BYTES: usize = 2 << 20;
+/// The backlog that a cluster can have even if its share of the memory is full.
+const MIN_BACKLOG: usize = 256;
+/// The delay before a resync finds the changes for which the backlog had no room.
+const OVERFLOW_DELAY: Duration = Duration::from_secs(10);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// The time for which changes of a cluster's quota usage are collected before they are reported.
@@ -61,7 +70,8 @@ impl Syncer {
         let syncer = self.clone();
         tasks.push(Box::pin(async move {
             futures::future::join_all(lists.iter().map(CancellationToken::cancelled)).await;
-            run_controller(syncer.clone(), syncer.queue.clone(), MAX_CONCURRENCY).await;
+            // The dispatcher limits the concurrency.
+            run_controller(Arc::new(Dispatcher::new(syncer.clone())), syncer.queue.clone(), usize::MAX).await;
         }));
         tasks
     }
@@ -69,9 +79,14 @@ impl Syncer {
     async fn watch_host(self: Arc<Self>, kind: Kind, listed: CancellationToken, throttle: LogThrottle) {
         let mut config = Config::default().page_size(PAGE_SIZE);
         if OWNED_KINDS.contains(&kind) {
-            config = config.labels(&format!("{PLATFORM}={},{HOST}={}", self.leader.replica.platform, self.name));
+            let mut selector = format!("{PLATFORM}={},{HOST}={}", self.leader.replica.platform, self.name);
+            if kind == Kind::EndpointSlice {
+                // The host's own EndpointSlices inherit the labels of the Services, and change with every Pod.
+                selector += ",endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io";
+            }
+            config = config.labels(&selector);
         }
-        let mut events = watch_json(self.connection.api.0.clone(), &kind.path("", ""), config);
+        let mut events = watch_json(self.connection.api.client.clone(), &kind.path("", ""), config);
         let (mut relisted, mut failures) = (Collection::default(), 0);
         while let Some(event) = events.next().await {
             match event {
@@ -79,13 +94,16 @@ impl Syncer {
                     relisted = Collection::default();
                     continue;
                 }
+                // The cache has only the Events that wait to be copied, so a list adds to them.
+                Ok(Event::InitApply(event) | Event::Apply(event)) if kind == Kind::Event => self.observe_event(event),
+                Ok(Event::InitDone) if kind == Kind::Event => {}
                 Ok(Event::InitApply(object)) => {
                     let (object, is_wanted) = self.project(kind, object);
                     relisted.observe(&object, !is_wanted);
                 }
                 Ok(Event::InitDone) => {
                     let changed = self.cache.replace(kind, std::mem::take(&mut relisted));
-                    changed.iter().for_each(|object| self.on_host_change(kind, None, object));
+                    changed.for_each(|object| self.on_host_change(kind, None, &object));
                     listed.cancel();
                 }
                 Ok(Event::Apply(object)) => self.observe(kind, object, false),
@@ -109,15 +127,12 @@ impl Syncer {
             Kind::Node => {
                 (Object::new(mirror::node(&object)), mirror::is_permitted(&object, &self.connection.settings))
             }
-            Kind::Event => {
-                let is_ours = self.state(object.namespace()).is_some();
-                (object, is_ours)
-            }
             _ => (object, true),
         }
     }
 
     fn observe(&self, kind: Kind, object: Value, is_deleted: bool) {
+        let started = Instant::now();
         let (object, is_wanted) = self.project(kind, object);
         let is_present = is_wanted && !is_deleted;
         let before = self.cache.observe(kind, &object, !is_present);
@@ -125,6 +140,24 @@ impl Syncer {
         if !(is_same && SHARED_KINDS.contains(&kind)) {
             self.on_host_change(kind, before.as_ref().filter(|_| is_present), &object);
         }
+        if let Some(share) = self.state(object.namespace()).and_then(|state| self.account(&state)) {
+            share.charge_cpu(started);
+        }
+    }
+
+    /// Keeps an Event until it is copied, if its cluster has room. Events cannot take the room of Pods.
+    fn observe_event(&self, event: Value) {
+        if let Some(state) = self.state(event.text("metadata.namespace"))
+            && self.cache.bytes(Some(Kind::Event), &state.cluster.namespace) < MAX_EVENT_BYTES
+            && self.has_room(&state)
+        {
+            self.observe(Kind::Event, event, false);
+        }
+    }
+
+    /// Returns whether the cluster has memory for work that can be dropped.
+    fn has_room(&self, state: &ClusterState) -> bool {
+        self.account(state).is_some_and(|share| share.reserve(0, Priority::Watch).is_ok())
     }
 
     /// Enqueues the work for a host object. `before` is its previous state, if it was updated.
@@ -154,7 +187,8 @@ impl Syncer {
             // The host's EndpointSlices inherit the labels of the Services.
             (Kind::EndpointSlice, _) if object.controller().is_some() => {}
             (_, Some(source)) => {
-                self.enqueue(&state, &Work::Object(source));
+                let is_deletion = object.is_terminating() || self.cache.text(kind, namespace, object.name()).is_none();
+                self.enqueue_as(&state, &Work::Object(source), is_deletion);
                 if kind == Kind::PersistentVolumeClaim {
                     self.wake(&state);
                 }
@@ -164,7 +198,10 @@ impl Syncer {
     }
 
     fn wake(&self, state: &ClusterState) {
-        let waiting = std::mem::take(&mut state.memory().waiting);
+        let mut memory = state.memory();
+        memory.wakes += 1;
+        let waiting = std::mem::take(&mut memory.waiting);
+        drop(memory);
         waiting.into_iter().for_each(|source| self.enqueue(state, &Work::Object(source)));
     }
 
@@ -198,16 +235,38 @@ impl Syncer {
             {
                 self.enqueue(&state, &Work::Resync);
             }
+            let is_deletion = || event.kind == EventKind::Deleted || is_terminating(entry);
             let is_synced = match kind {
-                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress => true,
+                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress => {
+                    self.admit_change(&state, &source, is_deletion())
+                }
                 Kind::ConfigMap | Kind::Secret => state.memory().copies.get_mut(&source).map(std::mem::take).is_some(),
                 _ => false,
             };
             if is_synced {
-                self.enqueue(&state, &Work::Object(source));
+                self.enqueue_as(&state, &Work::Object(source), is_deletion());
             }
         }
     }
+
+    /// Returns whether a change of a source fits the backlog, and otherwise schedules a resync. A tenant can create and
+    /// delete objects faster than its share lets the syncer follow.
+    fn admit_change(&self, state: &ClusterState, source: &Source, is_deletion: bool) -> bool {
+        let namespace = &state.cluster.namespace;
+        let fits = state.lanes.backlog() < MIN_BACKLOG
+            || (is_deletion && self.cache.text(source.kind, namespace, &source.host_name()).is_some())
+            || self.has_room(state);
+        if !fits {
+            self.queue.add_after(Work::Resync.key(namespace), OVERFLOW_DELAY);
+        }
+        fits
+    }
+}
+
+/// Returns whether an object may be terminating, without parsing it. A tenant that fakes this uses up its own reserve.
+fn is_terminating(entry: &Entry) -> bool {
+    let body = entry.body();
+    String::from_utf8_lossy(body.get(..entry.splice()).unwrap_or(&body)).contains("\"deletionTimestamp\":")
 }
 
 /// Returns whether a quota may now admit an object that it rejected. Secrets and ConfigMaps do not count, because the

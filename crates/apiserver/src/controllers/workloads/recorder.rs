@@ -14,10 +14,10 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::inputs;
-use super::state::TokenBucket;
 use super::writer::Writer;
 use crate::controllers::graph::ObjectKey;
 use crate::lru::LruCache;
+use crate::shares::TokenBucket;
 
 /// The Events of one type that an object may get at once, and the interval at which it regains one.
 const BURST: u32 = 25;

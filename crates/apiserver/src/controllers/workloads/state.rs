@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::inputs::ParseCache;
 use super::recorder::Recorder;
+use crate::shares::TokenBucket;
 
 /// The writes that a tenant's controllers may make at once, and the interval at which they regain one. The limit slows
 /// down endless loops, such as one between a controller and a webhook that undoes its writes.
@@ -54,10 +55,6 @@ pub(super) struct Rejection {
     pub(super) retry_at: Instant,
 }
 
-/// A rate limit, stored as the time at which the bucket is full again.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct TokenBucket(Option<Instant>);
-
 impl Target {
     pub(super) fn controller(&self) -> &'static Controller {
         &CONTROLLERS[self.controller]
@@ -77,7 +74,7 @@ impl Shared {
         self.cache.evict_unused();
         self.tenants.lock().ignore_poison().retain(|_, activity| {
             Arc::strong_count(activity) > 1
-                || activity.writes.lock().ignore_poison().0.is_some_and(|full_at| full_at > Instant::now())
+                || !activity.writes.lock().ignore_poison().debt().is_zero()
                 || !activity.rejections.lock().ignore_poison().is_empty()
         });
     }
@@ -102,15 +99,5 @@ impl Activity {
             Some(rejection) => rejections.insert(target.clone(), rejection),
             None => rejections.remove(target),
         };
-    }
-}
-
-impl TokenBucket {
-    /// Takes a token, and returns the time until it is available.
-    pub(super) fn take(&mut self, burst: u32, interval: Duration) -> Duration {
-        let now = Instant::now();
-        let full_at = self.0.map_or(now, |full_at| full_at.max(now)) + interval;
-        self.0 = Some(full_at);
-        (full_at - now).saturating_sub(interval * burst)
     }
 }

@@ -9,9 +9,9 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use tokio::time::Instant;
 
 use crate::server::ApiServer;
+use crate::shares::MovingAverage;
 use crate::status::ApiError;
 
 /// Maximum expensive requests in progress. Each holds a decoded object.
@@ -35,8 +35,8 @@ pub(in crate::server) struct Ledger(Arc<Mutex<State>>);
 struct State {
     /// The number of requests in progress, by holder.
     requests: BTreeMap<String, usize>,
-    /// The average number of busy cores, and the time at which it was computed.
-    load: Option<(f64, Instant)>,
+    /// The average number of busy cores.
+    load: MovingAverage,
 }
 
 /// An expensive request in progress.
@@ -67,14 +67,13 @@ impl Ledger {
 
     /// Records a slice that has just ended.
     pub(super) fn record(&self, duration: Duration) {
-        let mut state = self.0.lock().ignore_poison();
-        state.load = Some((state.load() + duration.div_duration_f64(LOAD_WINDOW), Instant::now()));
+        self.0.lock().ignore_poison().load.add(duration.as_secs_f64(), LOAD_WINDOW);
     }
 }
 
 impl State {
     fn load(&self) -> f64 {
-        self.load.map_or(0.0, |(load, at)| load * (-at.elapsed().div_duration_f64(LOAD_WINDOW)).exp())
+        self.load.get(LOAD_WINDOW)
     }
 }
 

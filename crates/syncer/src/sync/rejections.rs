@@ -1,0 +1,80 @@
+//! Tells a tenant why an object has no copy, and backs off while the host rejects it.
+//!
+//! The report changes the object's status, which causes a reconcile. So the queue's delay alone would not hold.
+
+use std::time::Duration;
+
+use allotment_controllers::framework::{Next, ReconcileError};
+use allotment_machinery::backoff::exponential;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Object};
+use tokio::time::Instant;
+
+use super::state::Rejection;
+use super::{REJECTION_RETRY_INTERVAL, Result, Scope};
+use crate::api::rejection;
+use crate::host_namespace::EXCEEDED_SHARE;
+use crate::names::{Source, digest};
+
+/// The delay after the first rejection. Some end soon, such as those of an authorizer that lags.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+
+impl Scope<'_> {
+    /// Runs `attempt`, which writes `object` to the host. During a backoff, repeats the last rejection instead. A change
+    /// of the object or more room in the quota ends the backoff.
+    pub(super) async fn with_backoff<T>(
+        &self,
+        source: &Source,
+        object: &Value,
+        attempt: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let (last, wakes) = {
+            let memory = self.state.memory();
+            (memory.rejections.get(source).cloned(), memory.wakes)
+        };
+        let last = last.filter(|last| last.object == fingerprint(object));
+        if let Some(last) = last.as_ref().filter(|last| last.wakes == wakes && Instant::now() < last.retry_at) {
+            self.retry_at.get_or_init(|| last.retry_at);
+            return Err(kube::Error::Api(last.status.clone()).into());
+        }
+        let result = attempt.await;
+        match &result {
+            Ok(_) => drop(self.state.memory().rejections.remove(source)),
+            Err(ReconcileError::Api(error @ kube::Error::Api(status))) if rejection(error).is_some() => {
+                let retries = last.map_or(0, |last| last.retries.saturating_add(1));
+                let delay = exponential(INITIAL_BACKOFF, REJECTION_RETRY_INTERVAL, retries);
+                let retry_at = *self.retry_at.get_or_init(|| Instant::now() + delay);
+                let new = Rejection { object: fingerprint(object), wakes, status: status.clone(), retries, retry_at };
+                self.state.memory().rejections.insert(source.clone(), new);
+            }
+            Err(_) => {}
+        }
+        result
+    }
+
+    /// Returns the host's message, with the tenant's names, if `error` is a rejection. Otherwise returns the error.
+    pub(super) fn rejection(&self, error: ReconcileError, namespace: &str, sources: &[Source]) -> Result<String> {
+        match &error {
+            ReconcileError::Api(kube::Error::Api(status)) if status.reason == EXCEEDED_SHARE => {
+                Some(status.message.clone())
+            }
+            ReconcileError::Api(cause) => rejection(cause).map(|message| {
+                format!("the host rejected the request: {}", self.cluster.restore_names(message, namespace, sources))
+            }),
+            _ => None,
+        }
+        .ok_or(error)
+    }
+
+    /// Tells the tenant why an object has no copy, and schedules the next attempt.
+    pub(super) async fn report_rejection(&self, source: &Source, object: &Object, message: &str) -> Next {
+        self.warn(source.kind, object, "FailedSync", message).await;
+        let remaining = |time: &Instant| time.saturating_duration_since(Instant::now());
+        Next::After(self.retry_at.get().map_or(REJECTION_RETRY_INTERVAL, remaining))
+    }
+}
+
+fn fingerprint(object: &Value) -> String {
+    let parts = ["metadata.uid", "metadata.labels", "metadata.annotations", "spec"];
+    digest(&parts.map(|path| object.field(path).to_vec()).concat())
+}

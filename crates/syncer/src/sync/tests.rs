@@ -1,0 +1,362 @@
+//! The syncer's shares and backoff, on one API server that also plays the host. Time is paused, so rates are exact.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, ServiceAccountIssuer, UserInfo};
+use allotment_apiserver::registry::Registry;
+use allotment_apiserver::server::{ApiServer, ServerConfig, ServerOptions, TenantConfig, bootstrap_template};
+use allotment_apiserver::service::{ApiService, ConnectionTenant};
+use allotment_apiserver::shares::{Priority, ShareLimits};
+use allotment_apiserver::{ResponseBody, builtin};
+use allotment_controllers::framework::Tasks;
+use allotment_controllers::providers::{ClusterContext, Endpoint};
+use allotment_controllers::runtimes::logical::{self, TenantError};
+use allotment_machinery::env::{Clock, Entropy};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
+use allotment_pki::{KeySource as _, RandomKeys, ServiceAccountKeys, sha256};
+use allotment_store::{HistoryLimits, Memory};
+use allotment_workloads::Fields as _;
+use http::{Method, Request, Response};
+use kube::client::Body;
+use tokio::time::sleep;
+use tower::ServiceExt as _;
+
+use super::*;
+use crate::replica::Directory;
+use crate::translate::tests::{cluster, wiring};
+
+/// The rate at which kube-controller-manager creates or deletes Pods by default.
+const UPSTREAM_PODS_PER_SECOND: usize = 20;
+
+#[derive(Debug)]
+struct Seams(Instant, AtomicU64);
+
+impl Clock for Seams {
+    fn now(&self) -> jiff::Timestamp {
+        jiff::Timestamp::from_second(1_782_864_000).unwrap() + self.0.elapsed()
+    }
+}
+
+impl Entropy for Seams {
+    fn fill(&self, out: &mut [u8]) {
+        for part in out.chunks_mut(8) {
+            part.copy_from_slice(&sha256(&self.1.fetch_add(1, Relaxed).to_be_bytes())[..part.len()]);
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Served(ApiServer);
+
+#[async_impl]
+impl Tenants for Served {
+    async fn ensure(&self, _: &logical::Tenant) -> std::result::Result<(), TenantError> {
+        Ok(())
+    }
+
+    async fn remove(&self, _: &str) -> std::result::Result<(), TenantError> {
+        Ok(())
+    }
+
+    fn home(&self) -> &str {
+        ""
+    }
+
+    fn is_served(&self, _: &str) -> bool {
+        true
+    }
+
+    fn admin(&self, id: &str) -> Client {
+        client(&self.0, id, |_| None)
+    }
+
+    fn endpoint(&self, _: &str) -> Endpoint {
+        unreachable!("the syncer uses only in-process clients")
+    }
+}
+
+struct NoDirectory;
+
+impl Directory for NoDirectory {
+    fn platform(&self) -> Option<Client> {
+        None
+    }
+
+    fn cluster(&self, _: &Tenant) -> Option<ClusterContext> {
+        None
+    }
+
+    fn tenant(&self, _: &ObjectKey, _: &str) -> Option<Tenant> {
+        None
+    }
+}
+
+/// Returns an administrator's client. A request gets 403 if `deny` returns a message.
+fn client(server: &ApiServer, id: &str, deny: impl Fn(&Request<Body>) -> Option<String> + Send + 'static) -> Client {
+    let (service, tenant) = (ApiService::new(server.clone()), Tenant::logical(id));
+    let send = move |mut request: Request<Body>| {
+        let (denial, service) = (deny(&request), service.clone());
+        request.extensions_mut().insert(ConnectionTenant(tenant.clone()));
+        request.extensions_mut().insert(UserInfo::in_process("system:test", &[GROUP_MASTERS]));
+        async move {
+            let Some(message) = denial else { return service.oneshot(request).await };
+            let status = json!({"kind": "Status", "status": "Failure", "code": 403_i64, "message": message});
+            Ok::<_, Infallible>(Response::builder().status(403).body(ResponseBody::full(status.to_vec())).unwrap())
+        }
+    };
+    Client::new(tower::service_fn(send), "default")
+}
+
+/// The syncer's requests to the host, as `METHOD PATH`, and the request that the host rejects.
+#[derive(Default)]
+struct Traffic {
+    requests: Vec<String>,
+    rejected: String,
+}
+
+/// The clusters `v-busy` and `v-quiet`, each with a running CoreDNS and the Pod `first`.
+struct Fixture {
+    server: ApiServer,
+    syncer: Arc<Syncer>,
+    traffic: Arc<Mutex<Traffic>>,
+}
+
+fn namespace(id: &str) -> String {
+    format!("allot-{id}")
+}
+
+impl Fixture {
+    async fn new(memory: u64) -> Self {
+        let seams = Arc::new(Seams(Instant::now(), AtomicU64::new(0)));
+        let store = Arc::new(Memory::new(0, HistoryLimits::default()));
+        let replica = Arc::new(VirtualClusters::new("", store.clone(), Arc::new(NoDirectory)));
+        let (builtin, (admission, readiness)) = (Registry::new(builtin::kinds()), Default::default());
+        let config =
+            ServerConfig { store, clock: seams.clone(), entropy: seams.clone(), builtin, admission, readiness };
+        let mut options = ServerOptions::default();
+        options.pod_host = Some(replica.clone());
+        let (server, mut limits) = (ApiServer::start_with(config, options), ShareLimits::default());
+        limits.memory = Some(memory);
+        server.set_share_limits(limits);
+        replica.set_server(&server);
+        let template = Arc::new(bootstrap_template(seams.now()));
+        for id in ["host", "v-busy", "v-quiet"] {
+            let keys = ServiceAccountKeys::new(RandomKeys.generate().unwrap(), &[]).unwrap();
+            let issuer = ServiceAccountIssuer { issuer: id.to_owned(), keys, audiences: Vec::new() };
+            let config = TenantConfig {
+                tenant: Tenant::logical(id),
+                version: "1.36.0".to_owned(),
+                server_url: "https://127.0.0.1:1".to_owned(),
+                root_ca_pem: "ca".into(),
+                access: AccessConfig { service_accounts: Some(issuer), ..AccessConfig::default() },
+                template: template.clone(),
+            };
+            server.ensure_tenant(config).await.unwrap();
+        }
+        let traffic = Arc::<Mutex<Traffic>>::default();
+        let log = traffic.clone();
+        let host = client(&server, "host", move |request| {
+            let (mut log, line) = (log.lock().unwrap(), format!("{} {}", request.method(), request.uri().path()));
+            // Like some webhooks, the host never sends the same message twice.
+            let denial = (line == log.rejected).then(|| format!("denied request {}", log.requests.len()));
+            log.requests.push(line);
+            denial
+        });
+        let quota = ["pods", "count/pods", "secrets", "requests.cpu"].map(|name| (name, "9999"));
+        let sizes = ["requests.memory", "limits.memory", "limits.ephemeral-storage"].map(|name| (name, "9Ti"));
+        let quota: BTreeMap<_, _> = quota.into_iter().chain(sizes).collect();
+        let spec = serde_json::json!({"providerRef": "virtual", "host": {"inCluster": true}, "quota": quota});
+        let config = serde_json::from_value(serde_json::json!({"metadata": {"name": "lab"}, "spec": spec})).unwrap();
+        let leader = Leader {
+            replica: replica.clone(),
+            platform: host.clone(),
+            tenants: Arc::new(Served(server.clone())),
+            env: Env { clock: seams.clone(), entropy: seams },
+            controllers: OnceLock::new(),
+        };
+        let connection = Arc::new(Connection::for_test(host, config));
+        let syncer = Arc::new(Syncer::new(Arc::new(leader), "lab", connection, wiring()));
+        let (fixture, tasks) = (Fixture { server, syncer, traffic }, Tasks::default());
+        fixture.syncer.tasks().into_iter().for_each(|task| tasks.spawn(task));
+        sleep(Duration::from_secs(1)).await;
+        for id in ["v-busy", "v-quiet"] {
+            let (tenant, platform) = (Tenant::logical(id), replica.platform.clone());
+            fixture.syncer.add(&VirtualCluster { tenant, platform, namespace: namespace(id), ..cluster() });
+            fixture.create_pod(id, "first", 0).await;
+        }
+        sleep(Duration::from_secs(10)).await;
+        assert!(fixture.has_copy("v-busy", "first") && fixture.has_copy("v-quiet", "first"));
+        fixture
+    }
+
+    fn api(&self, id: &str) -> Api {
+        Api::new(client(&self.server, id, |_| None))
+    }
+
+    async fn create_pod(&self, id: &str, name: &str, padding: usize) {
+        let spec = json!({"containers": [{"name": "main", "image": "app", "args": [("x".repeat(padding))]}]});
+        let pod = json!({"metadata": {"name": name, "namespace": "default"}, "spec": spec});
+        self.api(id).create(Kind::Pod, pod).await.unwrap();
+    }
+
+    async fn delete_pod(&self, name: &str) {
+        self.api("v-busy").send(Method::DELETE, &Kind::Pod.path("default", name), None).await.unwrap();
+    }
+
+    /// Returns the reason for which a Pod of `v-busy` waits.
+    async fn obstacle(&self, name: &str) -> String {
+        let pod = self.api("v-busy").get(Kind::Pod, "default", name).await.unwrap().unwrap();
+        pod.condition("PodScheduled").map_or("", |condition| condition.text("message")).to_owned()
+    }
+
+    fn has_copy(&self, id: &str, name: &str) -> bool {
+        self.syncer
+            .cache
+            .text(Kind::Pod, &namespace(id), &Source::new(Kind::Pod, "default", name).host_name())
+            .is_some()
+    }
+
+    fn count_requests(&self, start: &str) -> usize {
+        self.traffic.lock().unwrap().requests.iter().filter(|line| line.starts_with(start)).count()
+    }
+
+    /// Uses up the burst of `v-busy`, so that only its sustained rate remains.
+    async fn use_burst(&self) {
+        let work = self.server.host_share(&Tenant::logical("v-busy")).unwrap().start_work(Priority::Deletion).await;
+        let started = Instant::now();
+        while started.elapsed().is_zero() {
+            work.wait_to_send(0).await;
+        }
+    }
+
+    fn syncer_bytes(&self) -> u64 {
+        let report = self.server.share_report();
+        let is_busy = |row: &&serde_json::Value| row["resource"] == "syncer_bytes" && row["cluster"] == "v-busy";
+        report.as_array().unwrap().iter().find(is_busy).unwrap()["used"].as_u64().unwrap()
+    }
+}
+
+async fn check_rollout(pods: usize) {
+    let fixture = Fixture::new(1 << 30).await;
+    let names: Vec<String> = (0..pods).map(|index| format!("p{index}")).collect();
+    let copies = || names.iter().filter(|name| fixture.has_copy("v-busy", name)).count();
+    let upstream = Duration::from_secs((pods / UPSTREAM_PODS_PER_SECOND) as u64);
+    fixture.use_burst().await;
+    let (before, started) = (fixture.count_requests(""), Instant::now());
+    for name in &names {
+        fixture.create_pod("v-busy", name, 0).await;
+    }
+    fixture.create_pod("v-quiet", "second", 0).await;
+    fixture.delete_pod("first").await;
+    sleep(Duration::from_millis(100)).await;
+    assert!(fixture.has_copy("v-quiet", "second") && !fixture.has_copy("v-busy", "first"));
+    sleep(Duration::from_millis(900)).await;
+    assert!(fixture.count_requests("") - before <= 100 && copies() < pods);
+    tokio::time::sleep_until(started + upstream).await;
+    assert_eq!(copies(), pods);
+
+    fixture.use_burst().await;
+    for name in &names {
+        fixture.delete_pod(name).await;
+    }
+    sleep(upstream).await;
+    assert_eq!(copies(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollout_is_limited_but_faster_than_upstream_and_delays_no_neighbor_or_deletion() {
+    check_rollout(40).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "soak(slow): it creates 1,000 Pods"]
+async fn rollout_of_1000_pods_is_faster_than_upstream() {
+    check_rollout(1000).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_share_of_the_memory_holds_back_only_the_clusters_new_pods() {
+    // A cluster gets 1Mi.
+    let fixture = Fixture::new(32 << 20).await;
+    for index in 0..7 {
+        fixture.create_pod("v-busy", &format!("p{index}"), 200_000).await;
+        sleep(Duration::from_secs(1)).await;
+    }
+    let obstacle = fixture.obstacle("p6").await;
+    assert!(obstacle.starts_with("exceeded share: this cluster holds"), "{obstacle}");
+    assert!((1 << 20..1_300_000).contains(&fixture.syncer_bytes()));
+    fixture.create_pod("v-quiet", "second", 200_000).await;
+    fixture.delete_pod("p0").await;
+    fixture.delete_pod("p1").await;
+    sleep(REJECTION_RETRY_INTERVAL).await;
+    assert!(fixture.has_copy("v-quiet", "second") && fixture.has_copy("v-busy", "p6"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_and_backlog_stay_within_the_share_and_dropped_changes_are_found() {
+    // A cluster gets 512Ki.
+    let fixture = Fixture::new(16 << 20).await;
+    let share = fixture.server.host_share(&Tenant::logical("v-busy")).unwrap();
+    // The syncer has no CPU time for a minute.
+    let started = Instant::now();
+    sleep(Duration::from_secs(1)).await;
+    (0..33).for_each(|_| share.charge_cpu(started));
+    for index in 0..20 {
+        let metadata = json!({"name": (format!("e{index}")), "namespace": (namespace("v-busy"))});
+        let about = json!({"kind": "Pod", "name": "any", "namespace": (namespace("v-busy"))});
+        let event = json!({"metadata": metadata, "involvedObject": about, "message": ("x".repeat(50_000))});
+        fixture.api("host").create(Kind::Event, event).await.unwrap();
+    }
+    sleep(Duration::from_secs(1)).await;
+    assert!((300_000..600_000).contains(&fixture.syncer_bytes()), "{}", fixture.syncer_bytes());
+    let state = fixture.syncer.state(&namespace("v-busy")).unwrap();
+    (0..300).for_each(|index| {
+        fixture.syncer.enqueue(&state, &Work::Object(Source::new(Kind::Pod, "gone", &index.to_string())))
+    });
+    sleep(Duration::from_secs(1)).await;
+    let backlog = state.lanes.backlog();
+    fixture.create_pod("v-busy", "late", 0).await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(state.lanes.backlog(), backlog);
+    sleep(Duration::from_secs(120)).await;
+    assert!(fixture.has_copy("v-busy", "late") && fixture.syncer_bytes() < 50_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_rejection_by_the_host_backs_off() {
+    let fixture = Fixture::new(1 << 30).await;
+    let (busy, host) = (fixture.api("v-busy"), namespace("v-busy"));
+    let first = Source::new(Kind::Pod, "default", "first").host_name();
+    let named = |name: &str, spec: Value| json!({"metadata": {"name": name, "namespace": "default"}, "spec": spec});
+    let pod = |name| named(name, json!({"containers": [{"name": "main", "image": "app"}]}));
+    let service = named("web", json!({"clusterIP": "None", "selector": {"a": "b"}}));
+    let claim = named("data", json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}}));
+    for (method, rejected, created) in [
+        ("POST", Kind::Pod.path(&host, ""), Some((Kind::Pod, pod("a")))),
+        ("POST", Kind::Secret.path(&host, ""), Some((Kind::Pod, pod("b")))),
+        ("POST", Kind::Service.path(&host, ""), Some((Kind::Service, service))),
+        ("POST", Kind::PersistentVolumeClaim.path(&host, ""), Some((Kind::PersistentVolumeClaim, claim))),
+        ("PUT", Kind::Pod.path(&host, &first), None),
+    ] {
+        let line = format!("{method} {rejected}");
+        let before = fixture.count_requests(&line);
+        fixture.traffic.lock().unwrap().rejected = line.clone();
+        let label = json!({"metadata": {"labels": {"a": "b"}}});
+        let (kind, object) = match created {
+            Some((kind, object)) => (kind, busy.create(kind, object).await.unwrap()),
+            None => {
+                (Kind::Pod, busy.send(Method::PATCH, &Kind::Pod.path("default", "first"), Some(label)).await.unwrap())
+            }
+        };
+        sleep(Duration::from_secs(20)).await;
+        // At 0, 0.25, 0.75, 1.75, 3.75, 7.75 and 15.75 seconds.
+        assert_eq!(fixture.count_requests(&line) - before, 7, "{line}");
+        fixture.traffic.lock().unwrap().rejected.clear();
+        sleep(Duration::from_secs(20)).await;
+        assert!(fixture.count_requests(&line) - before > 7, "{line}");
+        assert!(fixture.syncer.cache.text(kind, &host, &Source::of(kind, &object).host_name()).is_some(), "{line}");
+    }
+}
