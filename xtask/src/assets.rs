@@ -1,7 +1,7 @@
 //! Installs pinned test tools under `target/assets`: a Python environment, and several versions of kubectl and helm.
 //! The [`go`] module builds the Kubernetes binaries.
 
-mod go;
+pub(crate) mod go;
 pub(crate) mod node;
 pub(crate) mod nodejs;
 pub(crate) mod system;
@@ -103,7 +103,7 @@ pub(crate) fn build_for_soak() -> Result<()> {
     go::build_for_soak(&kubernetes()?)
 }
 
-fn assets_dir() -> Result<PathBuf> {
+pub(crate) fn assets_dir() -> Result<PathBuf> {
     let dir = target_dir().join("assets");
     std::fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     Ok(dir)

@@ -5,6 +5,7 @@ mod assets;
 mod bench;
 mod checks;
 mod clients;
+mod conformance;
 mod console;
 mod edges;
 mod envtest;
@@ -123,6 +124,8 @@ enum Task {
         #[arg(trailing_var_arg = true)]
         command: Vec<std::ffi::OsString>,
     },
+    /// Run the Kubernetes conformance tests against a virtual cluster, and against its host as the reference
+    Conformance(conformance::Options),
     /// Build an OCI image of `allot` without Docker
     Image(release::image::Options),
     /// Build an archive with the stripped binary and shell completions, and its checksum
@@ -196,6 +199,7 @@ fn main() -> Result<ExitCode> {
         Task::External => return verify::external().map(exit_code),
         Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
         Task::Node { command, .. } => node::exec(&command),
+        Task::Conformance(options) => conformance::check(&options),
         Task::Image(options) => release::image::build(options),
         Task::Dist(options) => release::dist::build(options),
         Task::Package { soak } => release::package::check(soak),

@@ -4,6 +4,7 @@ mod archive;
 pub(crate) mod contents;
 pub(crate) mod dist;
 pub(crate) mod image;
+pub(crate) mod layout;
 pub(crate) mod package;
 
 /// The version that all crates of the workspace share.

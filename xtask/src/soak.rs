@@ -8,6 +8,7 @@ use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
 use crate::checks::{cargo_job, compiling_task, task};
+use crate::conformance;
 use crate::runner::{Job, Plan, Weight};
 use crate::rust_tests::{self, Mode, Programs, Test, add_node_tests};
 
@@ -38,6 +39,8 @@ pub(crate) enum Part {
     Seeds4,
     /// All tests on a real kubelet, and the chart with Helm 3 and on etcd
     Node,
+    /// All conformance tests, in a virtual cluster and on its host
+    Conformance,
     /// Injects each fault 20 times into three replicas on etcd
     Faults,
     /// Compares 10,000 request sequences and 4,000 CEL rules with kube-apiserver
@@ -77,6 +80,7 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
         Part::Seeds3 => seeds(2),
         Part::Seeds4 => seeds(3),
         Part::Node => add_node_jobs(plan, tests).map(|()| Vec::new())?,
+        Part::Conformance => conformance::add_job(plan, &[]).map(|()| Vec::new())?,
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?],
         Part::Comparison => comparison_jobs()?,
         Part::Stacks => stack_jobs(),

@@ -9,7 +9,7 @@ use crate::run::{cargo, concurrently, root, run, step};
 use crate::runner::{self, Plan};
 use crate::rust_tests::{self, Mode, Programs, Test};
 use crate::soak::{self, Part};
-use crate::{artifacts, assets, checks, console, edges, envtest, faults, node, tidy};
+use crate::{artifacts, assets, checks, conformance, console, edges, envtest, faults, node, tidy};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -94,7 +94,8 @@ fn prepare(quick: bool) -> Result<(Vec<Test>, Option<Programs>)> {
         envtest::SUITE.build()?;
         faults::SUITE.build()?;
         console::install()?;
-        node::install()
+        node::install()?;
+        conformance::install_if_supported()
     };
     let install = || if quick { Ok(()) } else { step("test programs", install) };
     concurrently(install, || step("build", || artifacts::build().map(drop)))?;
@@ -110,6 +111,9 @@ fn regular_plan(tests: &[&Test], programs: Option<&Programs>, is_selected: impl 
         plan.jobs.extend(checks::full()?);
     }
     plan.jobs.retain(|job| is_selected(&job.name));
+    if programs.is_some() && is_selected(conformance::JOB) {
+        conformance::add_job(&mut plan, &["--short"])?;
+    }
 
     let (mut on_node, mut others) = (Vec::new(), Vec::new());
     for test in tests.iter().copied() {

@@ -56,6 +56,23 @@ const CLUSTER_API: Module = Module {
     programs: &[("cluster-api/manager", "sigs.k8s.io/cluster-api/core")],
 };
 
+const CONFORMANCE: Module = Module {
+    dir: "conformance",
+    versioned: "k8s.io/kubernetes",
+    programs: &[
+        ("e2e.test", "k8s.io/kubernetes/test/e2e"),
+        ("agnhost", "k8s.io/kubernetes/test/images/agnhost"),
+        ("nnp", "k8s.io/kubernetes/test/images/nonewprivs"),
+        ("sample-apiserver", "k8s.io/sample-apiserver"),
+    ],
+};
+
+/// Builds Kubernetes' end-to-end tests and the programs of their images into `dir`. Returns the source of Kubernetes.
+pub(crate) fn build_conformance(dir: &Path) -> Result<PathBuf> {
+    CONFORMANCE.build(dir)?;
+    CONFORMANCE.source()
+}
+
 /// Builds missing or outdated binaries into `dir` and returns `dir`.
 pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -68,18 +85,15 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
 /// Adds the previous Kubernetes release, and Cluster API's core controller with its manifests, to `dir`.
 pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
     SOAK_MODULES.iter().try_for_each(|module| module.build(dir))?;
-    let mut go = CLUSTER_API.go(&root().join("tests/kube").join(CLUSTER_API.dir));
-    let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", CLUSTER_API.versioned]))?;
+    let module = CLUSTER_API.source()?;
     let crds = dir.join("cluster-api/crds");
     std::fs::create_dir_all(&crds)?;
-    for file in
-        Path::new(module.trim()).join("core/config/crd/bases").read_dir().context("cannot find Cluster API's CRDs")?
-    {
+    for file in module.join("core/config/crd/bases").read_dir().context("cannot find Cluster API's CRDs")? {
         // A copy would be read-only, like everything in Go's module cache.
         let file = file?;
         std::fs::write(crds.join(file.file_name()), std::fs::read(file.path())?)?;
     }
-    let webhooks = std::fs::read(Path::new(module.trim()).join("core/config/webhook/manifests.yaml"))?;
+    let webhooks = std::fs::read(module.join("core/config/webhook/manifests.yaml"))?;
     std::fs::write(dir.join("cluster-api/webhooks.yaml"), webhooks)?;
     Ok(())
 }
@@ -103,9 +117,22 @@ impl Module {
             info(&format!("building {name} {version} from its Go modules; the first time takes minutes"));
             let out = dir.join(name);
             let flags = format!("-ldflags={}", linker_flags(version));
-            run(self.go(&sources).args(["build", "-trimpath", "-mod=readonly", &flags, "-o"]).arg(&out).arg(package))?;
+            let verb: &[&str] =
+                if name.split('.').any(|part| part == "test") { &["test", "-c", "-vet=off"] } else { &["build"] };
+            run(self
+                .go(&sources)
+                .args(verb)
+                .args(["-trimpath", "-mod=readonly", &flags, "-o"])
+                .arg(&out)
+                .arg(package))?;
         }
         std::fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
+    }
+
+    /// Returns the directory of the versioned dependency in Go's module cache.
+    fn source(&self) -> Result<PathBuf> {
+        let mut go = self.go(&root().join("tests/kube").join(self.dir));
+        Ok(output(go.args(["list", "-m", "-f", "{{.Dir}}", self.versioned]))?.trim().into())
     }
 
     fn go(&self, sources: &Path) -> Command {

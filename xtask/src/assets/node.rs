@@ -95,6 +95,13 @@ pub(super) fn unpack_debian_closure(dir: &Path, packages: &[&str]) -> Result<()>
     unpack_downloads(dir, &[&download[..], &["--option", "Debug::NoLocking=true"]].concat(), packages)
 }
 
+/// Unpacks packages together with all of their dependencies, as the root directory of an image.
+pub(crate) fn unpack_debian_root(dir: &Path, packages: &[&str]) -> Result<()> {
+    let download = ["install", "--download-only", "--no-install-recommends", "--yes"];
+    let options = ["--option", "Debug::NoLocking=true", "--option", "Dir::State::Status=/dev/null"];
+    unpack_downloads(dir, &[download, options].concat(), packages)
+}
+
 fn unpack_downloads(dir: &Path, download: &[&str], packages: &[&str]) -> Result<()> {
     // The machine's own package lists may be missing or outdated.
     let (lists, downloads) = (tempfile::tempdir()?, tempfile::tempdir()?);

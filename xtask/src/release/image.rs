@@ -1,24 +1,24 @@
 //! `cargo xtask image`: an OCI image archive, built without Docker or a base image.
 //!
 //! The only layer holds the program, and this machine's shared libraries for it and CA certificates. The test node builds
-//! all of its images this way.
+//! most of its images this way.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use serde_json::{Value, json};
+use anyhow::{Context as _, Result, bail};
+use serde_json::json;
 
-use super::archive::{sha256, stage, tar};
+use super::archive::{stage, tar};
+use super::layout::{Layout, qualify};
 use super::{VERSION, dist};
 use crate::run::{info, run};
 
 const BIN_DIR: &str = "usr/local/bin";
 /// The locations of the CA certificates on Debian and on Fedora. The image uses the first.
 const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -44,39 +44,23 @@ pub(crate) struct Options {
 
 /// Writes the image archive. The same inputs always give the same digest.
 pub(crate) fn build(options: Options) -> Result<()> {
-    let (name, tag) = qualify(&options.tag)?;
+    qualify(&options.tag)?;
     let staging = tempfile::tempdir()?;
     let program = match &options.binary {
         Some(binary) => binary.clone(),
         None => dist::strip(&dist::release_binary()?, staging.path())?,
     };
-    let layout = Layout::new(staging.path().join("layout"))?;
-    let layer = write_layer(staging.path(), &program, &options)?;
-    let layer = layout.add_file(&layer, "application/vnd.oci.image.layer.v1.tar")?;
+    let mut layout = Layout::new(staging.path().join("layout"), platform()?.architecture)?;
+    let layer = layout.add_layer(&write_layer(staging.path(), &program, &options)?)?;
 
     let mut entry_point = vec![format!("/{}", installed_path(&program)?.display())];
     entry_point.extend(options.arguments);
-    let config = json!({
-        "os": "linux",
-        "architecture": platform()?.architecture,
-        "config": {"Entrypoint": entry_point, "Env": [format!("PATH=/{BIN_DIR}")], "User": format!("{0}:{0}", options.user)},
-        "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]},
-    });
-    let config = layout.add_json(&config, "application/vnd.oci.image.config.v1+json")?;
-    // Docker before version 25 reads only this file.
-    let docker = json!([{"RepoTags": [options.tag], "Config": blob_path(&config), "Layers": [blob_path(&layer)]}]);
-    let manifest = json!({"schemaVersion": 2, "mediaType": MANIFEST_TYPE, "config": config, "layers": [layer]});
-    let mut manifest = layout.add_json(&manifest, MANIFEST_TYPE)?;
-    manifest["annotations"] = json!({"io.containerd.image.name": name, "org.opencontainers.image.ref.name": tag});
-    layout.write("manifest.json", &docker)?;
-    layout.write("index.json", &json!({"schemaVersion": 2, "manifests": [manifest]}))?;
+    let config = json!({"Entrypoint": entry_point, "Env": [format!("PATH=/{BIN_DIR}")], "User": format!("{0}:{0}", options.user)});
+    let digest = layout.add_image(&options.tag, &config, &[&layer])?;
 
     let archive = options.output.unwrap_or_else(|| dist::default_dir().join("allot-image.tar"));
-    if let Some(dir) = archive.parent() {
-        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    }
-    run(tar(&layout.dir, &archive).args(["--create", "oci-layout", "index.json", "manifest.json", "blobs"]))?;
-    info(&format!("wrote {}@{} to {}", options.tag, digest(&manifest), archive.display()));
+    layout.write_archive(&archive)?;
+    info(&format!("wrote {}@{digest} to {}", options.tag, archive.display()));
     Ok(())
 }
 
@@ -122,18 +106,6 @@ fn parse_ldd(listing: &str) -> Result<Vec<PathBuf>> {
         .collect()
 }
 
-/// Returns an image's name with its registry, which is how the kubelet looks it up, and its tag.
-fn qualify(name: &str) -> Result<(String, &str)> {
-    let tag = name.rsplit_once(':').map_or("", |(_, tag)| tag);
-    ensure!(!tag.is_empty() && !tag.contains('/') && !name.contains('@'), "--tag {name}: expected NAME:TAG");
-    let registry = match name.split_once('/') {
-        Some((host, _)) if host.contains(['.', ':']) || host == "localhost" => "",
-        Some(_) => "docker.io/",
-        None => "docker.io/library/",
-    };
-    Ok((format!("{registry}{name}"), tag))
-}
-
 struct BuildPlatform {
     architecture: &'static str,
     loader: &'static str,
@@ -147,66 +119,10 @@ fn platform() -> Result<BuildPlatform> {
     }
 }
 
-/// A directory in the OCI image layout.
-struct Layout {
-    dir: PathBuf,
-}
-
-impl Layout {
-    fn new(dir: PathBuf) -> Result<Self> {
-        fs::create_dir_all(dir.join("blobs/sha256"))?;
-        let layout = Layout { dir };
-        layout.write("oci-layout", &json!({"imageLayoutVersion": "1.0.0"}))?;
-        Ok(layout)
-    }
-
-    fn write(&self, name: &str, document: &Value) -> Result<PathBuf> {
-        let path = self.dir.join(name);
-        fs::write(&path, document.to_string())?;
-        Ok(path)
-    }
-
-    /// Stores a document as a blob, and returns its descriptor.
-    fn add_json(&self, document: &Value, media_type: &str) -> Result<Value> {
-        self.add_file(&self.write("blob", document)?, media_type)
-    }
-
-    /// Moves a file to the blobs, and returns its descriptor.
-    fn add_file(&self, file: &Path, media_type: &str) -> Result<Value> {
-        let digest = format!("sha256:{}", sha256(file)?);
-        let descriptor = json!({"mediaType": media_type, "digest": digest, "size": fs::metadata(file)?.len()});
-        fs::rename(file, self.dir.join(blob_path(&descriptor)))?;
-        Ok(descriptor)
-    }
-}
-
-fn digest(descriptor: &Value) -> &str {
-    descriptor["digest"].as_str().unwrap_or_default()
-}
-
-fn blob_path(descriptor: &Value) -> String {
-    format!("blobs/{}", digest(descriptor).replace(':', "/"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn names_get_the_default_registry() {
-        for (name, expected) in [
-            ("allot:1", Some("docker.io/library/allot:1")),
-            ("team/allot:1", Some("docker.io/team/allot:1")),
-            ("registry.example/allot:1", Some("registry.example/allot:1")),
-            ("registry:5000/allot:1", Some("registry:5000/allot:1")),
-            ("localhost/allot:1", Some("localhost/allot:1")),
-            ("allot", None),
-            ("registry:5000/allot", None),
-            ("allot@sha256:00", None),
-        ] {
-            assert_eq!(qualify(name).ok(), expected.map(|name| (name.to_owned(), "1")), "{name}");
-        }
-    }
+    use crate::release::archive::sha256;
 
     #[test]
     fn missing_library_is_an_error() {
