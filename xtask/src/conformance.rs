@@ -153,9 +153,9 @@ fn create_cluster(binary: &Path, platform: &Server, host: &Path) -> Result<PathB
         command
     };
     output(command(binary, "host add node --storage-class= --host-kubeconfig").arg(host))?;
-    // Some tests fill the node with Pods, or create hundreds of Services and ConfigMaps.
+    // Some tests fill the node with Pods, create hundreds of Services and ConfigMaps, or need node ports.
     let quota = json!({
-        "pods": 110, "count/pods": 1000, "secrets": 1000, "configmaps": 1000, "services": 500,
+        "pods": 110, "count/pods": 1000, "secrets": 1000, "configmaps": 1000, "services": 500, "services.nodeports": 50,
         "limits.memory": "1Ti", "limits.ephemeral-storage": "10Ti",
     });
     let patch = "patch providerconfigs.virtual.cluster.openmcp.cloud node --type=merge --patch";

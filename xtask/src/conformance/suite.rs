@@ -1,18 +1,21 @@
 //! Lists and runs the conformance tests of Kubernetes' `e2e.test`.
 
-use std::fs::{self, File};
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize;
 
 use super::results::{Outcome, Results};
 use crate::run::{all, info, output, root};
 
-/// Longer than the slowest test, which waits for two compactions of the API server's history.
-const TEST_TIMEOUT: &str = "15m";
+/// Each process takes seconds of CPU time to start, so it runs several tests.
+const BATCH_SIZE: usize = 12;
+const MIN_BATCH_SIZE: usize = 3;
 
 pub(super) struct Suite {
     program: PathBuf,
@@ -48,15 +51,19 @@ impl Suite {
         Ok((tests, excluded))
     }
 
-    /// Runs each test in its own process, and records its outcome at once, so that an interrupted run can resume.
+    /// Runs the tests in batches, and records the outcomes of each at once, so that an interrupted run can resume.
     pub(super) fn run(&self, tests: &[String], kubeconfig: &Path, jobs: u8, results: &Results) -> Result<()> {
-        let (serial, mut parallel): (Vec<&String>, _) = tests.iter().partition(|test| test.contains("[Serial]"));
-        parallel.sort_by_key(|test| !test.contains("[Slow]"));
-        for (tests, jobs) in [(parallel, jobs), (serial, 1)] {
+        let (serial, parallel): (Vec<&str>, Vec<&str>) =
+            tests.iter().map(String::as_str).partition(|it| it.contains("[Serial]"));
+        for (mut tests, jobs) in [(parallel, usize::from(jobs)), (serial, 1)] {
+            // Each batch takes every nth test, so the slow tests go to different batches, which start first.
+            tests.sort_by_key(|test| !test.contains("[Slow]"));
+            let count = tests.len().div_ceil(BATCH_SIZE).max(jobs.min(tests.len().div_ceil(MIN_BATCH_SIZE)));
             let next = AtomicUsize::new(0);
             let work = || {
-                while let Some(test) = tests.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    self.run_one(test, kubeconfig, results)?;
+                while let Some(first) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|first| *first < count) {
+                    let batch: Vec<&str> = tests.iter().copied().skip(first).step_by(count).collect();
+                    self.run_batch(&batch, kubeconfig, results)?;
                 }
                 Ok(())
             };
@@ -68,23 +75,60 @@ impl Suite {
         Ok(())
     }
 
-    fn run_one(&self, test: &str, kubeconfig: &Path, results: &Results) -> Result<()> {
-        let (path, started) = (results.log(test), Instant::now());
-        let log = File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
+    fn run_batch(&self, tests: &[&str], kubeconfig: &Path, results: &Results) -> Result<()> {
+        let report = tempfile::NamedTempFile::new()?;
         let mut command = Command::new(&self.program);
         // \Q and \E quote the text between them.
-        command.arg(format!(r"--ginkgo.focus=\Q{test}\E$")).arg(format!("--ginkgo.timeout={TEST_TIMEOUT}"));
-        command.args(["--ginkgo.no-color", "--ginkgo.silence-skips", "--provider=skeleton", "--disable-log-dump"]);
-        command.arg("--kubeconfig").arg(kubeconfig).env("KUBECONFIG", kubeconfig).env("GOGC", "400");
-        let status = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).status()?;
-        let has_run = String::from_utf8_lossy(&fs::read(&path)?).contains("\nRan 1 of ");
-        let outcome = match (status.success(), has_run) {
-            (true, true) => Outcome::Passed,
-            (true, false) => Outcome::Skipped,
-            (false, _) => Outcome::Failed,
-        };
-        info(&format!("{outcome} in {} s: {test}", started.elapsed().as_secs()));
-        results.record(test, outcome)
+        command.args(tests.iter().map(|test| format!(r"--ginkgo.focus=\Q{test}\E$")));
+        command.arg("--ginkgo.json-report").arg(report.path()).arg("--kubeconfig").arg(kubeconfig);
+        command.args(["--ginkgo.no-color", "--ginkgo.silence-skips", "--ginkgo.timeout=1h", "--provider=skeleton"]);
+        command.args(["--disable-log-dump", "--node-schedulable-timeout=1m"]).env("KUBECONFIG", kubeconfig);
+        let printed = command.output().context("cannot run the conformance tests")?.stdout;
+        let printed = String::from_utf8_lossy(&printed);
+        let [report]: [Report; 1] = serde_json::from_slice(&fs::read(report.path())?)
+            .with_context(|| format!("the conformance tests wrote no report:\n{printed}"))?;
+        let is_set_up = |spec: &Spec| spec.leaf_node_type == "It" || spec.state == "passed";
+        ensure!(report.spec_reports.iter().all(is_set_up), "the conformance tests could not start:\n{printed}");
+        let specs: BTreeMap<String, &Spec> = report.spec_reports.iter().map(|spec| (spec.name(), spec)).collect();
+        for test in tests {
+            let spec = specs.get(*test).with_context(|| format!("the report lacks the test {test}"))?;
+            let outcome = match spec.state.as_str() {
+                "passed" => Outcome::Passed,
+                "skipped" => Outcome::Skipped,
+                _ => Outcome::Failed,
+            };
+            let failure = spec.failure["Message"].as_str().unwrap_or_default();
+            fs::write(results.log(test), format!("{failure}\n\n{}", spec.captured_ginkgo_writer_output))?;
+            info(&format!("{outcome} in {} s: {test}", Duration::from_nanos(spec.run_time).as_secs()));
+            results.record(test, outcome)?;
+        }
+        Ok(())
+    }
+}
+
+/// Ginkgo's JSON report.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Report {
+    spec_reports: Vec<Spec>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Spec {
+    container_hierarchy_texts: Option<Vec<String>>,
+    leaf_node_type: String,
+    leaf_node_text: String,
+    state: String,
+    run_time: u64,
+    failure: serde_json::Value,
+    captured_ginkgo_writer_output: String,
+}
+
+impl Spec {
+    fn name(&self) -> String {
+        let texts = self.container_hierarchy_texts.iter().flatten().chain([&self.leaf_node_text]);
+        texts.map(String::as_str).filter(|text| !text.is_empty()).collect::<Vec<_>>().join(" ")
     }
 }
 
