@@ -35,6 +35,8 @@ mod webhook;
 
 pub use body::ResponseBody;
 #[doc(hidden)]
+#[doc(hidden)]
+pub use builtin::is_quota_resource;
 pub use builtin::pod_security::pod_security_violations;
 pub use controllers::is_simulated_resource;
 pub use health::ReadinessCheck;

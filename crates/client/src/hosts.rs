@@ -5,13 +5,13 @@ mod in_cluster;
 mod target;
 
 use allotment_api::hosts::HostConfig;
-use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::names::{PLANES_NAMESPACE, SPARE};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, ObjectRef};
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
@@ -129,7 +129,13 @@ pub fn remove<'a>(scope: &'a Scope, name: &'a str) -> LocalBoxFuture<'a, anyhow:
                 result += &format!(" Secret {PLANES_NAMESPACE}/{other} remains, because allot did not create it.");
             }
         }
-        if let Some(secret) = scope.get::<Secret>(&own_secret).await? {
+        let others = api.list(&ListParams::default()).await.map_err(|error| failed(name, &error))?;
+        let uses_secret =
+            |it: &&HostConfig| it.spec.host.kubeconfig_ref.as_ref().is_some_and(|it| it.name == own_secret);
+        if let Some(user) = others.iter().find(uses_secret) {
+            result +=
+                &format!(" Secret {PLANES_NAMESPACE}/{own_secret} remains, because host {} uses it.", user.name_any());
+        } else if let Some(secret) = scope.get::<Secret>(&own_secret).await? {
             scope.delete(&secret).await?;
         }
         Ok(result)
@@ -144,6 +150,9 @@ async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyh
             let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
             let command = match cluster.spec.tenants.iter().find(|tenant| !tenant.released) {
                 Some(tenant) => format!("allot delete cluster {} -n {}", tenant.name, tenant.namespace),
+                None if cluster.annotations().contains_key(SPARE) => {
+                    format!("a spare; set spec.warm to 0 in Purpose {}", cluster.spec.purposes.join(", "))
+                }
                 None => format!("kubectl delete clusters.cluster.openmcp.cloud {name} -n {namespace}"),
             };
             format!("\n  {namespace}/{name}: {command}")

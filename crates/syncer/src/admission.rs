@@ -1,5 +1,5 @@
 //! Admission in virtual clusters: applies the policy, protects the copies of host objects, and gets a Service's address
-//! from the host.
+//! and node ports from the host.
 
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::shares::Priority;
@@ -16,10 +16,11 @@ use crate::host_namespace::HostNamespace;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::policy::{Findings, Policy};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
-use crate::settings::{Settings, quantity};
+use crate::settings::Settings;
 use crate::translate::dns;
 use crate::translate::namespace::API_SERVICE;
-use crate::translate::objects::{self, HEADLESS};
+use crate::translate::objects;
+use crate::translate::services::{self, HEADLESS, new_node_ports, replace_node_ports};
 
 /// The kinds of which a tenant sees copies.
 const MIRRORED: [Kind; 4] = [Kind::Node, Kind::PersistentVolume, Kind::StorageClass, Kind::IngressClass];
@@ -38,12 +39,16 @@ impl InProcessAdmission for VirtualClusters {
             && Kind::of(group, resource).is_some_and(|kind| Policy::covers(kind) || MIRRORED.contains(&kind))
     }
 
-    /// Rejects a chosen cluster IP, before the API server reports that it is outside of its own range.
+    /// Rejects a chosen cluster IP or node port, before the API server reports that it is outside of its own range.
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let chosen = request.object.list("spec.clusterIPs").first().unwrap_or(request.object.field("spec.clusterIP"));
         if needs_address(request) && !matches!(chosen.text(""), "" | HEADLESS) {
             let detail = "the host allocates cluster IPs; remove the field, or set None";
             return Err(invalid(request, &[FieldError::forbidden(&Path::new("spec").child("clusterIP"), detail)]));
+        }
+        if let Some(port) = added_node_ports(request).first() {
+            let detail = format!("the host allocates node ports; remove the node port {port}");
+            return Err(invalid(request, &[FieldError::forbidden(&Path::new("spec").child("ports"), detail)]));
         }
         Ok(Vec::new())
     }
@@ -57,10 +62,16 @@ impl InProcessAdmission for VirtualClusters {
             let detail = "a virtual cluster has read-only copies of the host's objects of this kind";
             return if is_platform { Ok(Vec::new()) } else { Err(ApiError::forbidden(subject(request), detail)) };
         }
+        // A deletion, or a change to the type ExternalName, releases the address.
+        let is_dns = (kind, request.namespace, request.name) == (Kind::Service, dns::NAMESPACE, dns::SERVICE);
+        if is_dns
+            && !request.old.is_null()
+            && request.object.field("spec.clusterIP") != request.old.field("spec.clusterIP")
+        {
+            return Err(ApiError::forbidden(subject(request), "the Pods of this cluster use its address for DNS"));
+        }
         if request.operation == AdmissionOperation::Delete {
-            let is_dns = (kind, request.namespace, request.name) == (Kind::Service, dns::NAMESPACE, dns::SERVICE);
-            let detail = "the Pods of this cluster use its address for DNS";
-            return if is_dns { Err(ApiError::forbidden(subject(request), detail)) } else { Ok(Vec::new()) };
+            return Ok(Vec::new());
         }
         // The rules must not block a deletion, or the writes of the syncer itself.
         let is_unchanged = |path: &&str| request.object.field(path) == request.old.field(path);
@@ -76,9 +87,10 @@ impl InProcessAdmission for VirtualClusters {
         if findings.errors.is_empty() { Ok(findings.warnings) } else { Err(invalid(request, &findings.errors)) }
     }
 
-    /// Replaces the cluster IP that the API server has allocated with one from the host.
+    /// Replaces the cluster IP and the node ports that the API server has allocated with those of the host.
     async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
-        if !needs_address(request) || request.dry_run || request.object.text("spec.clusterIP") == HEADLESS {
+        let (is_new, node_ports) = (needs_address(request), added_node_ports(request));
+        if (!is_new && node_ports.is_empty()) || request.dry_run || request.object.text("spec.clusterIP") == HEADLESS {
             return Ok(());
         }
         let service = Object::new(request.object.clone());
@@ -91,15 +103,17 @@ impl InProcessAdmission for VirtualClusters {
             share.reserve(0, Priority::Ordinary)?;
             share.admit_relayed()?;
         }
-        let address = within_timeout(allocate(&cluster, &connection, &service)).await.map_err(|error| {
-            rejection(&error).map_or_else(host_unavailable, |message| {
-                let message = cluster.restore_names(message, request.namespace, std::slice::from_ref(&source));
-                ApiError::forbidden(subject(request), &format!("the host rejected the Service: {message}"))
-            })
-        })?;
-        let address = address.ok_or_else(host_unavailable)?;
-        request.object.set("spec.clusterIPs", vec![Value::from(address.as_str())]);
-        request.object.set("spec.clusterIP", address);
+        let copy =
+            within_timeout(allocate(&cluster, &connection, &service, is_new, &node_ports)).await.map_err(|error| {
+                rejection(&error).map_or_else(host_unavailable, |message| {
+                    let message = cluster.restore_names(message, request.namespace, std::slice::from_ref(&source));
+                    ApiError::forbidden(subject(request), &format!("the host rejected the Service: {message}"))
+                })
+            })?;
+        let copy = copy.ok_or_else(host_unavailable)?;
+        replace_node_ports(request.object, &node_ports, &copy);
+        request.object.set("spec.clusterIPs", vec![copy.field("spec.clusterIP").clone()]);
+        request.object.set("spec.clusterIP", copy.field("spec.clusterIP").clone());
         Ok(())
     }
 }
@@ -113,10 +127,7 @@ impl VirtualClusters {
         settings: &Settings,
     ) -> Result<(), ApiError> {
         let Some((_, entry)) = COUNTED.iter().find(|(counted, _)| *counted == kind) else { return Ok(()) };
-        let limit = settings.quota.get(entry).and_then(|limit| quantity(limit.as_str()?));
-        let Some(limit) = limit.map(|limit| usize::try_from(limit.units()).unwrap_or(usize::MAX)) else {
-            return Ok(());
-        };
+        let Some(limit) = settings.limit(entry) else { return Ok(()) };
         if self.sources.count(request.tenant, kind).await.map_err(store_error)? < limit {
             return Ok(());
         }
@@ -156,6 +167,9 @@ impl VirtualClusters {
                 }
             }
         }
+        if kind == Kind::PersistentVolumeClaim && storage_classes.is_none() && request.old.is_null() {
+            findings.warnings.push("the claim stays pending until the host offers a StorageClass".to_owned());
+        }
         if !connection.is_ready() {
             findings.warnings.push(HOST_UNAVAILABLE.to_owned());
         }
@@ -163,20 +177,33 @@ impl VirtualClusters {
     }
 }
 
-/// Creates the host Service and returns its address. The copy has no source UID until the syncer has seen the source,
-/// so the syncer deletes it if the write fails. Returns `None` if the leader has not prepared the host.
-async fn allocate(cluster: &VirtualCluster, connection: &Connection, service: &Object) -> kube::Result<Option<String>> {
+/// Creates or updates the host Service, without `node_ports` and, if `is_new`, without its cluster IP. A new copy has
+/// no source UID until the syncer has seen the source, so the syncer deletes it if the write fails. Returns `None` if the
+/// leader has not prepared the host.
+async fn allocate(
+    cluster: &VirtualCluster,
+    connection: &Connection,
+    service: &Object,
+    is_new: bool,
+    node_ports: &[i64],
+) -> kube::Result<Option<Object>> {
     let host = HostNamespace { api: &connection.api, cache: None, cluster };
-    let Some((mut desired, wiring)) = objects::service(cluster, service).zip(connection.wiring()) else {
+    let Some((mut desired, wiring)) = services::service(cluster, service).zip(connection.wiring()) else {
         return Ok(None);
     };
+    replace_node_ports(&mut desired, node_ports, &Value::Null);
+    if !is_new {
+        return host.ensure(Kind::Service, desired).await.map(Some);
+    }
     desired.take("spec.clusterIP");
     desired.field_mut("metadata.annotations").as_object_mut().and_then(|annotations| annotations.remove(SOURCE_UID));
     let created = match host.create(Kind::Service, desired.clone()).await {
         Err(error) if code(&error) == Some(409) => {
             match host.fetch(Kind::Service, desired.text("metadata.name")).await? {
                 // The copy of a deleted Service with this name keeps its address.
-                Some(existing) if existing.text("spec.clusterIP") != HEADLESS => existing,
+                Some(existing) if existing.text("spec.clusterIP") != HEADLESS => {
+                    host.apply(Kind::Service, Some(existing), desired).await?
+                }
                 Some(headless) => {
                     host.delete(Kind::Service, &headless).await?;
                     host.create(Kind::Service, desired).await?
@@ -193,16 +220,25 @@ async fn allocate(cluster: &VirtualCluster, connection: &Connection, service: &O
         }
         result => result?,
     };
-    Ok(Some(created.text("spec.clusterIP").to_owned()))
+    Ok(Some(created))
 }
 
 /// Returns whether the write gives a Service in a virtual cluster its first cluster IP, or makes it headless.
 fn needs_address(request: &AdmissionRequest<'_>) -> bool {
+    is_synced_service(request)
+        && request.object.text("spec.type") != "ExternalName"
+        && request.old.text("spec.clusterIP").is_empty()
+}
+
+fn added_node_ports(request: &AdmissionRequest<'_>) -> Vec<i64> {
+    if is_synced_service(request) { new_node_ports(request.object, request.old) } else { Vec::new() }
+}
+
+fn is_synced_service(request: &AdmissionRequest<'_>) -> bool {
     (request.group, request.resource, request.subresource) == ("", "services", "")
+        && request.operation != AdmissionOperation::Delete
         && is_virtual(request.tenant)
         && !is_api_service(request)
-        && request.object.text("spec.type") == "ClusterIP"
-        && request.old.text("spec.clusterIP").is_empty()
 }
 
 /// Returns whether the Service is `default/kubernetes`, which the API server maintains.

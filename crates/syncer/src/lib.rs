@@ -20,6 +20,7 @@ mod settings;
 mod sync;
 mod translate;
 
+pub use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};

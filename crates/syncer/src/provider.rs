@@ -92,6 +92,16 @@ impl VirtualProvider {
         }
     }
 
+    /// Returns the health of a cluster, given that of its control plane.
+    fn with_host(&self, health: Health, context: &ClusterContext) -> Health {
+        match (health, self.hosts.outage(&context.profile)) {
+            (Health::Healthy { .. }, Some(message)) => {
+                Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message }
+            }
+            (health, _) => health,
+        }
+    }
+
     /// Starts the deletion of a cluster's namespace. The host finishes it.
     async fn delete_namespace(&self, context: &ClusterContext) -> Result<(), Problem> {
         let Leader { replica, platform, .. } = &*self.hosts.leader;
@@ -154,11 +164,11 @@ impl Provider for VirtualProvider {
         {
             self.hosts.add_cluster(VirtualCluster::new(&replica.platform, tenant, context));
         }
-        Ok(health)
+        Ok(self.with_host(health, context))
     }
 
     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        self.logical.observe(context).await
+        Ok(self.with_host(self.logical.observe(context).await?, context))
     }
 
     /// Removes the control plane first, so that the syncer cannot create the namespace again.
@@ -166,7 +176,7 @@ impl Provider for VirtualProvider {
         self.hosts.remove_cluster(&ObjectKey::new(&context.namespace, &context.name), |it| it.uid == context.uid);
         let removal = self.logical.remove(context).await?;
         // The syncer sweeps the namespace of a forced deletion when the host is back.
-        if context.forced || self.delete_namespace(context).await.is_ok() {
+        if self.delete_namespace(context).await.is_ok() || context.forced {
             return Ok(removal);
         }
         let message = format!(

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use allotment_api::catalog::Amount;
 use allotment_api::hosts::{HostConfigSpec, IngressSettings, PodSecurityLevel};
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_apiserver::is_quota_resource;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain, label_value, qualified_name};
@@ -15,6 +16,8 @@ use ipnet::IpNet;
 const DNS_IMAGE: &str = "registry.k8s.io/coredns/coredns:v1.13.1";
 const BUSYBOX_IMAGE: &str = "docker.io/library/busybox:1.37.0";
 
+/// The resources of a container that the default quota limits.
+pub(crate) const BASIC_RESOURCES: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 const QUOTA: &[(&str, &str)] = &[
     ("pods", "50"),
     ("requests.cpu", "8"),
@@ -76,6 +79,11 @@ impl Settings {
             busybox_image: spec.busybox_image.as_deref().unwrap_or(BUSYBOX_IMAGE).to_owned(),
         }
     }
+
+    /// Returns an entry of the quota that counts objects.
+    pub(crate) fn limit(&self, entry: &str) -> Option<usize> {
+        Some(usize::try_from(quantity(self.quota.get(entry)?.as_str()?)?.units()).unwrap_or(usize::MAX))
+    }
 }
 
 /// Merges amounts into their defaults. The result is canonical, so that it equals what the host stores.
@@ -86,6 +94,10 @@ fn amounts(defaults: &[(&str, &str)], given: &BTreeMap<String, Amount>) -> Map {
         map.insert(name, quantity(&text).map_or(text, |quantity| quantity.to_string()));
     }
     map
+}
+
+fn is_container_resource(name: &str) -> bool {
+    BASIC_RESOURCES.contains(&name) || name.starts_with("hugepages-")
 }
 
 pub(crate) fn quantity(text: &str) -> Option<Quantity> {
@@ -124,14 +136,15 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
         for (resource, amount) in amounts {
             let (path, amount) = (root.child(field).key(resource), amount.to_string());
             check(path.clone(), resource, qualified_name(resource));
+            let is_known = resource.contains('/')
+                || if field == "quota" { is_quota_resource(resource) } else { is_container_resource(resource) };
+            check(
+                path.clone(),
+                resource,
+                unless(is_known, "must be a standard resource, such as cpu, or have a domain"),
+            );
             let is_valid = quantity(&amount).is_some_and(|amount| !amount.is_negative());
             check(path, &amount, unless(is_valid, "must be a quantity that is not negative, such as 2 or 4Gi"));
-        }
-    }
-    for resource in ["services.loadbalancers", "services.nodeports"] {
-        if let Some(amount) = spec.quota.get(resource).map(ToString::to_string) {
-            let fault = "virtual clusters cannot have Services of this type; remove the entry";
-            check(root.child("quota").key(resource), &amount, unless(amount == "0", fault));
         }
     }
     let settings = Settings::new(spec);
@@ -164,4 +177,21 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
         errors.push(FieldError::invalid_omitted(&root.child("host"), fault));
     }
     errors
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::parse;
+
+    #[test]
+    fn rejects_resources_that_the_host_would_reject() {
+        let spec = parse(
+            "{providerRef: virtual, host: {inCluster: true}, defaultLimits: {pods: 1, cpu: 1},
+              quota: {memroy: 1Gi, services.nodeports: 5, count/widgets.example.com: 1}}",
+        );
+        let errors = validate_config("lab", &serde_json::from_slice(&spec.to_vec()).unwrap());
+        let paths: Vec<String> = errors.iter().map(|error| error.path.to_string()).collect();
+        assert_eq!(paths, ["spec.quota[memroy]", "spec.defaultLimits[pods]"]);
+    }
 }

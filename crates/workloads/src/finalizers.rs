@@ -4,7 +4,8 @@ use allotment_machinery::json::Value;
 
 use crate::Fields;
 
-pub(crate) fn add(object: &mut Value, finalizer: &str) {
+/// Adds a finalizer, unless the object has it.
+pub fn add(object: &mut Value, finalizer: &str) {
     let mut finalizers = object.list("metadata.finalizers").to_vec();
     if !finalizers.contains(&finalizer.into()) {
         finalizers.push(finalizer.into());
@@ -12,7 +13,8 @@ pub(crate) fn add(object: &mut Value, finalizer: &str) {
     }
 }
 
-pub(crate) fn remove(object: &mut Value, finalizer: &str) {
+/// Removes a finalizer, if the object has it.
+pub fn remove(object: &mut Value, finalizer: &str) {
     let mut finalizers = object.list("metadata.finalizers").to_vec();
     finalizers.retain(|item| item.as_str() != Some(finalizer));
     object.set("metadata.finalizers", finalizers);

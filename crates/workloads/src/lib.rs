@@ -12,7 +12,7 @@ mod disruption;
 mod endpoints;
 #[cfg(test)]
 mod fake;
-mod finalizers;
+pub mod finalizers;
 mod history;
 mod int_or_percent;
 mod job;

@@ -37,6 +37,11 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     }
     let scope = Scope::new(discovered.connect().await?, None, arguments.timeout);
     note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
+    if let Source::Kubeconfig(host) = &source
+        && let Some(problem) = host.storage_problem(&storage_classes).await
+    {
+        note(&format!("warning: {problem}"));
+    }
     let settings = Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes };
     let host = Addition { name: &name, source, settings }.run(&scope).await?;
     host.checks.iter().for_each(|check| note(&format!("Check {}", check.describe())));

@@ -130,7 +130,11 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
     fixture.check("create cluster dev --pods", 2, "run `allot host add NAME --host-kubeconfig FILE`");
     // This kubeconfig has an exec plugin.
     fixture.check("create cluster one --write-kubeconfig one", 0, "`--pods`");
-    fixture.check("host add lab --host-kubeconfig one --storage-class a --timeout 2s", 1, "ClusterRole allot-syncer");
+    fixture.check(
+        "host add lab --host-kubeconfig one --storage-class a --timeout 2s",
+        1,
+        "allot-syncer\nwarning: the host has no StorageClass a",
+    );
     let host = fixture.hosts.get("lab").await.expect("the host exists");
     assert_eq!((host.spec.provider_ref.as_str(), host.spec.storage_classes), ("virtual", vec!["a".to_owned()]));
     let provider =
@@ -189,6 +193,12 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     let spec = fixture.hosts.get("lab").await.expect("the host exists").spec;
     assert_eq!((spec.dns_image.as_deref(), spec.max_clusters, spec.allow_unisolated), (Some("dns:1"), Some(9), true));
     assert!(fixture.stored_kubeconfig().await == stored);
+    let secrets = Api::<Secret>::namespaced(fixture.admin.clone(), PLANES_NAMESPACE);
+    secrets.delete("virtual-host-lab", &DeleteParams::default()).await.expect("the Secret exists");
+    fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
+    fixture.check("host add lab --host-kubeconfig one --timeout 1s", 1, "waiting for the check");
+    assert!(fixture.stored_kubeconfig().await == stored);
+    fixture.report(3, &["NetworkIsolated"]).await;
 
     fixture.report_usage("dev").await;
     for (line, expect) in [

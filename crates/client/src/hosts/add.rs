@@ -28,7 +28,7 @@ use crate::wait::{WaitStatus, until};
 /// The ClusterProvider of new hosts.
 pub(super) const PROVIDER: &str = "virtual";
 const KUBECONFIG_KEY: &str = "kubeconfig";
-/// The annotation of a host's Secret that identifies the cluster, even after the credentials have stopped working.
+/// The annotation of a host and its Secret that identifies the cluster, even after the credentials have stopped working.
 const CLUSTER_UID: &str = "allotment.dev/host-uid";
 /// An annotation of the HostConfig. The provider repeats its probe when any annotation changes.
 const CHECK_REQUESTED_AT: &str = "allotment.dev/check-requested-at";
@@ -85,9 +85,9 @@ impl Addition<'_> {
         api: &Api<HostConfig>,
         existing: Option<&HostConfig>,
     ) -> anyhow::Result<(HostConfig, bool)> {
-        let mut is_replaced = false;
+        let (mut is_replaced, mut host_uid) = (false, None);
         let planes = scope.with_namespace(PLANES_NAMESPACE);
-        let desired = self.write(scope, api, existing, true).await?;
+        let desired = self.write(scope, api, existing, None, true).await?;
         let provider = &desired.spec.provider_ref;
         let providers = Api::<ClusterProvider>::all(scope.platform.client.clone());
         let provider_error = |error| anyhow!("ClusterProvider {provider}: {}", errors::explain(&error));
@@ -106,6 +106,7 @@ impl Addition<'_> {
                     is_replaced = true;
                 }
                 self.store(&planes, &target.install(&client).await?, &uid).await?;
+                host_uid = Some(uid);
             }
             Source::Cluster(reference) => {
                 let home = scope.with_namespace(reference.namespace.as_deref().unwrap_or(&scope.namespace));
@@ -122,7 +123,7 @@ impl Addition<'_> {
         if package.is_none() {
             create_provider(&scope.platform.client, provider).await.map_err(provider_error)?;
         }
-        let host = self.write(scope, api, existing, false).await?;
+        let host = self.write(scope, api, existing, host_uid, false).await?;
         if host.spec.host.kubeconfig_ref.is_none()
             && let Some(unused) = planes.get::<Secret>(&secret_name(self.name)).await?
         {
@@ -137,9 +138,11 @@ impl Addition<'_> {
         scope: &Scope,
         api: &Api<HostConfig>,
         existing: Option<&HostConfig>,
+        host_uid: Option<String>,
         dry_run: bool,
     ) -> anyhow::Result<HostConfig> {
-        let patch = json!({"spec": self.spec_patch(&scope.namespace)});
+        let patch =
+            json!({"metadata": {"annotations": {CLUSTER_UID: host_uid}}, "spec": self.spec_patch(&scope.namespace)});
         let written = if existing.is_some() {
             let params = PatchParams { dry_run, field_manager: post_params().field_manager, ..PatchParams::default() };
             api.patch(self.name, &params, &Patch::Merge(patch)).await
@@ -252,7 +255,9 @@ async fn wait_for_profile(scope: &Scope, host: &HostSummary) -> Result<(), Failu
 /// Returns the UID of the cluster that a host's Secret leads to, if that is known.
 async fn stored_uid(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<String>> {
     let Some(reference) = &host.spec.host.kubeconfig_ref else { return Ok(None) };
-    let Some(secret) = planes.get::<Secret>(&reference.name).await? else { return Ok(None) };
+    let Some(secret) = planes.get::<Secret>(&reference.name).await? else {
+        return Ok(host.annotations().get(CLUSTER_UID).cloned());
+    };
     if let Some(uid) = secret.annotations().get(CLUSTER_UID) {
         return Ok(Some(uid.clone()));
     }

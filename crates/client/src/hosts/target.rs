@@ -5,9 +5,12 @@ use std::path::Path;
 use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, Retry, Section};
 use allotment_controllers::providers::untrusted_client;
 use allotment_pki::KubeconfigUser;
+use allotment_syncer::DEFAULT_STORAGE_CLASS;
 use allotment_syncer::role::{self, RoleError};
 use anyhow::{Context as _, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use zeroize::Zeroizing;
 
@@ -49,6 +52,23 @@ impl HostTarget {
         untrusted_client(&target.kubeconfig("placeholder".to_owned().into()))
             .map_err(|fault| anyhow!("context {name}: {fault}"))?;
         Ok(target)
+    }
+
+    /// Returns why claims would stay pending with the offered `classes`, if the host's StorageClasses can be read.
+    pub async fn storage_problem(&self, classes: &[String]) -> Option<String> {
+        let api = Api::<StorageClass>::all(self.client().ok()?);
+        let found = api.list_metadata(&ListParams::default()).await.ok()?.items;
+        if let Some(missing) =
+            classes.iter().find(|name| !name.is_empty() && found.iter().all(|it| it.name_any() != **name))
+        {
+            return Some(format!(
+                "the host has no StorageClass {missing}, so its claims need volumes that exist already"
+            ));
+        }
+        let has_default =
+            found.iter().any(|class| class.annotations().get(DEFAULT_STORAGE_CLASS).is_some_and(|it| it == "true"));
+        (classes.is_empty() && !has_default)
+            .then(|| "the host has no default StorageClass, so claims work only with --storage-class".to_owned())
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Client> {

@@ -62,6 +62,8 @@ struct State {
 struct Host {
     /// The credentials whose permissions were checked.
     authorized: Option<String>,
+    /// Whether the Clusters were last told that the host is down.
+    is_down: bool,
     probe: Option<Probe>,
     syncer: Option<(Inputs, Arc<Syncer>, DropGuard)>,
 }
@@ -118,6 +120,18 @@ impl Hosts {
         let state = self.state.lock().ignore_poison();
         let is_active = |it: &&HostConfig| it.spec.provider_ref == provider && it.metadata.deletion_timestamp.is_none();
         Some(state.configs.as_ref()?.values().filter(is_active).cloned().collect())
+    }
+
+    /// Returns why the Clusters of a host cannot run Pods. Users read it, so it leaves out the cause.
+    pub(crate) fn outage(&self, name: &str) -> Option<String> {
+        match self.state.lock().ignore_poison().configs.as_ref()?.get(name) {
+            None => {
+                Some(format!("host {name} does not exist, so no Pod can start; an operator can run `allot host add`"))
+            }
+            Some(config) => status::is_down(config, self.leader.env.now()).then(|| {
+                format!("host {name} is not ready, so no Pod can start; an operator can check `allot host list`")
+            }),
+        }
     }
 
     /// Starts syncing a cluster that is served.
@@ -258,6 +272,10 @@ impl Reconcile for Hosts {
                 Err(Problem::new(HostReason::InvalidConfig, message))
             }
         };
+        let is_down = status::is_down(&config, self.leader.env.now());
+        if self.with_host(&key.name, |host| std::mem::replace(&mut host.is_down, is_down)) != is_down {
+            self.leader.controllers().inspect(|it| it.profile_changed(name, &key.name));
+        }
         let mut status = status::Builder::new(&config, self.leader.env.now());
         let is_connected = connected.is_ok();
         match connected {

@@ -6,13 +6,25 @@ use std::net::SocketAddr;
 use allotment_api::hosts::{HostConfig, HostStatus};
 use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_machinery::text::truncate;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::probe::Findings;
 use crate::connections::Problem;
 
 const MAX_MESSAGE_BYTES: usize = 2048;
+/// A shorter outage, such as a restart of the host's API server, leaves the Clusters healthy.
+const OUTAGE_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+
+/// Returns whether a host has not been ready for a while.
+pub(super) fn is_down(config: &HostConfig, now: Timestamp) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| {
+        condition.type_ == HostCondition::Ready.as_str()
+            && condition.status == "False"
+            && now.duration_since(condition.last_transition_time.0) >= OUTAGE_TIMEOUT
+    })
+}
 
 pub(super) struct Builder {
     status: HostStatus,

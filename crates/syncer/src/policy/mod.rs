@@ -55,7 +55,7 @@ impl Policy<'_> {
             self.check_pod(object.text("metadata.namespace"), object.field(path), &root, &mut findings);
         }
         match kind {
-            Kind::Service => objects::check_service(object.field("spec"), &spec, &mut findings),
+            Kind::Service => self.check_service(object, &mut findings),
             Kind::PersistentVolumeClaim => self.check_claim(object.field("spec"), &spec, &mut findings),
             Kind::Ingress => self.check_ingress(object, &mut findings),
             Kind::StatefulSet => {

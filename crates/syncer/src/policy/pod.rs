@@ -7,6 +7,7 @@ use allotment_machinery::json::Value;
 use allotment_workloads::Fields as _;
 
 use super::{Findings, Policy, UNSUPPORTED, items};
+use crate::settings::BASIC_RESOURCES;
 use crate::translate::entries;
 use crate::translate::environment::HOSTS_NAME;
 use crate::translate::pod::{CONTAINER_FIELDS, CONTAINER_LISTS, COPIED_FIELDS};
@@ -41,8 +42,6 @@ const TRANSLATED_FIELDS: &[&str] = &[
     "topologySpreadConstraints",
     "volumes",
 ];
-/// The resources that the default quota limits.
-const BASIC_RESOURCES: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
 impl Policy<'_> {
     /// Checks a Pod or a template, which is located at `root`.
@@ -54,7 +53,11 @@ impl Policy<'_> {
         }
         let level = self.settings.pod_security;
         if let Some(violations) = pod_security_violations(level, pod) {
-            findings.forbid(&path, format!("the host enforces the Pod Security level {level}: {violations}"));
+            let mut detail = format!("the host enforces the Pod Security level {level}: {violations}");
+            if spec.has("ephemeralContainers") {
+                detail += &format!("; run `kubectl debug` with --profile={level}");
+            }
+            findings.forbid(&path, detail);
         }
         findings.allow_only(spec, &path, &[COPIED_FIELDS, TRANSLATED_FIELDS, &CONTAINER_LISTS], |field| match field {
             "hostIPC" | "hostNetwork" | "hostPID" => "other tenants share the node; remove the field",

@@ -107,6 +107,16 @@ fn services() {
     service("type: ClusterIP, selector: {a: b}, ports: [{port: 80}]", &[]);
     service("type: ExternalName, externalName: example.com", &[]);
     service("type: NodePort", &["spec.type"]);
+    let exposed = |fields: &str, expected: &[&str]| {
+        check_with("quota: {services.loadbalancers: 1}", Kind::Service, fields, expected);
+    };
+    exposed("spec: {type: NodePort, selector: {a: b}}", &["spec.type"]);
+    exposed("spec: {type: LoadBalancer, selector: {a: b}, externalTrafficPolicy: Local}", &[]);
+    exposed("spec: {type: LoadBalancer, loadBalancerIP: 192.0.2.1}", &["spec.selector", "spec.loadBalancerIP"]);
+    exposed(
+        "metadata: {annotations: {a: b}}, spec: {type: LoadBalancer, selector: {a: b}}",
+        &["~metadata.annotations[a]"],
+    );
     service("type: LoadBalancer", &["spec.type"]);
     service("selector: {a: b}, externalIPs: [192.0.2.1]", &["spec.externalIPs"]);
     service("type: ClusterIP", &["~spec.selector"]);

@@ -1,7 +1,12 @@
 //! Copies a claim to the host, and shows the tenant the volume that the host has bound to it.
+//!
+//! A finalizer lets the syncer see each deletion. A bound copy whose source is simply missing, as after a restore, keeps
+//! its volume and gets a new source.
 
 use allotment_controllers::framework::Next;
-use allotment_workloads::{Fields as _, Kind, Object};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object, finalizers};
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope};
 use crate::names::{SOURCE_UID, Source};
@@ -10,18 +15,33 @@ use crate::translate::namespace::GUARD;
 use crate::translate::objects;
 
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
+const FINALIZER: &str = "virtual.allotment.dev/host-claim";
 const SIZE: &str = "spec.resources.requests.storage";
 
 impl Scope<'_> {
     pub(super) async fn sync_claim(&self, source: &Source) -> Result<Next> {
         let (claim, name) = (self.read(source).await?, source.host_name());
+        let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == claim.as_ref().map(Object::uid);
         let mut copy = self.host.cached(CLAIM, &name);
-        if copy.is_none() && claim.as_ref().is_some_and(is_bound) {
+        let is_doubtful = match &copy {
+            Some(copy) => !is_own(copy),
+            None => claim.as_ref().is_some_and(|claim| is_bound(claim) || claim.is_terminating()),
+        };
+        if is_doubtful {
             copy = self.host.fetch(CLAIM, &name).await?;
         }
-        let stale = copy.take_if(|copy| copy.annotation(SOURCE_UID) != claim.as_ref().map(Object::uid));
-        if let Some(stale) = &stale {
-            self.host.delete(CLAIM, stale).await?;
+        let stale = copy.take_if(|copy| !is_own(copy));
+        match (&stale, &claim) {
+            (None, _) => {}
+            (Some(stale), _) if !is_bound(stale) || stale.is_terminating() => self.host.delete(CLAIM, stale).await?,
+            (Some(stale), None) => return self.recover(source, stale).await,
+            (Some(stale), Some(claim)) if !is_bound(claim) && !claim.is_terminating() => {
+                self.set_finalizer(claim, finalizers::add).await?;
+                let mut adopted = stale.to_value();
+                adopted.set_entry("metadata.annotations", SOURCE_UID, claim.uid());
+                return Ok(self.host.update(CLAIM, "", adopted).await.map(|_| Next::Change)?);
+            }
+            (Some(_), Some(_)) => {}
         }
         for volume in self.list(Kind::PersistentVolume, None).await? {
             let user = volume.field("spec.claimRef");
@@ -32,10 +52,18 @@ impl Scope<'_> {
             }
         }
         let Some(claim) = claim else { return Ok(Next::Change) };
+        if claim.is_terminating() {
+            // The host keeps its claim for as long as a Pod uses it.
+            if let Some(copy) = &copy {
+                self.host.delete(CLAIM, copy).await?;
+            }
+            return self.set_finalizer(&claim, finalizers::remove).await.map(|_| Next::Change);
+        }
+        let claim = self.set_finalizer(&claim, finalizers::add).await?;
         let result = match copy {
             Some(copy) => self.follow_claim(&claim, &copy).await,
             None if is_bound(&claim) => return self.report_lost(&claim).await,
-            None if stale.is_some() || claim.is_terminating() => return Ok(Next::Change),
+            None if stale.is_some() => return Ok(Next::Change),
             None => match self.violations(CLAIM, &claim) {
                 Some(violations) => return Ok(self.report_rejection(source, &claim, &violations).await),
                 None => {
@@ -52,6 +80,27 @@ impl Scope<'_> {
                 Ok(self.report_rejection(source, &claim, &message).await)
             }
         }
+    }
+
+    async fn set_finalizer(&self, claim: &Object, edit: fn(&mut Value, &str)) -> Result<Object> {
+        let mut updated = claim.to_value();
+        edit(&mut updated, FINALIZER);
+        if updated.list("metadata.finalizers") == claim.list("metadata.finalizers") {
+            return Ok(claim.clone());
+        }
+        Ok(self.tenant.update(CLAIM, "", updated).await?)
+    }
+
+    /// Creates a source for a bound copy. The next reconcile connects the two.
+    async fn recover(&self, source: &Source, copy: &Object) -> Result<Next> {
+        if self.read(&Source::new(Kind::Namespace, "", &source.namespace)).await?.is_none() {
+            self.tenant.create(Kind::Namespace, json!({"metadata": {"name": (source.namespace.as_str())}})).await?;
+        }
+        let claim = self.tenant.create(CLAIM, objects::source_claim(source, copy)).await?;
+        let message = "the host has a volume for this claim, which the cluster's data lacked, for example after a \
+                       restore; delete the claim if you do not need the volume";
+        self.warn(CLAIM, &claim, "ClaimRecovered", message).await;
+        Ok(Next::Change)
     }
 
     async fn create_claim(&self, claim: &Object) -> Result<Next> {

@@ -83,10 +83,14 @@ impl Scope<'_> {
                 && exact.iter().all(|it| current.field(it) == desired.field(it) || is_empty(desired, it))
         };
         let (created, status) = (desired.clone(), desired.take("status"));
-        let object = match self.read(&Source::new(kind, "", desired.text("metadata.name"))).await? {
-            None => self.tenant.create(kind, created).await?,
-            Some(current) if is_current(&current, &desired) => current,
-            Some(current) => {
+        let current = match self.read(&Source::new(kind, "", desired.text("metadata.name"))).await? {
+            Some(current) => current,
+            // Admission taints a new Node as not ready, so even this object can need an update.
+            None => self.tenant.create(kind, created.clone()).await?,
+        };
+        let object = match is_current(&current, &desired) {
+            true => current,
+            false => {
                 desired.set("metadata.resourceVersion", current.text("metadata.resourceVersion"));
                 match self.tenant.update(kind, "", desired).await {
                     // The host has replaced the object, and an immutable field differs.

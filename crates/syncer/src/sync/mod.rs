@@ -16,6 +16,7 @@ mod objects;
 mod pods;
 mod rejections;
 mod state;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -192,6 +193,7 @@ impl Syncer {
             Work::Resync => return Box::pin(scope.resync()).await,
             Work::Namespace => Box::pin(scope.sync_namespace()).await,
             Work::Dns => Box::pin(scope.sync_dns()).await,
+            Work::Endpoints => Box::pin(scope.sync_endpoints()).await,
             Work::Usage => Box::pin(scope.report_usage()).await,
             Work::Unused => {
                 Box::pin(scope.enqueue_unused_data()).await;

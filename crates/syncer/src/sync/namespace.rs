@@ -6,18 +6,16 @@ use std::time::Duration;
 use allotment_api::names::HOST_USAGE;
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::ApiServiceAddresses;
-use allotment_controllers::framework::{Next, ObjectKey, ReconcileError, is_conflict};
-use allotment_controllers::providers::ClusterContext;
+use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 use http::Method;
 use kube::{Resource as _, ResourceExt as _};
-use tracing::info;
 
-use super::{Result, Scope, Syncer, Work};
+use super::{Result, Scope, Work};
 use crate::api::Api;
-use crate::names::{CLUSTER, CLUSTER_ID, CLUSTER_UID, PLATFORM, Source};
+use crate::names::{DELETE_AFTER, PLATFORM, Source};
 use crate::translate::dns;
 use crate::translate::namespace::GUARD;
 
@@ -27,7 +25,7 @@ const SYNCED_KINDS: [Kind; 4] = [Kind::Service, Kind::PersistentVolumeClaim, Kin
 
 impl Scope<'_> {
     pub(super) async fn resync(&self) -> Result<Next> {
-        [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Usage]
+        [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Endpoints, Work::Usage]
             .iter()
             .for_each(|work| self.enqueue(work));
         let has_namespace = self.namespace().is_some();
@@ -70,7 +68,13 @@ impl Scope<'_> {
     /// Repairs the namespace if the cluster has one.
     pub(super) async fn sync_namespace(&self) -> Result<()> {
         let was_complete = self.state.api_address.lock().await.take().is_some();
-        if self.namespace().is_some() {
+        if let Some(namespace) = self.namespace() {
+            // A newer backup has brought the cluster back.
+            if namespace.annotation(DELETE_AFTER).is_some() {
+                let mut kept = namespace.to_value();
+                kept.field_mut("metadata.annotations").as_object_mut().and_then(|map| map.remove(DELETE_AFTER));
+                self.host.update(Kind::Namespace, "", kept).await?;
+            }
             self.syncer.queue.add_after(Work::Resync.key(&self.cluster.namespace), RESYNC_INTERVAL);
             self.prepare().await?;
         } else if was_complete {
@@ -139,31 +143,6 @@ impl Scope<'_> {
         let patch = json!({"metadata": {"uid": uid, "annotations": {HOST_USAGE: usage}}});
         let path = format!("{}/{}", Cluster::url_path(&(), Some(&self.cluster.key.namespace)), self.cluster.key.name);
         Ok(Api::new(leader.platform.clone()).send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
-    }
-}
-
-impl Syncer {
-    /// Deletes the namespace of a cluster that is not served, if both its Cluster and its data are gone. Either alone can
-    /// be missing after a partial restore, and the namespace holds the volumes.
-    pub(super) async fn sweep(&self, name: &str) -> Result<Next> {
-        let namespace = self.cache.get(Kind::Namespace, "", name).filter(|namespace| !namespace.is_terminating());
-        let Some(namespace) = namespace else { return Ok(Next::Change) };
-        let key = namespace.annotation(CLUSTER).and_then(ObjectKey::parse);
-        let Some((key, id)) = key.zip(namespace.annotation(CLUSTER_ID)) else { return Ok(Next::Change) };
-        let cluster =
-            kube::Api::<Cluster>::namespaced(self.leader.platform.clone(), &key.namespace).get_opt(&key.name).await?;
-        let uid = cluster.map(|cluster| ClusterContext::of(&cluster, None).uid);
-        if uid.as_deref() == namespace.annotation(CLUSTER_UID)
-            || !self.leader.tenants.is_absent(id).await.map_err(ReconcileError::other)?
-        {
-            return Ok(Next::After(RESYNC_INTERVAL / 10));
-        }
-        match self.connection.api.delete(Kind::Namespace, &namespace, None).await {
-            Err(error) if is_conflict(&error) => {}
-            result => result?,
-        }
-        info!(host = self.name, namespace = name, cluster = %key, "deleted the namespace of a deleted Cluster");
-        Ok(Next::Change)
     }
 }
 

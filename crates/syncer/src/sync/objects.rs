@@ -9,10 +9,12 @@ use allotment_workloads::{Fields as _, Kind, Object};
 use super::{Result, Scope};
 use crate::names::{SOURCE_UID, Source};
 use crate::translate::namespace::API_SERVICE;
-use crate::translate::objects;
+use crate::translate::{objects, services};
 
 /// The time in which the source of a host Service that admission has created must be stored.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The limit for the endpoints of all Services without a selector, each of which is an object on the host.
+const MAX_ENDPOINTS: usize = 500;
 
 impl Scope<'_> {
     pub(super) async fn sync_service(&self, source: &Source) -> Result<Next> {
@@ -20,10 +22,30 @@ impl Scope<'_> {
             return Ok(Next::Change);
         }
         let service = self.read(source).await?;
-        if let Some(service) = &service
-            && let Some(desired) = objects::service(self.cluster, service)
+        let exposure = service.as_ref().and_then(|service| services::exposure(self.cluster, service));
+        if let Some(policy) = self.host.cached(Kind::NetworkPolicy, &source.host_name()).filter(|_| exposure.is_none())
         {
-            return Ok(self.copy(source, service, desired, &[]).await?.err().unwrap_or(Next::Change));
+            self.host.delete(Kind::NetworkPolicy, &policy).await?;
+        }
+        if let Some(service) = &service
+            && let Some(desired) = services::service(self.cluster, service)
+        {
+            // The watch may not have delivered the copy that admission has just created.
+            if self.host.cached(Kind::Service, &source.host_name()).is_none() {
+                self.prepare().await?;
+                self.host.fetch(Kind::Service, &source.host_name()).await?;
+            }
+            let copy = match self.copy(source, service, desired, &[]).await? {
+                Ok(copy) => copy,
+                Err(retry) => return Ok(retry),
+            };
+            if let Some(policy) = exposure {
+                self.host.ensure(Kind::NetworkPolicy, policy).await?;
+            }
+            if service.text("spec.type") == "LoadBalancer" {
+                self.tenant.set_status(Kind::Service, service, copy.field("status").clone()).await?;
+            }
+            return Ok(Next::Change);
         }
         let Some(copy) = self.host.cached(Kind::Service, &source.host_name()) else { return Ok(Next::Change) };
         let created = copy.time("metadata.creationTimestamp").filter(|_| copy.annotation(SOURCE_UID).is_none());
@@ -31,6 +53,37 @@ impl Scope<'_> {
             Some(remaining) if !remaining.is_zero() => Ok(Next::After(remaining)),
             _ => Ok(self.host.delete(Kind::Service, &copy).await.map(|()| Next::Change)?),
         }
+    }
+
+    /// Gives the Services without a selector those of their endpoints that are Pods of the cluster.
+    pub(super) async fn sync_endpoints(&self) -> Result<()> {
+        let copies = self.host.all(Kind::Service);
+        let manual: Vec<Source> =
+            copies.iter().filter(|it| !services::has_selector(it)).filter_map(Source::of_copy).collect();
+        self.state.memory().has_manual_endpoints = !manual.is_empty();
+        let mut desired = Vec::new();
+        if !manual.is_empty() {
+            let slices = self.list(Kind::EndpointSlice, None).await?;
+            desired = services::endpoints(self.cluster, &manual, &slices, &self.host.all(Kind::Pod));
+        }
+        if desired.len() > MAX_ENDPOINTS {
+            desired.truncate(MAX_ENDPOINTS);
+            let message =
+                format!("only {MAX_ENDPOINTS} endpoints of Services without a selector get traffic; use selectors");
+            for source in &manual {
+                let Some(service) = self.read(source).await? else { continue };
+                self.warn(Kind::Service, &service, "FailedSync", &message).await;
+            }
+        }
+        for slice in self.host.all(Kind::EndpointSlice).iter().filter(|slice| Source::of_copy(slice).is_some()) {
+            if desired.iter().all(|wanted| wanted.text("metadata.name") != slice.name()) {
+                self.host.delete(Kind::EndpointSlice, slice).await?;
+            }
+        }
+        for slice in desired {
+            self.host.ensure(Kind::EndpointSlice, slice).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn sync_ingress(&self, source: &Source) -> Result<Next> {

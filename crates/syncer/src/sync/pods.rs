@@ -10,6 +10,7 @@ use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
 use crate::api::code;
 use crate::names::{SOURCE_UID, Source};
 use crate::policy::MAX_GRACE_SECONDS;
+use crate::replica::HOST_UNAVAILABLE;
 use crate::settings::quantity;
 use crate::translate::environment::{Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
@@ -57,13 +58,23 @@ impl Scope<'_> {
             Ok(Some(obstacle)) => obstacle,
             Err(error) => {
                 let names = [std::slice::from_ref(source), &references.sources].concat();
-                let message = self.rejection(error, pod.namespace(), &names)?;
-                self.delete_tokens(source).await?;
-                message
+                match self.rejection(error, pod.namespace(), &names) {
+                    Ok(message) => self.delete_tokens(source).await.map(|()| message)?,
+                    Err(error) => return Err(self.report_outage(pod, error).await),
+                }
             }
         };
         self.tenant.set_status(Kind::Pod, pod, status::of_waiting(pod, &message, self.now())).await?;
         Ok(self.report_rejection(source, pod, &message).await)
+    }
+
+    /// Tells the tenant if a Pod cannot start because the host is down, and returns `error` for the usual retry.
+    async fn report_outage(&self, pod: &Object, error: ReconcileError) -> ReconcileError {
+        let host = self.syncer.leader.replica.locate(&self.cluster.tenant).await;
+        if host.is_none_or(|(_, connection)| !connection.is_ready()) {
+            self.warn(Kind::Pod, pod, "FailedSync", HOST_UNAVAILABLE).await;
+        }
+        error
     }
 
     /// Returns what the Pod waits for, unless it was created or will be in a moment.
@@ -77,6 +88,9 @@ impl Scope<'_> {
             .is_none()
         {
             return Ok(Some(format!("serviceaccount {:?} not found", pod.text("spec.serviceAccountName"))));
+        }
+        if self.host.cached(Kind::Namespace, &self.cluster.namespace).is_some_and(|it| it.is_terminating()) {
+            return Ok(Some("the cluster's namespace on the host is being deleted, and is then created again".into()));
         }
         self.prepare().await?;
         self.prepare_dns().await?;
@@ -113,6 +127,7 @@ impl Scope<'_> {
             let problem = match self.read(source).await? {
                 None => "not found",
                 Some(claim) if claim.is_terminating() => "is being deleted",
+                Some(claim) if claim.text("status.phase") == "Lost" => "has lost its volume; see its Events",
                 Some(claim)
                     if pod.list("spec.volumes").iter().any(is_ephemeral)
                         && claim.controller().is_none_or(|owner| owner.uid != pod.uid()) =>
@@ -160,6 +175,9 @@ impl Scope<'_> {
         }
         let names = [std::slice::from_ref(source), &references.sources].concat();
         let restore = |message: &str| self.cluster.restore_names(message, &source.namespace, &names);
+        for message in status::killed_by_default_limit(&pod, &copy) {
+            self.warn(Kind::Pod, &pod, "DefaultLimitExceeded", &message).await;
+        }
         pod = self.tenant.set_status(Kind::Pod, &pod, status::of_running(&pod, &copy, &restore)).await?;
 
         let grace = pod.int(GRACE).map(|grace| grace.clamp(1, MAX_GRACE_SECONDS));

@@ -35,6 +35,8 @@ pub(super) struct Memory {
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
     /// The objects that wait for the quota or for a claim.
     pub(super) waiting: BTreeSet<Source>,
+    /// Whether a Service has a cluster IP but no selector.
+    pub(super) has_manual_endpoints: bool,
     /// The number of times that something happened for which objects can wait.
     pub(super) wakes: u64,
     pub(super) rejections: BTreeMap<Source, Rejection>,

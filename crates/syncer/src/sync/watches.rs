@@ -24,7 +24,7 @@ use crate::cache::Collection;
 use crate::names::{HOST, PLATFORM, Source};
 use crate::replica::is_virtual;
 use crate::settings::quantity;
-use crate::translate::{dns, entries, mirror};
+use crate::translate::{dns, entries, mirror, services};
 
 /// The kinds of which the syncer watches its own objects. It cannot watch ConfigMaps and Secrets, because RBAC would
 /// then let it read all of the host's.
@@ -186,7 +186,12 @@ impl Syncer {
             }
             // The host's EndpointSlices inherit the labels of the Services.
             (Kind::EndpointSlice, _) if object.controller().is_some() => {}
+            (Kind::EndpointSlice, Some(_)) => self.enqueue(&state, &Work::Endpoints),
             (_, Some(source)) => {
+                let is_manual = kind == Kind::Service && !services::has_selector(object);
+                if is_manual || (matches!(kind, Kind::Pod | Kind::Service) && state.memory().has_manual_endpoints) {
+                    self.enqueue(&state, &Work::Endpoints);
+                }
                 let is_deletion = object.is_terminating() || self.cache.text(kind, namespace, object.name()).is_none();
                 self.enqueue_as(&state, &Work::Object(source), is_deletion);
                 if kind == Kind::PersistentVolumeClaim {
@@ -228,6 +233,9 @@ impl Syncer {
             let source = Source::new(kind, &entry.namespace, &entry.name);
             if source.namespace == dns::NAMESPACE && source.name == dns::DEPLOYMENT {
                 self.enqueue(&state, &Work::Dns);
+            }
+            if kind == Kind::EndpointSlice && state.memory().has_manual_endpoints {
+                self.enqueue(&state, &Work::Endpoints);
             }
             // The tokens of all Pods have a new epoch.
             if (kind, &*entry.namespace, &*entry.name) == (Kind::ServiceAccount, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT)

@@ -11,6 +11,8 @@ pub(super) enum Work {
     /// The host namespace and its guards.
     Namespace,
     Dns,
+    /// The endpoints of the Services without a selector.
+    Endpoints,
     /// The quota usage in the Cluster's annotation.
     Usage,
     /// The copies of ConfigMaps and Secrets that nothing uses.
@@ -22,10 +24,11 @@ pub(super) enum Work {
     Object(Source),
 }
 
-const NAMED: [(&str, Work); 7] = [
+const NAMED: [(&str, Work); 8] = [
     ("resync", Work::Resync),
     ("namespace", Work::Namespace),
     ("dns", Work::Dns),
+    ("endpoints", Work::Endpoints),
     ("usage", Work::Usage),
     ("unused", Work::Unused),
     ("nodes", Work::Nodes),

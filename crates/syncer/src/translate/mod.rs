@@ -9,6 +9,7 @@ pub(crate) mod namespace;
 pub(crate) mod objects;
 pub(crate) mod pod;
 pub(crate) mod scheduling;
+pub(crate) mod services;
 pub(crate) mod status;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -6,6 +6,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind};
 
+use super::services::SERVICE_NAME;
 use crate::names::{CLUSTER, CLUSTER_ID, VirtualCluster};
 use crate::role::NAMESPACE_ROLE;
 use crate::settings::Settings;
@@ -70,7 +71,7 @@ pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wir
     let (limits, requests) = (settings.default_limits.clone(), settings.default_requests.clone());
     let range = json!({"limits": [{"type": "Container", "default": limits, "defaultRequest": requests}]});
     let mut slice = cluster.object(API_SERVICE);
-    slice.set_entry("metadata.labels", "kubernetes.io/service-name", API_SERVICE);
+    slice.set_entry("metadata.labels", SERVICE_NAME, API_SERVICE);
     slice.set("addressType", "IPv4");
     slice.set("endpoints", json!([{"addresses": [(wiring.platform.ip().to_string())], "conditions": {"ready": true}}]));
     slice.set("ports", json!([{"name": "https", "port": (i64::from(wiring.platform.port())), "protocol": "TCP"}]));

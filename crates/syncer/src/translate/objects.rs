@@ -1,26 +1,15 @@
-//! Renders the host's ConfigMaps, Secrets, Services, claims and Ingresses.
+//! Renders the host's ConfigMaps, Secrets, claims and Ingresses.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 
-use super::pod::host_labels;
 use super::{items_mut, pick};
 use crate::names::{Source, VirtualCluster};
 
-pub(crate) const HEADLESS: &str = "None";
 /// The Secret types that kubelets and ingress controllers need. The host would fill in a ServiceAccount token.
 const SECRET_TYPES: [&str; 3] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg", "kubernetes.io/tls"];
 
-pub(crate) const SERVICE_FIELDS: &[&str] = &[
-    "clusterIP",
-    "internalTrafficPolicy",
-    "ports",
-    "publishNotReadyAddresses",
-    "sessionAffinity",
-    "sessionAffinityConfig",
-    "trafficDistribution",
-];
 pub(crate) const CLAIM_FIELDS: &[&str] = &["accessModes", "resources", "storageClassName", "volumeMode"];
 pub(crate) const INGRESS_FIELDS: &[&str] = &["ingressClassName", "rules", "tls"];
 
@@ -37,29 +26,19 @@ pub(crate) fn data(cluster: &VirtualCluster, kind: Kind, source: &Object) -> Val
     copy
 }
 
-/// Returns the copy of a Service, unless DNS alone implements it.
-pub(crate) fn service(cluster: &VirtualCluster, source: &Object) -> Option<Value> {
-    let selector = source.map("spec.selector").filter(|selector| !selector.is_empty());
-    if source.text("spec.type") == "ExternalName" || (selector.is_none() && source.text("spec.clusterIP") == HEADLESS) {
-        return None;
-    }
-    let mut copy = cluster.copy_of(Kind::Service, source);
-    copy.set("spec", pick(source.field("spec"), SERVICE_FIELDS));
-    // The virtual API server supports only IPv4.
-    copy.set("spec.ipFamilies", json!(["IPv4"]));
-    copy.set("spec.type", "ClusterIP");
-    if selector.is_some() {
-        copy.set("spec.selector", host_labels(source.namespace(), selector));
-    }
-    Some(copy)
-}
-
 /// Returns the copy of a claim that uses the StorageClass `class`.
 pub(crate) fn claim(cluster: &VirtualCluster, source: &Object, class: &str) -> Value {
     let mut copy = cluster.copy_of(Kind::PersistentVolumeClaim, source);
     copy.set("spec", pick(source.field("spec"), CLAIM_FIELDS));
     copy.set("spec.storageClassName", class);
     copy
+}
+
+/// Returns a tenant's claim that matches a host claim.
+pub(crate) fn source_claim(source: &Source, copy: &Object) -> Value {
+    let mut claim = json!({"metadata": {"name": (source.name.as_str()), "namespace": (source.namespace.as_str())}});
+    claim.set("spec", pick(copy.field("spec"), CLAIM_FIELDS));
+    claim
 }
 
 /// Returns the copy of an Ingress, and the Services and Secrets that it uses.

@@ -1,12 +1,13 @@
 //! Renders the status of a tenant's Pod.
 
-use allotment_machinery::json::Value;
+use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json, time};
 use allotment_workloads::{Fields as _, Object, is_finished};
 use jiff::Timestamp;
 
 use super::environment::HOSTS_NAME;
-use super::{items_mut, list_of, pick};
+use super::pod::CONTAINER_LISTS;
+use super::{entries, items_mut, list_of, pick};
 
 const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"];
 const COPIED_FIELDS: &[&str] =
@@ -45,14 +46,12 @@ pub(crate) fn of_running(pod: &Object, host: &Object, restore: &dyn Fn(&str) -> 
     conditions.extend(pod.list("status.conditions").iter().filter(is_own).filter(|it| !is_waiting(it)).cloned());
     status.set("conditions", list_of(conditions));
 
-    let is_declared = |container: &&Value| {
-        let mut declared = super::pod::CONTAINER_LISTS.iter().flat_map(|list| pod.field("spec").list(list));
-        declared.any(|it| it.text("name") == container.text("name"))
-    };
+    let is_declared = |container: &&Value| declared(pod, container).is_some();
     for list in STATUS_LISTS {
         status.set(list, list_of(host.field("status").list(list).iter().filter(is_declared).cloned()));
         for container in items_mut(&mut status, list) {
             restore_at(container, "state.waiting.message");
+            hide_defaults(container, declared(pod, container).unwrap_or(&Value::Null));
             let mounts = container.list("volumeMounts").iter().filter(|mount| mount.text("name") != HOSTS_NAME);
             container.set("volumeMounts", list_of(mounts.cloned()));
         }
@@ -70,6 +69,40 @@ fn keep_later_disruption(pod: &Object, host: &Object, reported: &mut Value) {
     {
         *reported = own.clone();
     }
+}
+
+/// Returns the container of `pod` that has this status.
+fn declared<'a>(pod: &'a Object, status: &Value) -> Option<&'a Value> {
+    let mut containers = CONTAINER_LISTS.iter().flat_map(|list| pod.field("spec").list(list));
+    containers.find(|container| container.text("name") == status.text("name"))
+}
+
+/// Removes the resources that only the host's defaults set. Clients take a difference from the spec for a resize.
+fn hide_defaults(status: &mut Value, container: &Value) {
+    let (requests, limits) = ("resources.requests", "resources.limits");
+    for (path, in_spec) in [("allocatedResources", requests), (requests, requests), (limits, limits)] {
+        let kept = entries(status, path).filter(|(name, _)| container.entry(in_spec, name).is_some());
+        let kept: Map = kept.map(|(name, amount)| (name.to_owned(), amount.clone())).collect();
+        status.set(path, if kept.is_empty() { Value::Null } else { kept.into() });
+    }
+}
+
+/// Returns a message for each container that the host's default memory limit has just killed.
+pub(crate) fn killed_by_default_limit(pod: &Object, host: &Object) -> Vec<String> {
+    let killed = |of: &Object| -> Vec<Value> {
+        let statuses = STATUS_LISTS.iter().flat_map(|list| of.field("status").list(list));
+        let is_killed = |it: &&Value| {
+            ["state", "lastState"].iter().any(|state| it.field(state).text("terminated.reason") == "OOMKilled")
+        };
+        statuses.filter(is_killed).map(|status| pick(status, &["name"])).collect()
+    };
+    let known = killed(pod);
+    let describe = |status: &Value| {
+        declared(pod, status).filter(|container| container.entry("resources.limits", "memory").is_none())?;
+        let (name, limit) = (status.text("name"), declared(host, status)?.entry("resources.limits", "memory")?);
+        Some(format!("container {name} exceeded the default memory limit of {limit}; set resources.limits.memory"))
+    };
+    killed(host).iter().filter(|status| !known.contains(status)).filter_map(describe).collect()
 }
 
 /// Returns the host Pod with the tenant's readiness gate conditions, if they differ.

@@ -277,8 +277,28 @@ fn secret_copy_cannot_become_a_host_token() {
 }
 
 #[test]
+fn default_resources_appear_only_when_they_kill_a_container() {
+    let pod = object("spec: {containers: [{name: main, resources: {requests: {cpu: '1'}}}]}");
+    let resources = "resources: {requests: {cpu: '1', memory: 32Mi}, limits: {memory: 512Mi}}";
+    let host = object(&format!(
+        "spec: {{containers: [{{name: main, {resources}}}]}},
+         status: {{containerStatuses: [{{name: main, {resources}, state: {{terminated: {{reason: OOMKilled}}}}}}]}}"
+    ));
+    let mut reported = pod.to_value();
+    reported.set("status", status::of_running(&pod, &host, &str::to_owned));
+    assert_eq!(reported.list("status.containerStatuses")[0].field("resources"), &parse("{requests: {cpu: '1'}}"));
+    let message = "container main exceeded the default memory limit of 512Mi; set resources.limits.memory";
+    assert_eq!(status::killed_by_default_limit(&pod, &host), [message]);
+    assert!(status::killed_by_default_limit(&Object::new(reported), &host).is_empty());
+}
+
+#[test]
 fn reverts_edits_but_accepts_the_hosts_defaults() {
-    let service = objects::service(&cluster(), &object("spec: {selector: {app: web}, ports: [{port: 80}]}")).unwrap();
+    let service = super::services::service(
+        &cluster(),
+        &object("spec: {type: ClusterIP, selector: {app: web}, ports: [{port: 80}]}"),
+    )
+    .unwrap();
     let desired = update::with_digest(service);
     let after = |edit: fn(&mut Value)| {
         let mut current = desired.clone();

@@ -1,0 +1,193 @@
+//! Renders the host's Services, the NetworkPolicies that expose them, and the endpoints of those without a selector.
+
+use std::collections::BTreeMap;
+
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object, is_finished};
+
+use super::pod::host_labels;
+use super::{entries, items_mut, pick};
+use crate::names::{SOURCE, Source, VirtualCluster};
+
+pub(crate) const HEADLESS: &str = "None";
+pub(super) const SERVICE_NAME: &str = "kubernetes.io/service-name";
+const HEALTH_CHECK_PORT: &str = "spec.healthCheckNodePort";
+
+pub(crate) const SERVICE_FIELDS: &[&str] = &[
+    "allocateLoadBalancerNodePorts",
+    "clusterIP",
+    "externalTrafficPolicy",
+    "healthCheckNodePort",
+    "internalTrafficPolicy",
+    "loadBalancerSourceRanges",
+    "ports",
+    "publishNotReadyAddresses",
+    "sessionAffinity",
+    "sessionAffinityConfig",
+    "trafficDistribution",
+    "type",
+];
+
+pub(crate) fn has_selector(service: &Value) -> bool {
+    entries(service, "spec.selector").next().is_some()
+}
+
+/// Returns whether clients outside the host can connect to a Service.
+pub(crate) fn is_exposed(service: &Value) -> bool {
+    matches!(service.text("spec.type"), "NodePort" | "LoadBalancer")
+}
+
+/// Returns the copy of a Service, unless DNS alone implements it.
+pub(crate) fn service(cluster: &VirtualCluster, source: &Object) -> Option<Value> {
+    if source.text("spec.type") == "ExternalName"
+        || (!has_selector(source) && source.text("spec.clusterIP") == HEADLESS)
+    {
+        return None;
+    }
+    let mut copy = cluster.copy_of(Kind::Service, source);
+    copy.set("spec", pick(source.field("spec"), SERVICE_FIELDS));
+    // The virtual API server supports only IPv4.
+    copy.set("spec.ipFamilies", json!(["IPv4"]));
+    if has_selector(source) {
+        copy.set("spec.selector", host_labels(source.namespace(), source.map("spec.selector")));
+    }
+    Some(copy)
+}
+
+/// Returns the NetworkPolicy that admits all clients to the target ports of an exposed Service. The other clusters'
+/// Pods still cannot connect to them, because of their own egress rules.
+pub(crate) fn exposure(cluster: &VirtualCluster, source: &Object) -> Option<Value> {
+    let target =
+        |port: &Value| json!({"port": (port.field("targetPort").clone()), "protocol": (port.text("protocol"))});
+    let ports: Vec<Value> = source.list("spec.ports").iter().map(target).collect();
+    (is_exposed(source) && has_selector(source) && !ports.is_empty()).then(|| {
+        let labels = host_labels(source.namespace(), source.map("spec.selector"));
+        let mut policy = cluster.copy_of(Kind::Service, source);
+        let spec =
+            json!({"podSelector": {"matchLabels": labels}, "policyTypes": ["Ingress"], "ingress": [{"ports": ports}]});
+        policy.set("spec", spec);
+        policy
+    })
+}
+
+/// Returns the node ports of `service` that `old` does not have.
+pub(crate) fn new_node_ports(service: &Value, old: &Value) -> Vec<i64> {
+    let node_ports = |of: &Value| -> Vec<i64> {
+        let ports = of.list("spec.ports").iter().filter_map(|port| port.int("nodePort"));
+        ports.chain(of.int(HEALTH_CHECK_PORT)).filter(|port| *port != 0).collect()
+    };
+    let kept = node_ports(old);
+    node_ports(service).into_iter().filter(|port| !kept.contains(port)).collect()
+}
+
+/// Replaces those node ports of `service` that are in `replaced` with the ones at the same places in `other`.
+pub(crate) fn replace_node_ports(service: &mut Value, replaced: &[i64], other: &Value) {
+    let replace = |holder: &mut Value, path: &str, other: &Value| {
+        if holder.int(path).is_some_and(|port| replaced.contains(&port)) {
+            holder.set(path, other.field(path).clone());
+        }
+    };
+    replace(service, HEALTH_CHECK_PORT, other);
+    for (index, port) in items_mut(service, "spec.ports").iter_mut().enumerate() {
+        replace(port, "nodePort", other.list("spec.ports").get(index).unwrap_or(&Value::Null));
+    }
+}
+
+/// Returns the host's EndpointSlices for `services`, given the tenant's `slices` and the cluster's host `pods`.
+///
+/// Any other address is left out, because it could lead the host's proxies to another tenant. Each slice has one Pod as
+/// its endpoint and its owner, so the host removes it with that Pod even while the platform is down.
+pub(crate) fn endpoints(
+    cluster: &VirtualCluster,
+    services: &[Source],
+    slices: &[Object],
+    pods: &[Object],
+) -> Vec<Value> {
+    let running = pods.iter().filter(|pod| pod.has("status.podIP") && !is_finished(pod));
+    let pods: BTreeMap<&str, &Object> = running.map(|pod| (pod.text("status.podIP"), pod)).collect();
+    let mut copies: BTreeMap<(Source, &str), Value> = BTreeMap::new();
+    for slice in slices.iter().filter(|slice| slice.text("addressType") == "IPv4") {
+        let service = Source::new(Kind::Service, slice.namespace(), slice.label(SERVICE_NAME).unwrap_or_default());
+        for endpoint in slice.list("endpoints").iter().filter(|_| services.contains(&service)) {
+            let pod = endpoint.list("addresses").first().and_then(|address| pods.get(address.text("")));
+            let Some(pod) = pod.filter(|_| endpoint.field("conditions.ready") != &Value::Bool(false)) else { continue };
+            let copy = copies.entry((service.clone(), pod.name())).or_insert_with(|| slice_of(cluster, &service, pod));
+            let known = copy.list("ports");
+            let added =
+                slice.list("ports").iter().filter(|port| known.iter().all(|it| it.text("name") != port.text("name")));
+            copy.set("ports", known.iter().chain(added).cloned().collect::<Vec<_>>());
+        }
+    }
+    copies.into_values().filter(|copy| !copy.list("ports").is_empty()).collect()
+}
+
+fn slice_of(cluster: &VirtualCluster, service: &Source, pod: &Object) -> Value {
+    let source = Source::new(Kind::EndpointSlice, &service.namespace, &format!("{}/{}", service.name, pod.uid()));
+    let mut slice = cluster.object(&source.host_name());
+    slice.set_entry("metadata.annotations", SOURCE, source.to_string());
+    slice.set_entry("metadata.labels", SERVICE_NAME, service.host_name());
+    let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": (pod.name()), "uid": (pod.uid())});
+    slice.set("metadata.ownerReferences", vec![owner]);
+    slice.set("addressType", "IPv4");
+    let (address, node) = (pod.text("status.podIP"), pod.text("spec.nodeName"));
+    slice.set("endpoints", json!([{"addresses": [address], "conditions": {"ready": true}, "nodeName": node}]));
+    slice
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::{cluster, object};
+
+    #[test]
+    fn endpoints_lead_only_to_running_pods_of_the_cluster() {
+        let pod = |name: &str, address: &str, phase: &str| {
+            Object::new(json!({"metadata": {"name": name, "uid": name}, "status": {"podIP": address, "phase": phase}}))
+        };
+        let slice = |service: &str, port: &str, endpoints: &str| {
+            let metadata = format!("namespace: shop, labels: {{{SERVICE_NAME}: {service}}}");
+            object(&format!(
+                "metadata: {{{metadata}}}, addressType: IPv4, ports: [{{name: {port}}}], endpoints: [{endpoints}]"
+            ))
+        };
+        let pods = [pod("a", "10.0.0.1", "Running"), pod("b", "10.0.0.2", "Failed"), pod("c", "10.0.0.3", "Running")];
+        let slices = [
+            slice("db", "sql", "{addresses: [10.0.0.1]}, {addresses: [10.0.0.2]}, {addresses: [10.9.9.9]}"),
+            slice("db", "admin", "{addresses: [10.0.0.1]}, {addresses: [10.0.0.3], conditions: {ready: false}}"),
+            slice("other", "sql", "{addresses: [10.0.0.3]}"),
+        ];
+        let db = Source::new(Kind::Service, "shop", "db");
+        let [copy] = &endpoints(&cluster(), std::slice::from_ref(&db), &slices, &pods)[..] else { panic!("one slice") };
+        assert_eq!(copy.list("endpoints")[0].field("addresses"), &json!(["10.0.0.1"]));
+        assert_eq!(copy.field("ports"), &json!([{"name": "sql"}, {"name": "admin"}]));
+        assert_eq!(copy.list("metadata.ownerReferences")[0].text("name"), "a");
+        assert_eq!(copy.entry("metadata.labels", SERVICE_NAME), Some(db.host_name().as_str()));
+    }
+
+    #[test]
+    fn host_allocates_only_the_new_node_ports() {
+        let old = object("spec: {ports: [{nodePort: 30001}]}");
+        let new = object("spec: {ports: [{nodePort: 30002}, {nodePort: 30001}], healthCheckNodePort: 30003}");
+        let added = new_node_ports(&new, &old);
+        let (mut request, mut stored) = (new.to_value(), new.to_value());
+        replace_node_ports(&mut request, &added, &Value::Null);
+        assert_eq!(request.field("spec"), &json!({"ports": [{}, {"nodePort": 30001_i64}]}));
+        let host = object("spec: {ports: [{nodePort: 31000}, {nodePort: 30001}], healthCheckNodePort: 32000}");
+        replace_node_ports(&mut stored, &added, &host);
+        assert_eq!(stored.field("spec"), host.field("spec"));
+    }
+
+    #[test]
+    fn exposure_opens_only_the_target_ports_of_the_selected_pods() {
+        let policy = |spec: &str| {
+            let ports = "ports: [{port: 80, targetPort: http, protocol: TCP}]";
+            exposure(&cluster(), &object(&format!("metadata: {{namespace: shop}}, spec: {{{ports}, {spec}}}")))
+        };
+        assert_eq!(policy("type: ClusterIP, selector: {app: web}"), None);
+        assert_eq!(policy("type: NodePort"), None);
+        let policy = policy("type: LoadBalancer, selector: {app: web}").unwrap();
+        assert_eq!(policy.field("spec.ingress"), &json!([{"ports": [{"port": "http", "protocol": "TCP"}]}]));
+        assert_eq!(entries(&policy, "spec.podSelector.matchLabels").count(), 2);
+    }
+}
