@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Usage: init.sh [COMMAND...]
 # The first process in the namespaces that run.sh creates. It starts the cluster, then runs the command or stays up.
+# If NODE_NETWORK_POLICIES is set, the cluster enforces NetworkPolicies.
 set -euo pipefail
 if [[ $$ != 1 || -z ${ALLOTMENT_NODE:-} ]]; then
     echo "init.sh mounts over system directories; start it with cargo xtask node" >&2
@@ -9,6 +10,7 @@ fi
 
 HERE=$(dirname "$(realpath "$0")")
 readonly HERE ADDRESS=10.244.0.1 SERVICES=10.96.0.0/16 CONFIG=/etc/kubernetes PKI=/etc/kubernetes/pki
+export NODE_ADDRESS=$ADDRESS NODE_SERVICES=$SERVICES
 readonly VOLUMES=40 STARTUP_TIMEOUT=300
 export KUBECONFIG=$CONFIG/super-admin.conf KUBECACHEDIR=/run/kubectl
 export PATH=$NODE_ASSETS/conda/bin:$NODE_ASSETS/debian/usr/bin:$NODE_ASSETS/debian/usr/sbin:$PATH
@@ -60,6 +62,7 @@ END
 
 daemon() {
     "$@" &> "/var/log/${1##*/}.log" &
+    echo $! > "/run/${1##*/}.pid"
 }
 
 wait_until() {
@@ -76,14 +79,7 @@ start_api_server() {
     kubeadm init phase certs all --config $CONFIG/kubeadm.yaml
     kubeadm init phase kubeconfig all --config $CONFIG/kubeadm.yaml
     daemon "$ALLOTMENT_KUBERNETES/etcd" --data-dir=/var/lib/etcd --unsafe-no-fsync
-    daemon kube-apiserver --advertise-address=$ADDRESS --etcd-servers=http://127.0.0.1:2379 \
-        --service-cluster-ip-range=$SERVICES --authorization-mode=Node,RBAC --client-ca-file=$PKI/ca.crt \
-        --enable-admission-plugins=OwnerReferencesPermissionEnforcement \
-        --tls-cert-file=$PKI/apiserver.crt --tls-private-key-file=$PKI/apiserver.key \
-        --service-account-issuer=https://kubernetes.default.svc \
-        --service-account-key-file=$PKI/sa.pub --service-account-signing-key-file=$PKI/sa.key \
-        --kubelet-preferred-address-types=InternalIP \
-        --kubelet-client-certificate=$PKI/apiserver-kubelet-client.crt --kubelet-client-key=$PKI/apiserver-kubelet-client.key
+    "$HERE/api-server.sh"
 }
 
 start_containerd() {
@@ -107,6 +103,15 @@ start_node() {
         --proxy-mode=nftables --conntrack-max-per-core=0 --oom-score-adj=0
 }
 
+enforce_network_policies() {
+    local debian=$NODE_ASSETS/debian/usr name
+    mkdir /run/iptables
+    for name in iptables{,-save,-restore}; do ln -s "$debian/sbin/xtables-nft-multi" "/run/iptables/$name"; done
+    PATH=/run/iptables:$PATH LD_LIBRARY_PATH=$debian/lib/x86_64-linux-gnu XTABLES_LIBDIR=$debian/lib/x86_64-linux-gnu/xtables \
+        daemon "$ALLOTMENT_KUBERNETES/network-policies" $SERVICES
+    wait_until grep --quiet 'full sync goroutine' /var/log/network-policies.log
+}
+
 create_volumes() {
     for number in $(seq $VOLUMES); do
         mkdir -p "/var/lib/volumes/$number"
@@ -121,6 +126,7 @@ create_network
     start_api_server
     start_containerd
     start_node
+    if [[ -n ${NODE_NETWORK_POLICIES:-} ]]; then enforce_network_policies; fi
     create_volumes
     # This request needs both DNS and kube-proxy.
     wait_until kubectl --server=https://kubernetes.default.svc --request-timeout=3s get serviceaccount default
@@ -128,7 +134,7 @@ create_network
 echo "    the node is ready after $SECONDS s; logs are in $NODE_LOGS" >&2
 
 if (($# == 0)); then
-    export -p | grep -E '^declare -x (PATH|KUBECONFIG|KUBECACHEDIR|ALLOTMENT_NODE|ALLOTMENT_KUBERNETES|NODE_XTASK)=' > /run/node.env
+    export -p | grep -E '^declare -x (PATH|KUBECONFIG|KUBECACHEDIR|ALLOTMENT_NODE|ALLOTMENT_KUBERNETES|NODE_[A-Z_]+)=' > /run/node.env
     echo "    press Ctrl-C to remove it. To open a shell in it, run:" >&2
     pid=$(< "$ALLOTMENT_NODE/pid")
     echo "    nsenter --target $pid --mount --net --pid=/proc/$pid/ns/pid_for_children --wdns=\"\$PWD\" bash --rcfile /run/node.env" >&2

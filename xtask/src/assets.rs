@@ -103,6 +103,11 @@ pub(crate) fn build_for_soak() -> Result<()> {
     go::build_for_soak(&kubernetes()?)
 }
 
+/// Adds the programs that only the soak tests on the test node need to the directory of [`kubernetes`].
+pub(crate) fn build_for_node_soak() -> Result<()> {
+    go::build_for_node_soak(&kubernetes()?)
+}
+
 pub(crate) fn assets_dir() -> Result<PathBuf> {
     let dir = target_dir().join("assets");
     std::fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;

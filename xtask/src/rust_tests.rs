@@ -160,7 +160,7 @@ pub(crate) fn add_node_tests(plan: &mut Plan, tests: &[&Test], variable: Option<
     // The tests share one release of the chart, and some tests replace it.
     let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
     job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
-    plan.jobs.push(job.timeout_minutes(40).lock("node"));
+    plan.jobs.push(job.timeout_minutes(60).lock("node"));
     Ok(())
 }
 

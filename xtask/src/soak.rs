@@ -109,8 +109,10 @@ fn seed_jobs(seeds: Range<u64>, scenarios: impl Fn() -> Vec<Job>) -> Vec<Job> {
 }
 
 fn add_node_jobs(plan: &mut Plan, tests: &[Test]) -> Result<()> {
-    let mut tests: Vec<&Test> = tests.iter().filter(|test| test.needs_node()).collect();
+    let on_node = tests.iter().filter(|test| test.needs_node());
+    let (isolated, mut tests): (Vec<&Test>, Vec<&Test>) = on_node.partition(|test| test.id().contains("::isolation::"));
     add_node_tests(plan, &tests, None)?;
+    add_node_tests(plan, &isolated, Some(("NODE_NETWORK_POLICIES", "1")))?;
     tests.retain(|test| test.id().contains(" chart::"));
     ensure!(!tests.is_empty(), "the node has no tests of the chart");
     add_node_tests(plan, &tests, Some(("NODE_HELM", "3")))?;

@@ -40,6 +40,9 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
     if parts.contains(&Part::Slow) {
         step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
     }
+    if parts.contains(&Part::Node) && node::check_machine().is_ok() {
+        step("cert-manager and kube-router", assets::build_for_node_soak)?;
+    }
     let mut plan = Plan::default();
     if has_regular_tests {
         let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();

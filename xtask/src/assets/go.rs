@@ -98,6 +98,32 @@ pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
     Ok(())
 }
 
+const CERT_MANAGER: Module = Module {
+    dir: "cert-manager",
+    versioned: "github.com/cert-manager/cert-manager",
+    programs: &[
+        ("cert-manager/controller", "github.com/cert-manager/cert-manager/cmd/controller"),
+        ("cert-manager/webhook", "github.com/cert-manager/cert-manager/cmd/webhook"),
+        ("cert-manager/cainjector", "github.com/cert-manager/cert-manager/cmd/cainjector"),
+    ],
+};
+
+const NETWORK_POLICIES: Module = Module {
+    dir: "network-policies",
+    versioned: "github.com/cloudnativelabs/kube-router/v2",
+    programs: &[("network-policies", ".")],
+};
+
+/// Adds a NetworkPolicy controller, and cert-manager with its chart, to `dir`.
+pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
+    NETWORK_POLICIES.build(dir)?;
+    CERT_MANAGER.build(dir)?;
+    let mut go = CERT_MANAGER.go(&root().join("tests/kube").join(CERT_MANAGER.dir));
+    let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", CERT_MANAGER.versioned]))?;
+    let manifests = Path::new(module.trim()).join("deploy");
+    run(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(manifests).arg(dir.join("cert-manager")))
+}
+
 impl Module {
     fn build(&self, dir: &Path) -> Result<()> {
         let sources = root().join("tests/kube").join(self.dir);

@@ -11,8 +11,19 @@ use crate::run::{info, output};
 
 const CONDA_PACKAGES: &[&str] = &["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "coredns=1.8.4"];
 /// The Debian release determines the versions.
-const DEBIAN_PACKAGES: &[&str] =
-    &["busybox-static", "containerd", "containernetworking-plugins", "libnftables1", "libnftnl11", "nftables", "runc"];
+const DEBIAN_PACKAGES: &[&str] = &[
+    "busybox-static",
+    "containerd",
+    "containernetworking-plugins",
+    "ipset",
+    "iptables",
+    "libipset13",
+    "libnftables1",
+    "libnftnl11",
+    "libxtables12",
+    "nftables",
+    "runc",
+];
 
 /// Installs any missing programs, and returns the parent of the `conda` and `debian` directories.
 pub(crate) fn install() -> Result<PathBuf> {
