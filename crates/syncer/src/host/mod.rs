@@ -76,6 +76,12 @@ struct Probe {
     _stop: DropGuard,
 }
 
+impl Probe {
+    fn has_reached_platform(&self) -> bool {
+        self.findings.lock().ignore_poison().as_ref().is_some_and(|(findings, _)| findings.reachable.is_ok())
+    }
+}
+
 /// Everything that a probe or a syncer was started with.
 #[derive(Clone, PartialEq)]
 struct Inputs {
@@ -291,7 +297,11 @@ impl Reconcile for Hosts {
                 }
                 self.ensure_syncer(&key.name, connection.clone(), inputs(&status));
             }
-            Err(problem) => status.disconnected(problem),
+            Err(problem) => {
+                // A probe that an outage interrupts says nothing about the host's network, so it runs again.
+                self.with_host(&key.name, |host| drop(host.probe.take_if(|probe| !probe.has_reached_platform())));
+                status.disconnected(problem);
+            }
         }
         self.write_status(&config, status.finish()).await?;
         Ok(Next::After(if is_connected { CHECK_INTERVAL } else { RETRY_INTERVAL }))

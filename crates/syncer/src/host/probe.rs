@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::reasons::HostReason;
+use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_controllers::framework::{ObjectKey, error_chain};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -16,7 +16,7 @@ use allotment_workloads::{Fields as _, Kind, Object, is_finished};
 use kube::ResourceExt as _;
 use tracing::warn;
 
-use crate::connections::{Connection, Problem};
+use crate::connections::{Connection, Problem, has_passed};
 use crate::host_namespace::HostNamespace;
 use crate::names::{NAMESPACE_PREFIX, PLATFORM, VirtualCluster, digest};
 use crate::sync::Leader;
@@ -27,16 +27,26 @@ use crate::translate::scheduling::place;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for each Pod, which may have to wait for a new node or for its image.
 const POD_TIMEOUT: Duration = Duration::from_secs(180);
+/// The time in which a network plugin must apply the policies to a new Pod. A host without such a plugin takes all of it.
+const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Replaces [`POLICY_TIMEOUT`] for a host that has passed before, so that a busy plugin does not close it to users.
+const ISOLATED_POLICY_TIMEOUT: Duration = Duration::from_secs(30);
 const OPEN: u16 = 8080;
 const DENIED_INGRESS: u16 = 8081;
 const DENIED_EGRESS: u16 = 8082;
 
 const TARGET_SCRIPT: &str = "busybox httpd -p 8081; busybox httpd -p 8082; exec busybox httpd -f -p 8080";
-/// Writes one line for each finding. A network plugin can take a moment to apply a policy to a new Pod.
+/// Writes one line for each finding.
 const CLIENT_SCRIPT: &str = r#"
 connects() { busybox nc -w 1 "$1" "$2" < /dev/null > /dev/null 2>&1; }
 is_denied() { ! connects "$1" "$2"; }
-soon() { for _ in 1 2 3 4 5; do "$@" && return; busybox sleep 0.3 || busybox sleep 1; done; false; }
+soon() {
+  end=$((`busybox date +%s` + POLICY_TIMEOUT))
+  until "$@"; do
+    [ `busybox date +%s` -lt $end ] || return
+    busybox sleep 0.3 || busybox sleep 1
+  done
+}
 {
   soon connects "$PLATFORM_IP" "$PLATFORM_PORT" && echo platform &
   soon connects "$TARGET" 8080 && echo open
@@ -111,7 +121,10 @@ async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wir
     }
     host.create(Kind::Pod, pod(host.cluster, connection, "target", TARGET_SCRIPT, &[])).await.map_err(rejected)?;
     let target = wait(host, "target", |pod| pod.has("status.podIP")).await?;
+    let was_isolated = has_passed(&connection.config, HostCondition::NetworkIsolated);
+    let timeout = if was_isolated { ISOLATED_POLICY_TIMEOUT } else { POLICY_TIMEOUT };
     let variables = [
+        ("POLICY_TIMEOUT", timeout.as_secs().to_string()),
         ("TARGET", target.text("status.podIP").to_owned()),
         ("PLATFORM_IP", wiring.platform.ip().to_string()),
         ("PLATFORM_PORT", wiring.platform.port().to_string()),
