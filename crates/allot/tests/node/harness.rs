@@ -62,10 +62,15 @@ impl Kubectl {
         Kubectl { namespace: "default", kubeconfig: Some(Box::new(kubeconfig)) }
     }
 
+    /// Points a program at this cluster.
+    pub(crate) fn configure(&self, mut command: Command) -> Command {
+        command.envs(self.kubeconfig.as_deref().map(|file| ("KUBECONFIG", file.as_ref())));
+        command
+    }
+
     /// Runs kubectl with space-separated arguments and this standard input.
     pub(crate) fn try_run(&self, arguments: &str, input: &str) -> Result<String, String> {
-        let mut command = Command::new("kubectl");
-        command.envs(self.kubeconfig.as_deref().map(|file| ("KUBECONFIG", file.as_ref())));
+        let mut command = self.configure(Command::new("kubectl"));
         output(command.args(["--request-timeout=30s", "-n", self.namespace]).args(arguments.split(' ')), input)
     }
 
@@ -100,6 +105,11 @@ impl Kubectl {
     }
 }
 
+/// Returns the path of a program that xtask has built from `tests/kube`.
+pub(crate) fn go_program(name: &str) -> PathBuf {
+    Path::new(&std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set")).join(name)
+}
+
 /// Imports an image that contains one program.
 pub(crate) fn import_image(name: &str, program: &Path) {
     import_image_with(name, program, None);
@@ -115,6 +125,12 @@ pub(crate) fn import_image_with(name: &str, program: &Path, extra: Option<&Path>
 /// Runs containerd's client.
 pub(crate) fn ctr(arguments: &[&str]) {
     output(Command::new("ctr").arg("--namespace=k8s.io").args(arguments), "").expect("ctr succeeds");
+}
+
+/// Sends a signal to one of the node's daemons.
+pub(crate) fn signal_daemon(name: &str, signal: &str) {
+    let kill = format!("kill -{signal} $(< /run/{name}.pid)");
+    output(Command::new("bash").args(["-c", &kill]), "").expect("the daemon is running");
 }
 
 /// Runs `allot` with space-separated arguments.

@@ -2,10 +2,9 @@
 //!
 //! A soak run repeats the chart's tests in further clusters, with `NODE_HELM=3` and with `NODE_STORAGE=etcd`.
 
-use std::path::Path;
 use std::process::Command;
 
-use crate::harness::{Kubectl, import_image, output};
+use crate::harness::{Kubectl, go_program, import_image, output};
 
 /// The certificates that kubeadm has issued for an etcd on the node's address.
 const PKI: &str = "/etc/kubernetes/pki";
@@ -42,7 +41,7 @@ pub(crate) fn uninstall(system: &Kubectl) {
 
 /// Runs an etcd that requires client certificates, and creates the Secrets that [`install`] refers to.
 pub(crate) fn start_etcd(system: &Kubectl) {
-    import_image("etcd:chart", &etcd_program("etcd"));
+    import_image("etcd:chart", &go_program("etcd"));
     let pod = serde_json::json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etcd"},
         "spec": {
@@ -71,7 +70,7 @@ pub(crate) fn start_etcd(system: &Kubectl) {
 
 /// Returns the keys and values under the release's prefix in etcd.
 pub(crate) fn etcd_contents() -> String {
-    let mut command = Command::new(etcd_program("etcdctl"));
+    let mut command = Command::new(go_program("etcdctl"));
     command.args(["--endpoints", ETCD_URL, "get", "--prefix", "/chart"]).arg(format!("--cacert={PKI}/etcd/ca.crt"));
     command.args(
         [("cert", "crt"), ("key", "key")].map(|(flag, end)| format!("--{flag}={PKI}/apiserver-etcd-client.{end}")),
@@ -79,16 +78,17 @@ pub(crate) fn etcd_contents() -> String {
     output(&mut command, "").expect("etcdctl reads the keys")
 }
 
-fn etcd_program(name: &str) -> std::path::PathBuf {
-    Path::new(&std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set")).join(name)
-}
-
 fn major() -> String {
     std::env::var("NODE_HELM").unwrap_or_else(|_| "4".to_owned())
 }
 
+/// Returns the command for the selected version of Helm.
+pub(crate) fn command() -> Command {
+    Command::new(std::env::var_os(format!("HELM_{}", major())).expect("xtask sets the path of helm"))
+}
+
 fn helm() -> Command {
-    let mut command = Command::new(std::env::var_os(format!("HELM_{}", major())).expect("xtask sets the path of helm"));
+    let mut command = command();
     command.arg("--namespace=allot-system");
     command
 }

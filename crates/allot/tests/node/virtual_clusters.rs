@@ -1,194 +1,20 @@
-//! Virtual clusters whose host is the test node.
+//! Virtual clusters whose host is the test node. The submodules have the tests of the soak run.
 
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::Once;
+mod faults;
+mod hosts;
+mod isolation;
+mod operators;
+mod platform;
+mod workloads;
+
+use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::harness::{ALLOT, Kubectl, ROOT, import_image, output};
+use crate::harness::{ALLOT, Kubectl, ROOT};
 use crate::helm;
-
-const HOST_KUBECONFIG: &str = "/etc/kubernetes/super-admin.conf";
-const BUSYBOX: &str = "busybox:1.37.0";
-/// The host's objects for all virtual clusters.
-const COPIES: &str = "--all-namespaces -l virtual.allotment.dev/namespace=default";
-
-/// A web server that serves its host name, behind a Service.
-const WEB: &str = "
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: web}
-spec:
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec:
-      terminationGracePeriodSeconds: 1
-      containers:
-      - {name: web, image: 'busybox:1.37.0', args: [httpd, -f, -v, -p, '8080', -h, /etc]}
----
-apiVersion: v1
-kind: Service
-metadata: {name: web}
-spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}
-";
-
-const DATABASE: &str = "
-apiVersion: v1
-kind: Service
-metadata: {name: db}
-spec: {clusterIP: None, selector: {app: db}}
----
-apiVersion: v1
-kind: ConfigMap
-metadata: {name: db}
-data: {mode: first}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata: {name: db}
-spec:
-  serviceName: db
-  replicas: 2
-  podManagementPolicy: Parallel
-  selector: {matchLabels: {app: db}}
-  template:
-    metadata: {labels: {app: db}}
-    spec:
-      terminationGracePeriodSeconds: 1
-      containers:
-      - name: db
-        image: 'busybox:1.37.0'
-        args: [sleep, 1d]
-        volumeMounts: [{name: data, mountPath: /volume}, {name: config, mountPath: /config}]
-      volumes: [{name: config, configMap: {name: db}}]
-  volumeClaimTemplates:
-  - metadata: {name: data}
-    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
-";
-
-/// A platform on loopback, as on a laptop, with the test node as its host `lab`.
-struct Platform {
-    home: TempDir,
-    server: Child,
-}
-
-impl Platform {
-    fn start() -> Option<Self> {
-        Kubectl::host()?;
-        import_images();
-        let home = TempDir::new().expect("a temporary directory");
-        let platform = Platform { server: up(home.path()), home };
-        platform.wait_until_ready();
-        // The node's volumes have no StorageClass.
-        platform.allot(&format!("host add lab --host-kubeconfig {HOST_KUBECONFIG} --storage-class="));
-        Some(platform)
-    }
-
-    fn wait_until_ready(&self) {
-        Kubectl::with_file(self.kubeconfig()).wait_for("get --raw /readyz", "ok");
-    }
-
-    fn kubeconfig(&self) -> PathBuf {
-        self.home.path().join("platform")
-    }
-
-    fn try_allot(&self, arguments: &str) -> Result<String, String> {
-        output(allot(self.home.path()).env("KUBECONFIG", self.kubeconfig()).args(arguments.split(' ')), "")
-    }
-
-    #[track_caller]
-    fn allot(&self, arguments: &str) -> String {
-        self.try_allot(arguments).expect(arguments)
-    }
-
-    fn create_cluster(&self, name: &str) -> Kubectl {
-        Kubectl::connect(&self.allot(&format!("create cluster {name} --pods --static --write-kubeconfig -")))
-    }
-
-    fn configure_host(&self, spec: &str) {
-        let patch =
-            format!("patch providerconfigs.virtual.cluster.openmcp.cloud lab --type=merge -p {{\"spec\":{spec}}}");
-        Kubectl::with_file(self.kubeconfig()).run(&patch);
-    }
-
-    /// Returns the host namespace of the platform's only Cluster.
-    fn host_namespace(&self) -> String {
-        let cluster = Kubectl::with_file(self.kubeconfig()).run("get clusters -o jsonpath={.items[0].metadata.name}");
-        let namespaces = Kubectl::at("default").run("get namespaces -o jsonpath={.items[*].metadata.name}");
-        namespaces.split(' ').find(|name| name.contains(&cluster)).expect("a namespace").to_owned()
-    }
-
-    fn kill(&mut self) {
-        self.server.kill().expect("the server is running");
-        self.server.wait().expect("the server exits");
-    }
-
-    fn restart(&mut self) {
-        self.server = up(self.home.path());
-        self.wait_until_ready();
-    }
-
-    /// Deletes the clusters, and waits until the host has none of their Pods.
-    fn delete_clusters(&self, names: &[&str]) {
-        names.iter().for_each(|name| drop(self.allot(&format!("delete cluster {name}"))));
-        Kubectl::with_file(self.kubeconfig()).run("delete clusters --all --all-namespaces --request-timeout=0");
-        Kubectl::at("default").wait_for(&format!("get pods {COPIES} -o name"), "");
-    }
-}
-
-impl Drop for Platform {
-    fn drop(&mut self) {
-        // The server has already exited if a test failed between `kill` and `restart`.
-        let _ = self.server.kill();
-        let _ = self.server.wait();
-    }
-}
-
-fn allot(home: &Path) -> Command {
-    let mut command = Command::new(ALLOT);
-    command.env("HOME", home).env_remove("XDG_DATA_HOME");
-    command
-}
-
-fn up(home: &Path) -> Child {
-    let mut command = allot(home);
-    command.args(["up", "--listen=127.0.0.1:0", "--kubeconfig"]).arg(home.join("platform"));
-    command.stdout(Stdio::null()).spawn().expect("the server starts")
-}
-
-fn node_assets() -> PathBuf {
-    std::env::var_os("NODE_ASSETS").expect("NODE_ASSETS is set").into()
-}
-
-/// Imports the node's own programs under the names of the default images.
-fn import_images() {
-    static IMPORTED: Once = Once::new();
-    IMPORTED.call_once(|| {
-        let assets = node_assets();
-        import_image(BUSYBOX, &assets.join("debian/bin/busybox"));
-        import_image("registry.k8s.io/coredns/coredns:v1.13.1", &assets.join("conda/bin/coredns"));
-    });
-}
-
-fn apply(cluster: &Kubectl, manifests: &str) {
-    cluster.try_run("apply -f -", manifests).expect("the manifests are valid");
-}
-
-fn roll_out(cluster: &Kubectl, workload: &str) {
-    cluster.run(&format!("rollout status {workload} --timeout=5m --request-timeout=0"));
-}
-
-/// Waits until `web` resolves to the cluster's own Pod, which needs CoreDNS and its token. Returns the Pod's name.
-fn reach_web(cluster: &Kubectl) -> String {
-    roll_out(cluster, "deployment/web");
-    let pod = cluster.run("get pods -l app=web -o jsonpath={.items[0].metadata.name}");
-    assert_eq!(cluster.run("exec deployment/web -- busybox hostname"), pod);
-    roll_out(cluster, "deployment/coredns -n kube-system");
-    cluster.wait_for("exec deployment/web -- busybox wget -qO- http://web/hostname", &pod);
-    pod
-}
+use platform::{BUSYBOX, COPIES, HOST_KUBECONFIG, Platform, import_images, node_assets};
+use workloads::{DATABASE, WEB, apply, reach_web, roll_out};
 
 #[test]
 #[ignore = "needs a kubelet"]
@@ -203,6 +29,7 @@ fn two_clusters_run_the_same_manifests_apart() {
     first.run(lookup);
     second.try_run(lookup, "").expect_err("the name does not exist");
     assert_eq!(second.run("get pods -o name").lines().count(), 1);
+    assert_eq!(second.run("get node node -o jsonpath={.spec.taints}"), "", "a taint keeps DaemonSets off the Node");
 
     first.wait_until("logs deployment/web", "", |log| log.contains("response:200"));
     assert_eq!(first.run("get --raw /api/v1/namespaces/default/services/web:80/proxy/hostname"), pod);
@@ -210,7 +37,7 @@ fn two_clusters_run_the_same_manifests_apart() {
     assert!(first.run("get events").contains(&format!("Successfully assigned default/{pod} to node")));
 
     // The host does not enforce NetworkPolicies, so a team gets a cluster only after the operator opts in.
-    let admin = Kubectl::with_file(platform.kubeconfig());
+    let admin = platform.admin();
     admin.run("create serviceaccount member");
     admin.run("create rolebinding member --clusterrole=edit --serviceaccount=default:member");
     let as_member = platform.home.path().join("member");
@@ -256,7 +83,7 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
     cluster.run("exec db-0 -- busybox touch /volume/kept");
 
     let containers = "get pods -l app=db -o jsonpath={..containerStatuses[*].containerID}";
-    let (running, namespace) = (cluster.run(containers), platform.host_namespace());
+    let (running, namespace) = (cluster.run(containers), platform.host_namespace("dev"));
     apply(&cluster, WEB);
     cluster.run("scale deployment web --replicas=4");
     platform.kill();

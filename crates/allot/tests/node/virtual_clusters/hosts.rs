@@ -1,0 +1,105 @@
+//! A host that is one of the platform's Clusters, with Ingresses and short-lived tokens.
+
+use serde_json::{Value, json};
+
+use super::platform::{COPIES, HOST_KUBECONFIG, Platform};
+use super::workloads::{WEB, apply, reach_web};
+use crate::harness::Kubectl;
+
+/// A Pod that is initialized when its token has changed. Ten minutes is the shortest lifetime that Kubernetes allows.
+const TOKEN_READER: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: reader}
+spec:
+  terminationGracePeriodSeconds: 1
+  initContainers:
+  - name: wait
+    image: 'busybox:1.37.0'
+    args: [sh, -c, 'busybox cp /vault/token /first; while busybox cmp -s /vault/token /first; do busybox sleep 1; done']
+    volumeMounts: &mounts [{name: vault, mountPath: /vault}]
+  containers: [{name: main, image: 'busybox:1.37.0', args: [sleep, 1d], volumeMounts: *mounts}]
+  volumes:
+  - name: vault
+    projected: {sources: [{serviceAccountToken: {path: token, audience: vault, expirationSeconds: 600}}]}
+";
+
+const INGRESS_CLASS: &str = "
+apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: public}
+spec: {controller: example.com/ingress}
+";
+
+#[test]
+#[ignore = "soak(node): waits eight minutes for a new token"]
+fn cluster_of_the_platform_hosts_ingresses_and_renews_tokens() {
+    let Some(host) = Kubectl::host() else { return };
+    let platform = Platform::without_host();
+    let admin = platform.admin();
+    admin.run(&format!("create secret generic production -n allot-planes --from-file=kubeconfig={HOST_KUBECONFIG}"));
+    admin.run("apply -f examples/existing.yaml");
+    platform.allot("request pool --purpose team-workload");
+    let grant = "get clusterrequestgrant pool -o jsonpath={.spec.clusterRef.namespace}/{.spec.clusterRef.name}";
+    platform.add_host(&format!("--cluster {}", admin.run(grant)));
+
+    let cluster = platform.create_cluster("dev");
+    apply(&cluster, TOKEN_READER);
+    apply(&cluster, WEB);
+    let web = reach_web(&cluster);
+    // The platform has admin access to the Cluster, so it replaces credentials that stop working.
+    host.run("-n allot-host delete serviceaccount syncer");
+    host.wait_for("-n allot-host get serviceaccount syncer -o name", "serviceaccount/syncer");
+    cluster.wait_for("exec deployment/web -- busybox hostname", &web);
+    check_ingress(&platform, &cluster, &web);
+
+    cluster.run("wait pod/reader --for=condition=Ready --timeout=15m --request-timeout=0");
+    let spec = json!({"token": cluster.run("exec reader -c main -- busybox cat /vault/token"), "audiences": ["vault"]});
+    let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec});
+    let user = cluster.try_run("create -f - -o jsonpath={.status.user.username}", &review.to_string());
+    assert_eq!(user.as_deref(), Ok("system:serviceaccount:default:default"));
+
+    // The host's Cluster must outlive the virtual one.
+    let name = admin.run("get clusterrequestgrant dev -o jsonpath={.spec.clusterRef.name}");
+    let namespace = admin.run("get clusterrequestgrant dev -o jsonpath={.spec.clusterRef.namespace}");
+    platform.allot("delete cluster dev");
+    admin.run(&format!("-n {namespace} delete cluster {name} --ignore-not-found --request-timeout=0"));
+    host.wait_for(&format!("get pods {COPIES} -o name"), "");
+}
+
+/// Plays the host's ingress controller for an Ingress to the Pod `web`.
+fn check_ingress(platform: &Platform, cluster: &Kubectl, web: &str) {
+    let (host, namespace) = (Kubectl::at("default"), platform.host_namespace("dev"));
+    apply(&host, INGRESS_CLASS);
+    platform.configure_host(r#"{"ingress":{"classes":["public"],"domain":"example.com","namespaces":["ingress"]}}"#);
+    cluster.wait_for("get ingressclasses -o name", "ingressclass.networking.k8s.io/public");
+    let pki = "/etc/kubernetes/pki";
+    cluster.run(&format!("create secret tls web --cert={pki}/apiserver.crt --key={pki}/apiserver.key"));
+    let create = |name: &str| cluster.try_run(&format!("create ingress web --rule={name}/*=web:80,tls=web"), "");
+    let domain = format!("{}.example.com", namespace.trim_start_matches("allot-v-"));
+    let rejection = create("www.example.com").expect_err("the name is outside the cluster's subdomain");
+    assert!(rejection.contains(&domain), "{rejection}");
+    create(&format!("www.{domain}")).expect("the name is permitted");
+
+    host.wait_for(&format!("-n {namespace} get ingresses -o jsonpath={{..rules[0].host}}"), &format!("www.{domain}"));
+    let list: Value = serde_json::from_str(&host.run(&format!("-n {namespace} get ingresses -o json"))).expect("JSON");
+    let field = |pointer: &str| list["items"][0].pointer(pointer).and_then(Value::as_str).expect(pointer);
+    assert_eq!(field("/spec/ingressClassName"), "public");
+    let service = field("/spec/rules/0/http/paths/0/backend/service/name");
+    assert_eq!(
+        host.run(&format!("get --raw /api/v1/namespaces/{namespace}/services/{service}:80/proxy/hostname")),
+        web
+    );
+    let secret = format!("-n {namespace} get secret {} --ignore-not-found", field("/spec/tls/0/secretName"));
+    let content = "-o jsonpath={.type}{.data}";
+    assert_eq!(host.run(&format!("{secret} {content}")), cluster.run(&format!("get secret web {content}")));
+
+    let (name, status) = (field("/metadata/name"), r#"{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.1"}]}}}"#);
+    host.run(&format!("-n {namespace} patch ingress {name} --subresource=status --type=merge -p {status}"));
+    cluster.wait_for("get ingress web -o jsonpath={.status.loadBalancer.ingress[0].ip}", "192.0.2.1");
+
+    cluster.run("delete ingress web");
+    host.wait_for(&format!("-n {namespace} get ingresses -o name"), "");
+    host.wait_for(&format!("{secret} -o name"), "");
+    host.run("delete ingressclass public");
+}

@@ -1,0 +1,161 @@
+//! Runs a platform beside the test node, which is its host.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Once;
+
+use tempfile::TempDir;
+
+use crate::harness::{ALLOT, Kubectl, import_image, output};
+
+pub(super) const HOST_KUBECONFIG: &str = "/etc/kubernetes/super-admin.conf";
+const HOST: &str = "providerconfigs.virtual.cluster.openmcp.cloud lab";
+pub(super) const BUSYBOX: &str = "busybox:1.37.0";
+/// The host's objects for all virtual clusters.
+pub(super) const COPIES: &str = "--all-namespaces -l virtual.allotment.dev/namespace=default";
+
+/// A platform on loopback, as on a laptop, with the test node as its host `lab`.
+pub(super) struct Platform {
+    pub(super) home: TempDir,
+    flags: String,
+    server: Process,
+}
+
+/// A child process that is killed when it is dropped.
+pub(super) struct Process(pub(super) Child);
+
+impl Platform {
+    pub(super) fn start() -> Option<Self> {
+        Kubectl::host()?;
+        let platform = Platform::without_host();
+        platform.add_host(&format!("--host-kubeconfig {HOST_KUBECONFIG}"));
+        Some(platform)
+    }
+
+    pub(super) fn without_host() -> Self {
+        let platform = Platform::spawn("--listen=127.0.0.1:0");
+        platform.wait_until_ready();
+        platform
+    }
+
+    /// Runs `allot up` with space-separated flags, and does not wait for it.
+    pub(super) fn spawn(flags: &str) -> Self {
+        let home = TempDir::new().expect("a temporary directory");
+        Platform { server: up(home.path(), flags), home, flags: flags.to_owned() }
+    }
+
+    pub(super) fn add_host(&self, flags: &str) {
+        import_images();
+        // The node's volumes have no StorageClass.
+        self.allot(&format!("host add lab {flags} --storage-class="));
+    }
+
+    fn wait_until_ready(&self) {
+        self.admin().wait_for("get --raw /readyz", "ok");
+    }
+
+    fn kubeconfig(&self) -> PathBuf {
+        self.home.path().join("platform")
+    }
+
+    pub(super) fn admin(&self) -> Kubectl {
+        Kubectl::with_file(self.kubeconfig())
+    }
+
+    /// Waits until a condition of the host has this status. Returns the time of its last transition.
+    #[track_caller]
+    pub(super) fn wait_for_host(&self, condition: &str, status: &str) -> String {
+        let get = |field| format!("get {HOST} -o jsonpath={{.status.conditions[?(@.type==\"{condition}\")].{field}}}");
+        self.admin().wait_for(&get("status"), status);
+        self.admin().run(&get("lastTransitionTime"))
+    }
+
+    /// Makes the platform probe the host again, and waits until the probe has started.
+    pub(super) fn start_probe(&self) {
+        wait_for_probe(false);
+        self.admin().run(&format!("annotate {HOST} example.com/probe=again"));
+        wait_for_probe(true);
+    }
+
+    pub(super) fn try_allot(&self, arguments: &str) -> Result<String, String> {
+        output(allot(self.home.path()).env("KUBECONFIG", self.kubeconfig()).args(arguments.split(' ')), "")
+    }
+
+    #[track_caller]
+    pub(super) fn allot(&self, arguments: &str) -> String {
+        self.try_allot(arguments).expect(arguments)
+    }
+
+    pub(super) fn create_cluster(&self, name: &str) -> Kubectl {
+        Kubectl::connect(&self.allot(&format!("create cluster {name} --pods --static --write-kubeconfig -")))
+    }
+
+    pub(super) fn configure_host(&self, spec: &str) {
+        self.admin().run(&format!("patch {HOST} --type=merge -p {{\"spec\":{spec}}}"));
+    }
+
+    /// Returns the host namespace of the cluster with this name.
+    pub(super) fn host_namespace(&self, name: &str) -> String {
+        let cluster =
+            self.admin().run(&format!("get clusterrequestgrant {name} -o jsonpath={{.spec.clusterRef.name}}"));
+        let namespaces = Kubectl::at("default").run("get namespaces -o jsonpath={.items[*].metadata.name}");
+        namespaces.split(' ').find(|name| name.contains(&cluster)).expect("a namespace").to_owned()
+    }
+
+    pub(super) fn kill(&mut self) {
+        self.server.0.kill().expect("the server is running");
+        self.server.0.wait().expect("the server exits");
+    }
+
+    pub(super) fn restart(&mut self) {
+        self.server = up(self.home.path(), &self.flags);
+        self.wait_until_ready();
+    }
+
+    /// Deletes the clusters, and waits until the host has none of their Pods.
+    pub(super) fn delete_clusters(&self, names: &[&str]) {
+        names.iter().for_each(|name| drop(self.allot(&format!("delete cluster {name}"))));
+        self.admin().run("delete clusters --all --all-namespaces --request-timeout=0");
+        Kubectl::at("default").wait_for(&format!("get pods {COPIES} -o name"), "");
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // A test may have killed the process already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn allot(home: &Path) -> Command {
+    let mut command = Command::new(ALLOT);
+    command.env("HOME", home).env_remove("XDG_DATA_HOME");
+    command
+}
+
+fn up(home: &Path, flags: &str) -> Process {
+    let mut command = allot(home);
+    command.arg("up").args(flags.split(' ')).arg("--kubeconfig").arg(home.join("platform"));
+    Process(command.stdout(Stdio::null()).spawn().expect("the server starts"))
+}
+
+pub(super) fn node_assets() -> PathBuf {
+    std::env::var_os("NODE_ASSETS").expect("NODE_ASSETS is set").into()
+}
+
+/// Imports the node's own programs under the names of the default images.
+pub(super) fn import_images() {
+    static IMPORTED: Once = Once::new();
+    IMPORTED.call_once(|| {
+        let assets = node_assets();
+        import_image(BUSYBOX, &assets.join("debian/bin/busybox"));
+        import_image("registry.k8s.io/coredns/coredns:v1.13.1", &assets.join("conda/bin/coredns"));
+    });
+}
+
+/// Waits until a probe is running, or until none is.
+pub(super) fn wait_for_probe(is_running: bool) {
+    let active = "get namespaces --field-selector=status.phase=Active -o name";
+    Kubectl::at("default").wait_until(active, "", |names| names.contains("allot-v-probe-") == is_running);
+}
