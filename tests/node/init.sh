@@ -93,9 +93,11 @@ start_node() {
     daemon kubelet --kubeconfig=$CONFIG/kubelet.conf --config=$CONFIG/kubelet.yaml --node-ip=$ADDRESS
     # The scheduler can miss that a claim was bound. By default, it would retry the Pod only after five minutes.
     daemon kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 --pod-max-in-unschedulable-pods-duration=1s
+    local rate_limits=(--kube-api-qps=200 --kube-api-burst=200)
+    [[ -z ${NODE_DEFAULT_RATE_LIMITS:-} ]] || rate_limits=()
     daemon kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 \
         --root-ca-file=$PKI/ca.crt --service-account-private-key-file=$PKI/sa.key \
-        --flex-volume-plugin-dir=/var/lib/flex --kube-api-qps=200 --kube-api-burst=200
+        --flex-volume-plugin-dir=/var/lib/flex "${rate_limits[@]}"
     daemon coredns -conf $CONFIG/Corefile
     wait_until kubectl wait --for=condition=Ready node/node
     # kube-proxy runs nft, which needs the unpacked libraries.

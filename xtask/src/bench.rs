@@ -34,6 +34,10 @@ const END_TO_END: &[&str] = &[
     "process",
     "pods",
     "virtual",
+    "first-pod",
+    "rollout",
+    "pod-memory-100",
+    "pod-memory-1000",
     "spare",
     "logical",
     "steady",
@@ -83,8 +87,12 @@ pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
             return run(Command::new(&bench).arg(name).args(*arguments).current_dir(root()));
         }
         let line: [OsString; 3] = [bench.clone().into(), name.into(), binary.clone().into()];
-        if ["pods", "virtual"].contains(&name) {
+        if ["pods", "virtual", "first-pod"].contains(&name) {
             return run(node::command()?.args(&line));
+        }
+        if name == "rollout" || name.starts_with("pod-memory-") {
+            let limits = (name == "rollout").then_some(("NODE_DEFAULT_RATE_LIMITS", "1"));
+            return run(node::command()?.env("KWOK", assets::kwok()?.canonicalize()?).envs(limits).args(&line));
         }
         let mut command = Command::new(&line[0]);
         command.args(&line[1..]).current_dir(root()).env("KUBECTL", &kubectl).env("KUBELOAD", release.join("kubeload"));

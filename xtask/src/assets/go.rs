@@ -169,6 +169,20 @@ impl Module {
     }
 }
 
+/// Builds kwok into `dir`, writes its stages without delays to `stages.yaml`, and returns `dir`.
+pub(super) fn build_kwok(dir: &Path) -> Result<PathBuf> {
+    let kwok =
+        Module { dir: "kwok", versioned: "sigs.k8s.io/kwok", programs: &[("kwok", "sigs.k8s.io/kwok/cmd/kwok")] };
+    kwok.build(dir)?;
+    let mut go = kwok.go(&root().join("tests/kube").join(kwok.dir));
+    let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", kwok.versioned]))?;
+    let read = |stage| std::fs::read_to_string(format!("{}/kustomize/stage/{stage}.yaml", module.trim()));
+    let stages = ["node/fast/node-initialize", "pod/fast/pod-ready", "pod/fast/pod-delete"].map(read);
+    let stages = stages.into_iter().collect::<Result<Vec<_>, _>>().context("cannot read kwok's stages")?;
+    std::fs::write(dir.join("stages.yaml"), stages.join("---\n"))?;
+    Ok(dir.to_owned())
+}
+
 /// Returns the flags that embed the version. Without them, Kubernetes binaries report version 0.
 fn linker_flags(version: &str) -> String {
     let mut numbers = version.trim_start_matches('v').split('.');

@@ -10,9 +10,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, PostParams};
 use serde_json::{from_value, json};
 
-use super::{NAMESPACE, start_platform, status_field};
+use super::{NAMESPACE, scaled, start_platform, status_field};
 
-const OBJECTS: u64 = 10_000;
+const OBJECTS: usize = 10_000;
 const OBJECT_BYTES: usize = 100_000;
 const MAX_CONCURRENCY: usize = 16;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -26,7 +26,8 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         config_maps.create(&PostParams::default(), &from_value(object)?).await?;
         anyhow::Ok(())
     };
-    stream::iter(0..OBJECTS).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<()>().await?;
+    let count = scaled(OBJECTS);
+    stream::iter(0..count as u64).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<()>().await?;
     for (name, arguments) in [
         ("backup through the server", "backup served --kubeconfig kubeconfig"),
         ("backup of the data directory", "backup direct --data-dir data"),
@@ -44,7 +45,8 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         }
         ensure!(child.wait()?.success(), "the {name} failed");
         let (elapsed, extra) = (started.elapsed(), server_peak - before);
-        println!("{name}, 1 GB: {elapsed:.1?}, {command_peak} KiB in the command, {extra} KiB more in the server");
+        let size = count * OBJECT_BYTES / 1_000_000;
+        println!("{name}, {size} MB: {elapsed:.1?}, {command_peak} KiB in the command, {extra} KiB more in the server");
     }
     Ok(())
 }

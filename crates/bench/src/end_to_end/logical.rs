@@ -13,14 +13,15 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, from_value, json};
 use tempfile::tempdir;
 
+use super::baseline::{Throughput, compare};
 use super::{
-    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, ROUNDS, Server, report, request_once, sample_latency, start_platform,
+    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, Server, report, request_once, sample_latency, scaled, start_platform,
     watch_secrets,
 };
 
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
-const WRITES: u32 = 30_000;
-const READS: u32 = 60_000;
+const WRITES: usize = 30_000;
+const READS: usize = 60_000;
 
 /// Measures the time from the first create to a ready control plane, the memory of each, and the writes while idle.
 pub(crate) async fn control_planes(binary: &Path) -> Result<()> {
@@ -71,33 +72,26 @@ async fn create(client: &Client, kind: &str, name: &str, spec: Value) -> Result<
     Ok(())
 }
 
-/// Measures create and GET throughput in a logical cluster. If `ALLOT_BASELINE` names another binary, such as one without
-/// quotas, the rounds alternate between the two.
+/// Measures create and GET throughput as a user of a logical cluster, to whom quotas and shares apply.
 pub(crate) async fn quota(binary: &Path) -> Result<()> {
-    let baseline = std::env::var_os("ALLOT_BASELINE");
     let map = json!({"metadata": {"generateName": "m-"}, "data": {"text": "x".repeat(OBJECT_BYTES)}});
     let (map, params): (ConfigMap, _) = (from_value(map)?, PostParams::default());
-    for binary in (0..ROUNDS).flat_map(|_| baseline.iter().map(Path::new).chain([binary])) {
+    compare(binary, ["creates", "GETs"], async |binary| {
         let dir = tempdir()?;
         let (server, client) = start_platform(binary, dir.path()).await?;
         let (_, inside) = request_once(&client, &mut watch_secrets(&client).await?, "quota").await?;
         let maps = Api::namespaced(inside, "default");
-        let creates = throughput(&server, WRITES, || maps.create(&params, &map)).await?;
-        let gets = throughput(&server, READS, || maps.get("kube-root-ca.crt")).await?;
-        println!("{}: creates {creates}; GETs {gets}", binary.display());
-    }
-    Ok(())
+        let creates = throughput(&server, scaled(WRITES), || maps.create(&params, &map)).await?;
+        Ok([creates, throughput(&server, scaled(READS), || maps.get("kube-root-ca.crt")).await?])
+    })
+    .await
 }
 
-/// Makes `count` concurrent calls, and describes their rate and cost.
-async fn throughput<F>(server: &Server, count: u32, call: impl Fn() -> F) -> Result<String>
+/// Makes `count` concurrent calls.
+async fn throughput<F>(server: &Server, count: usize, call: impl Fn() -> F) -> Result<Throughput>
 where
     F: Future<Output = kube::Result<ConfigMap>>,
 {
-    let (started, cpu_before) = (Instant::now(), server.cpu_time()?);
-    let calls = futures::stream::iter(0..count).map(|_| call());
-    calls.buffer_unordered(MAX_CONCURRENCY).map_ok(drop).try_collect::<()>().await?;
-    let rate = f64::from(count) / started.elapsed().as_secs_f64();
-    let cpu = (server.cpu_time()? - cpu_before) * 1e6 / f64::from(count);
-    Ok(format!("{rate:.0}/s, {cpu:.1} µs of server CPU each"))
+    let calls = futures::stream::iter(0..count).map(|_| call()).buffer_unordered(MAX_CONCURRENCY);
+    Throughput::of(server, count, calls.map_ok(drop).err_into().try_collect()).await
 }

@@ -4,6 +4,7 @@
 mod api;
 mod apply;
 mod backup;
+mod baseline;
 mod catalog;
 mod console;
 mod create;
@@ -17,9 +18,11 @@ mod neighbor;
 mod operators;
 mod payload;
 mod placement;
+mod pod_usage;
 mod pods;
 mod process;
 mod requests;
+mod rest;
 mod sizing;
 mod spare;
 mod steady;
@@ -82,7 +85,11 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "payload" => payload::run(binary),
         "placement" => placement::run(binary).await,
         "pods" => pods::run(binary).await,
-        "virtual" => virtual_clusters::run(binary).await,
+        "virtual" => virtual_clusters::idle::run(binary).await,
+        "first-pod" => virtual_clusters::first_pod::run(binary).await,
+        "rollout" => virtual_clusters::rollout::run(binary).await,
+        "pod-memory-100" => virtual_clusters::pod_memory::run(binary, 100, 9).await,
+        "pod-memory-1000" => virtual_clusters::pod_memory::run(binary, 1000, 1).await,
         "memory" => memory(binary).await,
         "definitions" => crds(binary).await,
         "process" => process::run(binary).await,
@@ -100,6 +107,12 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "operators" => operators::install(binary).await,
         other => bail!("unknown benchmark {other}"),
     }
+}
+
+/// Returns a size, reduced to the percentage in `ALLOT_BENCH_PERCENT`. A short run shows whether a benchmark works.
+fn scaled(size: usize) -> usize {
+    let percent = std::env::var("ALLOT_BENCH_PERCENT").ok().and_then(|percent| percent.parse().ok());
+    (size * percent.unwrap_or(100)).div_ceil(100).max(1)
 }
 
 struct Server {

@@ -1,5 +1,7 @@
 //! Measures the kubernetes runtime from request to ready, and a script that applies the same objects in order.
 //!
+//! It also measures the control plane's first API call and idle usage, for comparison with a virtual cluster.
+//!
 //! The script reuses the runtime's certificates, so only the runtime pays for issuing them. Run this benchmark under
 //! `cargo xtask node`.
 
@@ -12,11 +14,19 @@ use allotment_api::controlplanes::ComponentKind;
 use allotment_api::controlplanes::names::{API_VERSION, CLUSTER_NAME_LABEL};
 use allotment_core::controlplanes::Channels;
 use anyhow::{Context as _, Result, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kube::Client;
+use kube::config::Kubeconfig;
 use serde_json::{Value, json};
 
-use super::{Server, report};
+use super::pod_usage::report_usage;
+use super::rest::{get, wait_until};
+use super::{Server, client, report, scaled};
 
 const ROUNDS: usize = 3;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const QUIET_PERIOD: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     ensure!(std::env::var_os("ALLOTMENT_NODE").is_some(), "run this benchmark under `cargo xtask node`");
@@ -28,15 +38,25 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let mut server = Server { child: command.arg("--kubeconfig").arg(&kubeconfig).spawn()?, kubeconfig };
     while !pid_file.exists() {
         ensure!(server.child.try_wait()?.is_none(), "allot controllers exited");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let (mut runtime, mut script) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        runtime.push(request()?);
+    let host = server.client().await?;
+    let (mut first_call, mut runtime, mut script) = (Vec::new(), Vec::new(), Vec::new());
+    for round in 0..scaled(ROUNDS) {
+        let started = request()?;
+        first_call.push(call(&host).await.map(|()| started.elapsed())?);
+        kubectl("wait ncp/c --for=condition=Ready --timeout=5m")?;
+        runtime.push(started.elapsed());
+        if round == 0 {
+            tokio::time::sleep(QUIET_PERIOD / 2).await;
+            let containers = ComponentKind::ALL.map(ComponentKind::program);
+            report_usage("a control plane in Pods", &host, &containers, QUIET_PERIOD).await?;
+        }
         let objects = export()?;
         kubectl("delete ncp c")?;
         script.push(replay(&objects)?);
     }
+    report("kubernetes runtime, request to first call", &mut first_call);
     report("kubernetes runtime, request to ready", &mut runtime);
     report("script that applies the same objects", &mut script);
     Ok(())
@@ -57,15 +77,26 @@ pub(super) fn import_image(name: &str, program: &Path) -> Result<()> {
     output(import.arg(name).arg(program)).map(drop)
 }
 
-fn request() -> Result<Duration> {
+/// Requests a control plane, and returns the time of the request.
+fn request() -> Result<Instant> {
     let object = |kind: &str, spec: Value| json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": "c"}, "spec": spec});
     let mut objects = ComponentKind::ALL.map(|kind| object(kind.kind(), json!({}))).to_vec();
     let references = json!({"etcd": {"name": "c"}, "apiserver": {"name": "c"}, "controllerManager": {"name": "c"}});
     objects.push(object("NestedControlPlane", references));
     let started = Instant::now();
     create(objects.iter())?;
-    kubectl("wait ncp/c --for=condition=Ready --timeout=5m")?;
-    Ok(started.elapsed())
+    Ok(started)
+}
+
+/// Makes the first call to the control plane, which does not need its controller manager.
+async fn call(host: &Client) -> Result<()> {
+    let path = "/apis/apps/v1/namespaces/default/statefulsets/c-apiserver";
+    let is_ready = async || Ok(get(host, path).await.is_ok_and(|set| set["status"]["readyReplicas"] == 1));
+    wait_until(path, POLL_INTERVAL, is_ready).await?;
+    let secret = get(host, "/api/v1/namespaces/default/secrets/c-kubeconfig").await?;
+    let text = STANDARD.decode(secret["data"]["value"].as_str().context("the Secret has no kubeconfig")?)?;
+    let cluster = client(Kubeconfig::from_yaml(std::str::from_utf8(&text)?)?).await?;
+    wait_until("the first call", POLL_INTERVAL, async || Ok(get(&cluster, "/api/v1/namespaces").await.is_ok())).await
 }
 
 /// Returns the control plane's objects as they were before its first start.

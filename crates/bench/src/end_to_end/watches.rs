@@ -1,7 +1,6 @@
-//! Watch fan-out throughput. If `ALLOT_BASELINE` names another `allot` binary, each round measures it too.
+//! Watch fan-out throughput for a user of a logical cluster, to whom shares apply.
 
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 use futures::future::{try_join, try_join_all};
@@ -11,26 +10,21 @@ use kube::api::{Api, PostParams};
 use serde_json::json;
 use tempfile::tempdir;
 
-use super::{OBJECT_BYTES, ROUNDS, Server};
+use super::baseline::{Throughput, compare};
+use super::{OBJECT_BYTES, request_once, scaled, start_platform, watch_secrets};
 
 const WATCHES: usize = 100;
 const WRITES: usize = 3000;
 const WRITERS: usize = 16;
 
 pub(crate) async fn watches(binary: &Path) -> Result<()> {
-    let baseline = std::env::var_os("ALLOT_BASELINE").map(PathBuf::from);
-    for _ in 0..ROUNDS {
-        for binary in std::iter::once(binary).chain(baseline.as_deref()) {
-            measure(binary).await?;
-        }
-    }
-    Ok(())
+    compare(binary, [&format!("events to {WATCHES} watches")], measure).await
 }
 
-async fn measure(binary: &Path) -> Result<()> {
-    let dir = tempdir()?;
-    let server = Server::start(binary, dir.path()).await?;
-    let client = server.client().await?;
+async fn measure(binary: &Path) -> Result<[Throughput; 1]> {
+    let (dir, count) = (tempdir()?, scaled(WRITES));
+    let (server, platform) = start_platform(binary, dir.path()).await?;
+    let (_, client) = request_once(&platform, &mut watch_secrets(&platform).await?, "watches").await?;
     let mut streams = Vec::new();
     for _ in 0..WATCHES {
         let request = http::Request::get("/api/v1/namespaces/default/configmaps?watch=1").body(Vec::new())?;
@@ -38,20 +32,16 @@ async fn measure(binary: &Path) -> Result<()> {
     }
     let reads = streams.into_iter().map(|stream| async {
         let events = stream.lines().try_filter(|line| std::future::ready(line.contains("\"fan-out-")));
-        let received = events.take(WRITES).try_fold(0, |count, _| async move { Ok(count + 1) }).await?;
-        ensure!(received == WRITES, "a watch ended after {received} events");
+        let received = events.take(count).try_fold(0, |received, _| async move { Ok(received + 1) }).await?;
+        ensure!(received == count, "a watch ended after {received} events");
         Ok(())
     });
     let maps = &Api::<ConfigMap>::namespaced(client.clone(), "default");
-    let writes = futures::stream::iter(0..WRITES).map(Ok).try_for_each_concurrent(WRITERS, |index| async move {
+    let writes = futures::stream::iter(0..count).map(Ok).try_for_each_concurrent(WRITERS, |index| async move {
         let map = json!({"metadata": {"name": format!("fan-out-{index}")}, "data": {"k": "x".repeat(OBJECT_BYTES)}});
         maps.create(&PostParams::default(), &serde_json::from_value(map)?).await?;
         anyhow::Ok(())
     });
-    let (started, cpu_before) = (Instant::now(), server.cpu_time()?);
-    try_join(writes, try_join_all(reads)).await?;
-    let rate = (WATCHES * WRITES) as f64 / started.elapsed().as_secs_f64();
-    let cpu = server.cpu_time()? - cpu_before;
-    println!("{}: {rate:.0} events/s to {WATCHES} watches, {cpu:.2} s of server CPU", binary.display());
-    Ok(())
+    let work = async { try_join(writes, try_join_all(reads)).await.map(drop) };
+    Ok([Throughput::of(&server, WATCHES * count, work).await?])
 }

@@ -1,0 +1,34 @@
+//! Untyped JSON requests, and polling.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use http::Method;
+use kube::Client;
+use serde_json::Value;
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
+
+pub(super) async fn get(client: &Client, path: &str) -> Result<Value> {
+    Ok(client.request(http::Request::get(path).body(Vec::new())?).await?)
+}
+
+/// Sends a request with a body. A PATCH is a merge patch.
+pub(super) async fn send(client: &Client, method: Method, path: &str, body: &Value) -> Result<Value> {
+    let media = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+    let request = http::Request::builder().method(method).uri(path).header(http::header::CONTENT_TYPE, media);
+    Ok(client.request(request.body(body.to_string().into_bytes())?).await?)
+}
+
+pub(super) fn items(list: &Value) -> &[Value] {
+    list["items"].as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(super) async fn wait_until(what: &str, interval: Duration, is_done: impl AsyncFn() -> Result<bool>) -> Result<()> {
+    let started = Instant::now();
+    while !is_done().await? {
+        ensure!(started.elapsed() < WAIT_TIMEOUT, "timed out waiting for {what}");
+        tokio::time::sleep(interval).await;
+    }
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! A rollout of many Pods on simulated nodes, on the host itself and in a virtual cluster.
+
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+
+use super::bench::{Bench, POLL_INTERVAL, run_deployment};
+use super::kwok::simulate_nodes;
+use crate::end_to_end::scaled;
+
+const PODS: usize = 1000;
+/// Makes the test node keep the default rate limits of kube-controller-manager.
+const DEFAULT_RATE_LIMITS: &str = "NODE_DEFAULT_RATE_LIMITS";
+
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    ensure!(std::env::var_os(DEFAULT_RATE_LIMITS).is_some(), "start the test node with {DEFAULT_RATE_LIMITS}=1");
+    let bench = Bench::start(binary).await?;
+    let (_kwok, pods) = (simulate_nodes(&bench).await?, scaled(PODS));
+
+    let started = Instant::now();
+    run_deployment(&bench.host, "web", pods, POLL_INTERVAL).await?;
+    let direct = started.elapsed();
+    println!("rollout of {pods} Pods on the host: {direct:.1?}");
+
+    let cluster = bench.create_cluster("rollout", " --pods").await?;
+    let (started, cpu_before) = (Instant::now(), bench.server.cpu_time()?);
+    run_deployment(&cluster, "web", pods, POLL_INTERVAL).await?;
+    let (virtual_, cpu) = (started.elapsed(), bench.server.cpu_time()? - cpu_before);
+    println!("rollout of {pods} Pods in a virtual cluster: {virtual_:.1?}, {cpu:.1} s of the platform's CPU");
+    println!("ratio: {:.2}", virtual_.div_duration_f64(direct));
+    Ok(())
+}
