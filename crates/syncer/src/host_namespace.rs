@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use allotment_apiserver::shares::{HostMemory, Priority};
+use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 use futures::future::try_join_all;
@@ -21,9 +22,10 @@ use crate::translate::update;
 
 /// The reason of the rejection that a write gets if the cache has no room for its result.
 pub(crate) const EXCEEDED_SHARE: &str = "ExceededShare";
-/// A new RoleBinding takes effect once the host's authorizer has seen it.
+/// A new RoleBinding takes effect once the host's authorizer has seen it, usually within a few milliseconds.
+const FIRST_BINDING_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const BINDING_POLL_INTERVAL: Duration = Duration::from_millis(20);
-const MAX_BINDING_POLLS: usize = 100;
+const MAX_BINDING_POLLS: u32 = 100;
 
 #[derive(Clone, Copy)]
 pub(crate) struct HostNamespace<'a> {
@@ -91,10 +93,8 @@ impl HostNamespace<'_> {
         let current = match current {
             Some(current) => current,
             None => match self.create(kind, desired.clone()).await {
-                Err(error) if code(&error) == Some(409) => {
-                    self.fetch(kind, desired.text("metadata.name")).await?.ok_or(error)?
-                }
-                result => return result,
+                Err(error) => self.existing(kind, desired.text("metadata.name"), error).await?,
+                created => return created,
             },
         };
         let Some(updated) = update::object(kind, &current, &desired) else { return Ok(current) };
@@ -106,14 +106,26 @@ impl HostNamespace<'_> {
         self.update(kind, "", updated).await
     }
 
+    /// Returns the object whose existence made a create fail with `error`, or else the error.
+    ///
+    /// A conflict can also come from the host's update of the quota. For a Service, the host first reports that its
+    /// cluster IP is taken.
+    pub(crate) async fn existing(&self, kind: Kind, name: &str, error: Error) -> Result<Object> {
+        match (code(&error), kind) {
+            (Some(409), _) | (Some(422), Kind::Service) => self.fetch(kind, name).await?.ok_or(error),
+            _ => Err(error),
+        }
+    }
+
     /// Ensures the namespace itself, and the platform's permissions in it.
     pub(crate) async fn ensure_access(&self, settings: &Settings, user: &str) -> Result<()> {
         let [namespace, binding, (kind, account)] = namespace::access(self.cluster, settings, user);
         self.ensure(namespace.0, namespace.1).await?;
         self.ensure(binding.0, binding.1).await?;
-        for _ in 0..MAX_BINDING_POLLS {
+        for polls in 0..MAX_BINDING_POLLS {
+            let pause = exponential(FIRST_BINDING_POLL_INTERVAL, BINDING_POLL_INTERVAL, polls);
             match self.ensure(kind, account.clone()).await {
-                Err(error) if code(&error) == Some(403) => tokio::time::sleep(BINDING_POLL_INTERVAL).await,
+                Err(error) if code(&error) == Some(403) => tokio::time::sleep(pause).await,
                 result => return result.map(drop),
             }
         }
@@ -147,5 +159,59 @@ impl HostNamespace<'_> {
     fn record(&self, kind: Kind, object: Object) -> Object {
         self.cache.inspect(|cache| cache.record(kind, &object));
         object
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_controllers::client::{ClientConfig, Kubeconfig};
+    use allotment_machinery::json;
+    use hyper::server::conn::http1;
+    use hyper_util::rt::TokioIo;
+
+    use super::*;
+    use crate::translate::tests::cluster;
+
+    fn failure(code: u16, reason: &str) -> (u16, Value) {
+        (code, json!({"kind": "Status", "status": "Failure", "reason": reason, "code": (i64::from(code))}))
+    }
+
+    /// Applies an object that is not cached, on a host with these responses to the create and to a read.
+    async fn apply(kind: Kind, desired: Value, create: (u16, Value), read: (u16, Value)) -> Result<Object> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let text = format!(
+            "{{current-context: a, contexts: [{{name: a, context: {{cluster: a}}}}], \
+             clusters: [{{name: a, cluster: {{server: 'http://{}'}}}}]}}",
+            listener.local_addr().unwrap()
+        );
+        let context = Kubeconfig::parse(text.as_bytes()).unwrap();
+        let api = Api(ClientConfig::new(&context.context(None).unwrap()).unwrap().client().unwrap());
+        let service = hyper::service::service_fn(move |request: http::Request<_>| {
+            let (code, body) = if request.method() == http::Method::POST { &create } else { &read };
+            std::future::ready(http::Response::builder().status(*code).body(body.to_string()))
+        });
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone()));
+            }
+        });
+        HostNamespace { api: &api, cache: None, cluster: &cluster() }.apply(kind, None, desired).await
+    }
+
+    #[tokio::test]
+    async fn finds_the_service_that_admission_created_before_the_watch_reports_it() {
+        let mut service = cluster().object("web");
+        service.set("spec.clusterIP", "10.96.0.7");
+        let stored = update::with_digest(service.clone());
+        let found = apply(Kind::Service, service, failure(422, "Invalid"), (200, stored.clone())).await;
+        assert_eq!(*found.unwrap(), stored);
+    }
+
+    #[tokio::test]
+    async fn keeps_the_error_of_a_create_if_the_object_does_not_exist() {
+        for (kind, status, reason) in [(Kind::Pod, 409, "Conflict"), (Kind::Service, 422, "Invalid")] {
+            let result = apply(kind, cluster().object("web"), failure(status, reason), failure(404, "NotFound")).await;
+            assert_eq!(code(&result.unwrap_err()), Some(status));
+        }
     }
 }

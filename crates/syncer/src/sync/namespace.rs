@@ -10,6 +10,7 @@ use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
+use futures::future::try_join_all;
 use http::Method;
 use kube::{Resource as _, ResourceExt as _};
 
@@ -111,23 +112,30 @@ impl Scope<'_> {
         if let Some(address) = *known {
             return Ok(address);
         }
-        let (image, mut address) = (&self.settings.dns_image, None);
-        for (kind, desired) in dns::objects(image) {
-            let source = Source::new(kind, desired.text("metadata.namespace"), desired.text("metadata.name"));
-            let object = match self.read(&source).await? {
-                Some(object) => object,
-                None => self.tenant.create(kind, desired).await?,
-            };
-            let mut updated = object.to_value();
-            dns::set_image(&mut updated, image);
-            if updated != *object {
-                self.tenant.update(kind, "", updated).await?;
-            }
-            if kind == Kind::Service {
-                address = Some(cluster_ip(&object)?);
-            }
+        let mut objects = dns::objects(&self.settings.dns_image);
+        let deployment = objects.pop();
+        let service = objects.iter().position(|(kind, _)| *kind == Kind::Service);
+        let writes: Vec<_> = objects.into_iter().map(|(kind, desired)| self.ensure_dns_object(kind, desired)).collect();
+        let objects = try_join_all(writes).await?;
+        if let Some((kind, desired)) = deployment {
+            self.ensure_dns_object(kind, desired).await?;
         }
-        Ok(*known.insert(address.ok_or_else(|| ReconcileError::other("CoreDNS has no Service"))?))
+        let service = service.ok_or_else(|| ReconcileError::other("CoreDNS has no Service"))?;
+        Ok(*known.insert(cluster_ip(&objects[service])?))
+    }
+
+    async fn ensure_dns_object(&self, kind: Kind, desired: Value) -> Result<Object> {
+        let source = Source::new(kind, desired.text("metadata.namespace"), desired.text("metadata.name"));
+        let object = match self.read(&source).await? {
+            Some(object) => object,
+            None => self.tenant.create(kind, desired).await?,
+        };
+        let mut updated = object.to_value();
+        dns::set_image(&mut updated, &self.settings.dns_image);
+        if updated != *object {
+            self.tenant.update(kind, "", updated).await?;
+        }
+        Ok(object)
     }
 
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.

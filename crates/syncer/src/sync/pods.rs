@@ -4,10 +4,10 @@ use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object, ephemeral_claim_name, is_finished};
+use futures::future::join3;
 use http::Method;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
-use crate::api::code;
 use crate::names::{SOURCE_UID, Source};
 use crate::policy::MAX_GRACE_SECONDS;
 use crate::replica::HOST_UNAVAILABLE;
@@ -93,7 +93,6 @@ impl Scope<'_> {
             return Ok(Some("the cluster's namespace on the host is being deleted, and is then created again".into()));
         }
         self.prepare().await?;
-        self.prepare_dns().await?;
         // The host enforces a quota only once it has a status.
         let Some(quota) = self.host.cached(Kind::ResourceQuota, GUARD).filter(|it| it.has("status.used")) else {
             return Ok(None);
@@ -101,18 +100,26 @@ impl Scope<'_> {
         if let Some(obstacle) = exhausted(&quota).or(self.missing_claim(pod, references).await?) {
             return Ok(Some(obstacle));
         }
+        // Each of these waits for a write on the host. All must finish, because they record what they have written.
+        let (dns, data, tokens) = join3(
+            self.prepare_dns(),
+            self.ensure_data(&references.sources),
+            self.ensure_tokens(pod, &references.tokens),
+        )
+        .await;
+        dns.and(data).and(tokens)?;
         let mut desired = match self.render(pod, true).await? {
             Ok(desired) => desired,
-            Err(obstacle) => return Ok(Some(obstacle.to_string())),
+            Err(obstacle) => {
+                self.delete_tokens(&Source::of(Kind::Pod, pod)).await?;
+                return Ok(Some(obstacle.to_string()));
+            }
         };
         desired.take("spec.ephemeralContainers");
-        self.ensure_data(&references.sources).await?;
-        self.ensure_tokens(pod, &references.tokens).await?;
         let name = desired.text("metadata.name").to_owned();
-        match self.host.create(Kind::Pod, desired).await {
-            // The response to an earlier request was lost, or the Pod is not ours.
-            Err(error) if code(&error) == Some(409) => drop(self.host.fetch(Kind::Pod, &name).await?),
-            result => drop(result?),
+        if let Err(error) = self.host.create(Kind::Pod, desired).await {
+            // The response to an earlier request may have been lost.
+            self.host.existing(Kind::Pod, &name, error).await?;
         }
         self.state.memory().waiting.remove(&Source::of(Kind::Pod, pod));
         Ok(None)

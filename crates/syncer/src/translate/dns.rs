@@ -10,7 +10,7 @@ pub(crate) const NAMESPACE: &str = "kube-system";
 pub(crate) const SERVICE: &str = "kube-dns";
 pub(crate) const DEPLOYMENT: &str = "coredns";
 
-/// Returns the objects in the order of their creation.
+/// Returns the objects of CoreDNS. The Deployment comes last, because it needs the others.
 pub(crate) fn objects(image: &str) -> Vec<(Kind, Value)> {
     let documents = yaml::parse_stream(include_str!("dns.yaml")).expect("the embedded manifests are valid");
     let typed = |mut object: Value| {
