@@ -206,6 +206,12 @@ impl LogicalClusters {
         self.tenants.certificates.get_or_init(|| certificates);
     }
 
+    /// Makes `client` the client for every host of virtual clusters. Call it once, before the controllers start.
+    #[doc(hidden)]
+    pub fn set_in_process_host(&self, client: Client) {
+        self.virtual_clusters.set_in_process_host(client);
+    }
+
     /// On a shared store, starts serving the clusters that any leader has created. Call it after
     /// [`LogicalClusters::set_serving_certificates`], and before accepting connections.
     pub fn serve_shared_clusters(&self) {

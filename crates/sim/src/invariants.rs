@@ -20,7 +20,7 @@ use crate::trace::Trace;
 /// Maximum age of the cached state behind a decision, given late watches and retries. An invariant that no
 /// compare-and-swap protects is violated only after this time.
 pub(crate) const MAX_STALENESS: SignedDuration = SignedDuration::from_secs(30);
-/// Write limit that detects a runaway loop. A healthy run needs a few hundred writes.
+/// Write limit that detects a runaway loop. A healthy run needs a few hundred writes, or 2,000 with Pods.
 const MAX_WRITES: u64 = 5_000;
 /// Annotation of Grants that the workload forges.
 pub(crate) const FORGED: &str = "simulation/forged";
@@ -83,6 +83,7 @@ impl Observer for InvariantChecker {
 
 fn check_write(model: &mut Model, event: &Event, now: Timestamp, violations: &mut Vec<String>) {
     if !event.tenant.is_platform() {
+        model.virtual_clusters.apply(event, violations);
         if let Some(object) = model.apply_remote(event) {
             check_remote(model, event, &object, violations);
         }

@@ -23,12 +23,14 @@ mod store;
 mod thread;
 mod time;
 mod trace;
+mod virtual_clusters;
 mod workload;
 
 pub use bugs::Bug;
 pub use deprecated::*;
 pub use rng::{Rng, SeededEntropy};
-pub use simulation::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement};
+pub use simulation::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement, simulate_virtual};
 pub use thread::run;
 pub use time::SimulatedClock;
 pub use trace::Trace;
+pub use virtual_clusters::SyncerBug;

@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::catalog::CatalogModel;
 use crate::placement::PlacementModel;
 use crate::placement::chain_invariants::ChainModel;
+use crate::virtual_clusters::VirtualModel;
 
 /// An object before and after a write.
 pub(crate) struct Change<T> {
@@ -59,6 +60,8 @@ pub(crate) struct Model {
     pub(crate) placement: PlacementModel,
     /// The Seeds that requests have reached.
     pub(crate) chain: ChainModel,
+    /// The objects in virtual clusters and on their host.
+    pub(crate) virtual_clusters: VirtualModel,
     /// UIDs of Grants that were forged.
     pub(crate) forged: BTreeSet<String>,
 }
@@ -113,6 +116,7 @@ impl Model {
     pub(crate) fn remove_tenant(&mut self, tenant: &str) {
         self.remote.retain(|location, _| location.tenant != tenant);
         self.cluster_scoped.retain(|(owner, ..)| owner != tenant);
+        self.virtual_clusters.remove_tenant(tenant);
     }
 
     pub(crate) fn cluster(&self, uid: &str) -> Option<(&ObjectKey, &Cluster)> {

@@ -1,7 +1,8 @@
-//! A faulty network between the controllers and the API server. It loses requests and responses and disconnects
-//! watches.
+//! A faulty network between the controllers and the API server. It loses and delays requests and responses, and
+//! disconnects watches.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
 use bytes::Bytes;
@@ -16,6 +17,9 @@ use kube::client::Body;
 use crate::bugs::InjectedBug;
 use crate::rng::Rng;
 
+/// The longest delay of a request, a response or a watch event.
+const MAX_DELAY_MILLIS: usize = 3_000;
+
 /// Fault rates, per 1,000.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Losses {
@@ -25,6 +29,8 @@ pub(crate) struct Losses {
     pub(crate) replies: u64,
     /// Events at which a watch disconnects.
     pub(crate) watches: u64,
+    /// Requests, responses and watch events that arrive late.
+    pub(crate) delays: u64,
 }
 
 /// A lossy network that several clients share.
@@ -64,6 +70,13 @@ impl Network {
         rate > 0 && state.0.per_mille(rate)
     }
 
+    async fn delay(&self) {
+        if self.per_mille(|losses| losses.delays) {
+            let millis = self.lock().0.below(MAX_DELAY_MILLIS);
+            tokio::time::sleep(Duration::from_millis(millis as u64)).await;
+        }
+    }
+
     /// Returns a client that sends its requests through this network.
     pub(crate) fn wrap(&self, client: Client) -> Client {
         let network = self.clone();
@@ -85,7 +98,9 @@ impl Network {
         if self.injected.as_ref().is_some_and(|injected| injected.hides(request.method(), request.uri().path())) {
             return Ok(not_found());
         }
+        self.delay().await;
         let response = client.send(self.altered(request).await?).await?;
+        self.delay().await;
         if self.per_mille(|losses| losses.replies) {
             return Err(lost("the response was lost"));
         }
@@ -100,14 +115,21 @@ impl Network {
         Ok(Request::from_parts(head, Body::from(body)))
     }
 
-    /// Wraps a watch stream so that it can end early.
+    /// Wraps a watch stream so that it can stall or end early.
     fn with_disconnects(&self, body: Body) -> ResponseBody {
         let network = self.clone();
         let frames = body.into_data_stream().take_while(move |_| {
             let connected = !network.per_mille(|losses| losses.watches);
             std::future::ready(connected)
         });
-        let frames = frames.map(|chunk| chunk.map(Frame::data));
+        let network = self.clone();
+        let frames = frames.then(move |chunk| {
+            let network = network.clone();
+            async move {
+                network.delay().await;
+                chunk.map(Frame::data)
+            }
+        });
         StreamBody::new(frames).boxed_unsync()
     }
 }

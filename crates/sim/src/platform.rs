@@ -11,24 +11,24 @@ use allotment_controllers::{Controllers, Settings};
 use allotment_landscape::{CONTROLLERS, Config, Landscape, client_of};
 use allotment_machinery::env::Clock as _;
 use allotment_pki::{CertificateAuthority, KeySource as _, PrivateKey};
-use allotment_store::{Faults, HistoryLimits, Memory, Tenant};
+use allotment_store::{HistoryLimits, Memory, Tenant};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
 use crate::bugs::{Bug, InjectedBug};
 use crate::invariants::InvariantChecker;
-use crate::keys::FixedKeys;
+use crate::keys::{FixedKeys, authority};
 use crate::network::{Losses, Network};
 use crate::rng::{Rng, SeededEntropy};
-use crate::store::{CrashTimer, ProcessStore};
+use crate::store::{CrashTimer, FAULTS, NO_FAULTS, ProcessStore};
 use crate::time::SimulatedClock;
+use crate::virtual_clusters::{SimulatedHost, SyncerBug};
 
 /// Number of controller instances that run concurrently.
 const INSTANCES: usize = 2;
 /// Token lifetime, short enough for renewals to happen within a run.
 pub(crate) const TOKEN_LIFETIME: Duration = Duration::from_secs(20 * 60);
 const PROVISIONING_DEADLINE: Duration = Duration::from_secs(30 * 60);
-const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 const URL: &str = "https://127.0.0.1:7443";
 /// Delay before retrying a failed start.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
@@ -40,25 +40,7 @@ mod stream {
     pub(super) const BUG: u64 = 5;
 }
 
-/// Store faults while the workload runs.
-const FAULTS: Faults = Faults {
-    delay: Duration::from_millis(3),
-    unavailable: 5,
-    lost_requests: 5,
-    lost_replies: 10,
-    stale: Duration::from_millis(60),
-    compactions: 5,
-};
-/// Store behaviour without faults. Operations still take time, so that a busy loop cannot stop the clock.
-const NO_FAULTS: Faults = Faults {
-    delay: Duration::from_micros(500),
-    unavailable: 0,
-    lost_requests: 0,
-    lost_replies: 0,
-    stale: Duration::ZERO,
-    compactions: 0,
-};
-const LOSSES: Losses = Losses { calls: 5, replies: 10, watches: 10 };
+const LOSSES: Losses = Losses { calls: 5, replies: 10, watches: 10, delays: 0 };
 
 /// The scenario, which selects the controllers. Those that it does not need would only add store steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,6 +50,8 @@ pub(crate) enum Scenario {
     Placement,
     /// Placement, and the provider `gardener`.
     Chain,
+    /// Requests, and the provider `virtual` with a host.
+    Virtual(Option<SyncerBug>),
 }
 
 /// One instance of the controllers.
@@ -96,6 +80,7 @@ pub(crate) struct SimulatedPlatform {
     injected: Option<Arc<InjectedBug>>,
     scenario: Scenario,
     process: Option<Process>,
+    host: Option<Arc<SimulatedHost>>,
 }
 
 impl SimulatedPlatform {
@@ -110,13 +95,17 @@ impl SimulatedPlatform {
         let keys = Arc::new(FixedKeys::default());
         let key = || keys.generate().expect("the set has keys");
         let created = clock.now();
-        let authority = CertificateAuthority::new("allotment", key(), created.as_second(), CA_LIFETIME_SECS);
-        let (authority, service_account_key) = (authority.expect("a key can sign"), key());
+        let (authority, service_account_key) = (authority(), key());
         let entropy = Arc::new(SeededEntropy::new(Rng::new(seed, stream::NAMES)));
+        let seams = Env { clock, entropy };
+        let host = match scenario {
+            Scenario::Virtual(bug) => Some(Arc::new(SimulatedHost::start(seed, bug, &seams, &checker, key()).await)),
+            _ => None,
+        };
         let mut platform = SimulatedPlatform {
             memory,
             checker,
-            seams: Env { clock, entropy },
+            seams,
             keys,
             authority,
             service_account_key,
@@ -126,6 +115,7 @@ impl SimulatedPlatform {
             injected: None,
             scenario,
             process: None,
+            host,
         };
         platform.ensure_running().await;
         // Inject the bug only after installation. A bug that prevents startup would not test the invariants.
@@ -142,6 +132,7 @@ impl SimulatedPlatform {
     pub(crate) fn enable_faults(&self, enabled: bool) {
         self.memory.set_faults(if enabled { FAULTS } else { NO_FAULTS });
         self.network.set_losses(if enabled { LOSSES } else { Losses::default() });
+        self.host.iter().for_each(|host| host.enable_faults(enabled));
         if !enabled {
             self.crash_timer.disarm();
         }
@@ -160,14 +151,16 @@ impl SimulatedPlatform {
         }
         if let Some(process) = &mut self.process {
             process.instances.retain(|instance| !instance.tasks.stopping().is_cancelled());
-            while process.instances.len() < INSTANCES {
+            // The syncer relies on leader election.
+            let instances = if self.host.is_some() { 1 } else { INSTANCES };
+            while process.instances.len() < instances {
                 let tasks = Tasks::default();
                 let user = UserInfo::in_process(CONTROLLERS, &[GROUP_MASTERS]);
                 let direct = client_of(process.landscape.server(), &Tenant::platform(), user);
                 let settings = Settings {
                     access_token_lifetime: TOKEN_LIFETIME,
                     provisioning_deadline: PROVISIONING_DEADLINE,
-                    without_catalog: self.scenario == Scenario::Requests,
+                    without_catalog: matches!(self.scenario, Scenario::Requests | Scenario::Virtual(_)),
                 };
                 let client = self.network.wrap(direct);
                 let controllers = process.landscape.start_controllers(&tasks, &client, &settings);
@@ -196,7 +189,11 @@ impl SimulatedPlatform {
             Scenario::Requests | Scenario::Catalog => landscape,
             Scenario::Placement => landscape.with_tenancy(),
             Scenario::Chain => landscape.with_tenancy().with_gardener(),
+            Scenario::Virtual(_) => landscape.with_virtual_clusters(),
         };
+        if let Some(host) = &self.host {
+            landscape.clusters().set_in_process_host(host.link(crashed.clone(), self.crash_timer.clone()));
+        }
         if landscape.ensure().await.is_err() {
             landscape.server().stopping().cancel();
             crashed.cancel();
@@ -242,6 +239,18 @@ impl SimulatedPlatform {
     pub(crate) fn user(&self, name: &str) -> Client {
         let process = self.process.as_ref().expect("the process was started");
         client_of(process.landscape.server(), &Tenant::platform(), UserInfo::in_process(name, &[]))
+    }
+
+    /// Returns a client for the administrator of a logical cluster. Admission treats it like any network client.
+    pub(crate) fn tenant_admin(&self, tenant: &str) -> Client {
+        let process = self.process.as_ref().expect("the process was started");
+        let user =
+            UserInfo { name: "tenant".to_owned(), groups: vec![GROUP_MASTERS.to_owned()], ..UserInfo::default() };
+        client_of(process.landscape.server(), &Tenant::logical(tenant), user)
+    }
+
+    pub(crate) fn host(&self) -> Arc<SimulatedHost> {
+        self.host.clone().expect("the scenario has a host")
     }
 
     /// Returns whether all controllers are synced and idle.

@@ -14,6 +14,7 @@ use crate::model::Model;
 use crate::platform::{Scenario, SimulatedPlatform};
 use crate::rng::Rng;
 use crate::trace::Trace;
+use crate::virtual_clusters::{self, SyncerBug};
 use crate::{catalog, placement, steady_state, thread, workload};
 
 /// Random stream of the requests workload.
@@ -24,6 +25,8 @@ const CATALOG_STREAM: u64 = 7;
 const PLACEMENT_STREAM: u64 = 8;
 /// Random stream of the chain workload.
 const CHAIN_STREAM: u64 = 9;
+/// Random stream of the workload in virtual clusters.
+const VIRTUAL_STREAM: u64 = 10;
 /// Number of workload steps: slightly more than a Cluster's lifecycle, because more seeds are cheaper than more steps.
 const STEPS: usize = 30;
 /// Time without writes that counts as convergence. The longest retry delay is 30 seconds.
@@ -32,7 +35,7 @@ const QUIET_PERIOD: SignedDuration = SignedDuration::from_secs(45);
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(1800);
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of unexpected writes to report.
-const MAX_REPORTED_WRITES: usize = 6;
+pub(crate) const MAX_REPORTED_WRITES: usize = 6;
 /// Number of polls before convergence times out, after half an hour.
 const MAX_POLLS: usize = 360;
 
@@ -78,6 +81,15 @@ pub fn simulate_chain(seed: u64, bug: Option<Bug>) -> Outcome {
         let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Chain).await;
         let violations = placement::chain::run_scenario(&mut platform, Rng::new(seed, CHAIN_STREAM)).await;
         outcome(platform, violations)
+    })
+}
+
+/// Runs the scenario with virtual clusters and their host for one seed.
+pub fn simulate_virtual(seed: u64, bug: Option<SyncerBug>) -> Outcome {
+    thread::run(seed, move || async move {
+        let mut platform = SimulatedPlatform::start(seed, None, Scenario::Virtual(bug)).await;
+        let result = virtual_clusters::run_scenario(&mut platform, Rng::new(seed, VIRTUAL_STREAM)).await;
+        outcome(platform, result.err().unwrap_or_default())
     })
 }
 
@@ -155,11 +167,21 @@ pub(crate) async fn converge(
     phase: &str,
     check: impl Fn(&Model, &[String], Timestamp) -> Vec<String>,
 ) -> Vec<String> {
+    converge_after(QUIET_PERIOD, platform, phase, check).await
+}
+
+/// Like [`converge`], with another time without writes.
+pub(crate) async fn converge_after(
+    quiet_period: SignedDuration,
+    platform: &mut SimulatedPlatform,
+    phase: &str,
+    check: impl Fn(&Model, &[String], Timestamp) -> Vec<String>,
+) -> Vec<String> {
     for _ in 0..MAX_POLLS {
         platform.ensure_running().await;
         tokio::time::sleep(POLL_INTERVAL).await;
         let last = platform.checker.report().last_write;
-        let silent = last.is_none_or(|last| platform.now().duration_since(last) > QUIET_PERIOD);
+        let silent = last.is_none_or(|last| platform.now().duration_since(last) > quiet_period);
         if silent && platform.is_idle() {
             let storage_tenants = platform.storage_tenants().await;
             let violations = check(&platform.checker.report().model, &storage_tenants, platform.now());

@@ -4,16 +4,36 @@
 use std::fmt;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{
-    Entry, Event, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage, Watch,
-    WatchScope, Write,
+    Entry, Event, Faults, Key, ListQuery, Memory, Outcome, Page, Resource, Revision, Store, StoreError, Tenant, Usage,
+    Watch, WatchScope, Write,
 };
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use crate::bugs::{InjectedBug, phantom};
+
+/// Store faults while the workload runs.
+pub(crate) const FAULTS: Faults = Faults {
+    delay: Duration::from_millis(3),
+    unavailable: 5,
+    lost_requests: 5,
+    lost_replies: 10,
+    stale: Duration::from_millis(60),
+    compactions: 5,
+};
+/// Store behaviour without faults. Operations still take time, so that a busy loop cannot stop the clock.
+pub(crate) const NO_FAULTS: Faults = Faults {
+    delay: Duration::from_micros(500),
+    unavailable: 0,
+    lost_requests: 0,
+    lost_replies: 0,
+    stale: Duration::ZERO,
+    compactions: 0,
+};
 
 /// A countdown that cancels a token after a number of store steps.
 #[derive(Debug, Default)]
@@ -27,6 +47,15 @@ impl CrashTimer {
 
     pub(crate) fn disarm(&self) {
         *self.lock() = None;
+    }
+
+    /// Runs one operation of the process with the token `crashed`, with a crash point before and after it. A crashed
+    /// process's last operation may or may not have taken effect.
+    pub(crate) async fn step<T>(&self, crashed: &CancellationToken, step: impl Future<Output = T>) -> T {
+        self.tick();
+        let done = unless_crashed(crashed, step).await;
+        self.tick();
+        unless_crashed(crashed, std::future::ready(done)).await
     }
 
     fn tick(&self) {
@@ -73,13 +102,8 @@ impl ProcessStore {
         ProcessStore { memory, crashed, crash_timer, injected }
     }
 
-    /// Runs one operation, with a crash point before and after it. A crashed process's last operation may or may not
-    /// have taken effect.
     async fn step<T>(&self, step: impl Future<Output = T>) -> T {
-        self.crash_timer.tick();
-        let done = unless_crashed(&self.crashed, step).await;
-        self.crash_timer.tick();
-        unless_crashed(&self.crashed, std::future::ready(done)).await
+        self.crash_timer.step(&self.crashed, step).await
     }
 }
 

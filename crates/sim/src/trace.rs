@@ -59,11 +59,9 @@ fn digest(event: &Event) -> u64 {
                 data.values_mut().for_each(|value| *value = Value::Null);
             }
         }
-        // The endpoint annotation contains a certificate digest.
-        if let Some(endpoint) =
-            object.pointer_mut("/metadata/annotations").and_then(|annotations| annotations.get_mut(names::ENDPOINT))
-        {
-            *endpoint = Value::Null;
+        // These annotations contain a digest of a certificate or of the data.
+        if let Some(annotations) = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+            annotations.retain(|key, _| key != names::ENDPOINT && !key.ends_with("digest"));
         }
         object.to_string().hash(&mut hasher);
     } else {

@@ -25,7 +25,7 @@ use crate::rng::Rng;
 const NAMESPACES: [&str; 3] = ["team-a", "team-b", "team-c"];
 const NAMES: usize = 4;
 /// Timeout for each request, because a crashed process never responds.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// A wait that outlasts every `idleGrace` in the workload.
 pub(crate) const GRACE_WAIT: Duration = Duration::from_secs(150);
 /// Maximum number of store steps before a scheduled crash.

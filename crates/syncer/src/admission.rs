@@ -215,7 +215,7 @@ async fn allocate(
             if matches!(code(&error), Some(403 | 404))
                 && !matches!(host.fetch(Kind::Service, API_SERVICE).await, Ok(Some(_))) =>
         {
-            host.ensure_all(&connection.settings, &wiring).await?;
+            host.ensure_all(&connection.settings, &wiring, None).await?;
             host.create(Kind::Service, desired).await?
         }
         result => result?,

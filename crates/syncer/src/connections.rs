@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use allotment_api::hosts::HostConfig;
@@ -53,7 +53,11 @@ pub(crate) struct Problem {
 }
 
 #[derive(Default)]
-pub(crate) struct Connections(Mutex<BTreeMap<String, Arc<Connection>>>);
+pub(crate) struct Connections {
+    known: Mutex<BTreeMap<String, Arc<Connection>>>,
+    /// The client that a simulation uses for every host, whatever its kubeconfig says.
+    pub(crate) in_process: OnceLock<Client>,
+}
 
 impl Problem {
     pub(crate) fn new(reason: HostReason, message: impl Into<String>) -> Self {
@@ -136,14 +140,14 @@ impl Connections {
     /// Returns a host, or `None` if its ProviderConfig does not exist. While the platform's API server is unavailable,
     /// the result can be older than [`REFRESH_INTERVAL`].
     pub(crate) async fn get(&self, platform: &Client, name: &str) -> Result<Option<Arc<Connection>>, Problem> {
-        let cached = self.0.lock().ignore_poison().get(name).cloned();
+        let cached = self.known.lock().ignore_poison().get(name).cloned();
         if cached.as_ref().is_some_and(|it| it.is_ready() && it.read_at.elapsed() < REFRESH_INTERVAL) {
             return Ok(cached);
         }
         match within_timeout(kube::Api::<HostConfig>::all(platform.clone()).get_opt(name)).await {
             Ok(Some(config)) => self.refresh(platform, config).await.map(Some),
             Ok(None) => {
-                self.0.lock().ignore_poison().remove(name);
+                self.known.lock().ignore_poison().remove(name);
                 Ok(None)
             }
             Err(_) if cached.is_some() => Ok(cached),
@@ -162,14 +166,14 @@ impl Connections {
             None => None,
         };
         let credentials = kubeconfig.as_ref().map(|text| digest(text.as_bytes())).unwrap_or_default();
-        let cached = self.0.lock().ignore_poison().get(&name).filter(|it| it.credentials == credentials).cloned();
+        let cached = self.known.lock().ignore_poison().get(&name).filter(|it| it.credentials == credentials).cloned();
         let (api, user) = match cached {
             Some(cached) => (cached.api.clone(), cached.user.clone()),
-            None => connect(kubeconfig.as_ref().map(|text| text.as_str())).await?,
+            None => connect(self.in_process.get(), kubeconfig.as_ref().map(|text| text.as_str())).await?,
         };
         let settings = Settings::new(&config.spec);
         let connection = Arc::new(Connection { api, settings, user, credentials, config, read_at: Instant::now() });
-        self.0.lock().ignore_poison().insert(name, connection.clone());
+        self.known.lock().ignore_poison().insert(name, connection.clone());
         Ok(connection)
     }
 }
@@ -185,10 +189,11 @@ async fn read_kubeconfig(platform: &Client, name: &str, key: &str) -> Result<Zer
 }
 
 /// Returns a client and its user name. Without a kubeconfig, it uses the ServiceAccount of the platform's Pod.
-async fn connect(kubeconfig: Option<&str>) -> Result<(Api, String), Problem> {
-    let client = match kubeconfig {
-        Some(text) => untrusted_client(text).map_err(|fault| format!("the kubeconfig cannot be used: {fault}")),
-        None => match ClientConfig::in_cluster().transpose() {
+async fn connect(in_process: Option<&Client>, kubeconfig: Option<&str>) -> Result<(Api, String), Problem> {
+    let client = match (in_process, kubeconfig) {
+        (Some(client), _) => Ok(client.clone()),
+        (None, Some(text)) => untrusted_client(text).map_err(|fault| format!("the kubeconfig cannot be used: {fault}")),
+        (None, None) => match ClientConfig::in_cluster().transpose() {
             Some(config) => config.and_then(|config| config.client()).map_err(|error| error.to_string()),
             None => Err("spec.host.inCluster: the platform does not run in a Pod; use `allot host add`".to_owned()),
         },

@@ -3,6 +3,7 @@
 //! # Guarantees
 //! An object without the cluster's mark is never returned, and therefore never changed or deleted.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use allotment_apiserver::shares::{HostMemory, Priority};
@@ -26,6 +27,9 @@ pub(crate) const EXCEEDED_SHARE: &str = "ExceededShare";
 const FIRST_BINDING_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const BINDING_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_BINDING_POLLS: u32 = 100;
+/// The host releases a Service's address shortly after it has reported the deletion.
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_RELEASE_POLLS: usize = 20;
 
 #[derive(Clone, Copy)]
 pub(crate) struct HostNamespace<'a> {
@@ -133,11 +137,19 @@ impl HostNamespace<'_> {
     }
 
     /// Ensures the namespace and its guards, and returns the Service that leads to the platform. That Service comes
-    /// last, so it shows that the namespace is complete.
-    pub(crate) async fn ensure_all(&self, settings: &Settings, wiring: &Wiring) -> Result<Object> {
+    /// last, so it shows that the namespace is complete. If it is missing, it gets `address` unless another Service has it.
+    pub(crate) async fn ensure_all(
+        &self,
+        settings: &Settings,
+        wiring: &Wiring,
+        address: Option<IpAddr>,
+    ) -> Result<Object> {
         self.ensure_access(settings, &wiring.user).await?;
         let [guards @ .., (kind, service)] = namespace::guards(self.cluster, settings, wiring);
         try_join_all(guards.map(|(kind, guard)| self.ensure(kind, guard))).await?;
+        if let Some(address) = address {
+            self.restore_service(service.clone(), address).await?;
+        }
         self.ensure(kind, service).await
     }
 
@@ -154,6 +166,22 @@ impl HostNamespace<'_> {
         let growth = object.to_vec().len().saturating_sub(cached);
         let reserved = (growth > 0).then(|| share.reserve(growth, priority)).transpose();
         reserved.map_err(|error| Error::Api(Box::new(Status::failure(&error.message, EXCEEDED_SHARE).with_code(403))))
+    }
+
+    /// Creates a Service at its former address, unless it exists or the address stays in use.
+    async fn restore_service(&self, desired: Value, address: IpAddr) -> Result<()> {
+        let mut desired = update::with_digest(desired);
+        desired.set("spec.clusterIP", address.to_string());
+        for _ in 0..MAX_RELEASE_POLLS {
+            if self.fetch(Kind::Service, desired.text("metadata.name")).await?.is_some() {
+                break;
+            }
+            match self.create(Kind::Service, desired.clone()).await {
+                Err(error) if code(&error) == Some(422) => tokio::time::sleep(RELEASE_POLL_INTERVAL).await,
+                result => return result.map(drop),
+            }
+        }
+        Ok(())
     }
 
     fn record(&self, kind: Kind, object: Object) -> Object {

@@ -81,6 +81,11 @@ impl VirtualClusters {
         self.server.get_or_init(|| server.downgrade());
     }
 
+    /// Makes `client` the client for every host, for the simulation. The platform then opens no socket for hosts.
+    pub fn set_in_process_host(&self, client: Client) {
+        self.connections.in_process.get_or_init(|| client);
+    }
+
     pub(crate) fn server(&self) -> Option<ApiServer> {
         self.server.get()?.upgrade()
     }

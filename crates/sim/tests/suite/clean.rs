@@ -1,12 +1,14 @@
 //! Runs without injected bugs: all invariants hold, and each seed reproduces its trace.
 
-use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement};
+use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement, simulate_virtual};
 
 /// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
 const SEEDS: u64 = 6;
 /// Seeds that once found a bug. Seed 35 found a busy loop in the API server's built-in controllers when all their
 /// workers were blocked.
 const REGRESSION_SEEDS: [u64; 1] = [35];
+/// The seeds of the slow scenario with virtual clusters in a normal test run.
+const VIRTUAL_SEEDS: [u64; 1] = [10];
 /// Number of seeds in a soak test.
 const SOAK: u64 = 2_000;
 
@@ -77,6 +79,25 @@ fn chain_invariants_hold_for_a_tenth_of_thousands_of_seeds() {
     let from = env_number("FROM", 1);
     // A seed of this scenario takes as long as ten of the others.
     check_seeds((from..from + env_number("SEEDS", SOAK)).step_by(10), |seed| simulate_chain(seed, None));
+}
+
+#[test]
+fn syncer_invariants_hold_under_faults() {
+    check_seeds(VIRTUAL_SEEDS.into_iter(), |seed| simulate_virtual(seed, None));
+}
+
+#[test]
+#[ignore = "soak(slow): runs a slow scenario twice"]
+fn seed_determines_trace_of_the_syncer() {
+    let (first, second) = (simulate_virtual(2, None).trace, simulate_virtual(2, None).trace);
+    assert_eq!(first.difference(&second), None);
+}
+
+#[test]
+#[ignore = "soak(seeds): takes hours"]
+fn syncer_invariants_hold_for_a_fifth_of_thousands_of_seeds() {
+    let from = env_number("FROM", 1);
+    check_seeds((from..from + env_number("SEEDS", SOAK)).step_by(5), |seed| simulate_virtual(seed, None));
 }
 
 #[test]

@@ -2,12 +2,14 @@
 
 use std::io::Write as _;
 
-use allotment_sim::{Bug, simulate, simulate_catalog, simulate_placement};
+use allotment_sim::{Bug, SyncerBug, simulate, simulate_catalog, simulate_placement, simulate_virtual};
 
 /// Seeds within which every bug has to be found.
 const MAX_SEED: u64 = 1_000;
 /// Number of seeds to try, starting at the recorded one. Code changes alter a seed's trace.
 const SEED_WINDOW: u64 = 100;
+/// The seeds to try for a bug of the syncer. All but the last two have few steps.
+const SYNCER_SEEDS: [u64; 10] = [15, 54, 109, 49, 10, 81, 89, 112, 1, 9];
 
 /// For each bug, a seed that finds it and part of the expected violation.
 const FOUND_AT: [(Bug, u64, &str); 14] = [
@@ -80,4 +82,17 @@ fn looks_for_every_bug_within_a_thousand_seeds() {
 fn lost_update_of_a_seed_exceeds_its_capacity() {
     let mut violations = (1..=SEED_WINDOW).flat_map(|seed| simulate_placement(seed, Some(Bug::LostUpdate)).violations);
     assert!(violations.any(|violation| violation.ends_with("which is full")));
+}
+
+#[test]
+fn finds_injected_bugs_of_the_syncer() {
+    for bug in SyncerBug::ALL {
+        let invariant = match bug {
+            SyncerBug::PodReplaced => "was deleted while its source exists",
+            SyncerBug::SecretKept => "outlived its source",
+        };
+        let is_found =
+            |seed| simulate_virtual(seed, Some(bug)).violations.first().is_some_and(|it| it.contains(invariant));
+        assert!(SYNCER_SEEDS.into_iter().any(is_found), "{bug:?} was not found");
+    }
 }

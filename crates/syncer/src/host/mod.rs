@@ -185,6 +185,11 @@ impl Hosts {
             self.with_host(&name, |host| host.authorized = Some(connection.credentials.clone()));
         }
         let node = checks::node_address(&connection).await?;
+        if leader.replica.connections.in_process.get().is_some() {
+            let missing = || Problem::new(HostReason::InvalidConfig, "an in-process host needs spec.platformAddress");
+            let address = connection.settings.platform_address.ok_or_else(missing)?;
+            return Ok((connection, version, address));
+        }
         let address = self.listeners.listen(&connection, node)?;
         Ok((connection, version, address))
     }
@@ -215,13 +220,12 @@ impl Hosts {
                 _ => {}
             }
             let (stop, findings) = (CancellationToken::new(), Arc::<Mutex<_>>::default());
-            let run = probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone());
             let (result, queue, key) = (findings.clone(), self.queue.clone(), ObjectKey::cluster_wide(&name));
-            self.spawn(&stop, async move {
-                let findings = run.await;
+            let publish = move |findings: Findings| {
                 *result.lock().ignore_poison() = Some((findings, Instant::now()));
                 queue.add(key);
-            });
+            };
+            self.spawn(&stop, probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone(), publish));
             host.probe =
                 Some(Probe { inputs, annotations: config.annotations().clone(), findings, _stop: stop.drop_guard() });
             None

@@ -24,6 +24,7 @@ use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring, platform_rule, port};
 use crate::translate::pod::unprivileged;
 use crate::translate::scheduling::place;
 
+const CLEANUP_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for each Pod, which may have to wait for a new node or for its image.
 const POD_TIMEOUT: Duration = Duration::from_secs(180);
@@ -65,7 +66,13 @@ pub(super) struct Findings {
     pub(super) nameservers: Option<Vec<IpAddr>>,
 }
 
-pub(super) async fn run(leader: Arc<Leader>, connection: Arc<Connection>, wiring: Wiring) -> Findings {
+/// Runs the probe, publishes its findings, and then deletes its namespace.
+pub(super) async fn run(
+    leader: Arc<Leader>,
+    connection: Arc<Connection>,
+    wiring: Wiring,
+    publish: impl FnOnce(Findings),
+) {
     // The syncer does not see namespaces with this mark.
     let mark =
         format!("probe-{}", digest(format!("{}/{}", leader.replica.platform, connection.config.name_any()).as_bytes()));
@@ -79,13 +86,14 @@ pub(super) async fn run(leader: Arc<Leader>, connection: Arc<Connection>, wiring
         host: connection.config.name_any(),
     };
     let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
-    let report = run_pods(host, &connection, &wiring).await;
-    if let Err(error) = delete_namespaces(host).await {
-        warn!(host = cluster.host, error = error_chain(&error), "failed to delete the namespace of a probe");
-    }
-    match report {
+    publish(match run_pods(host, &connection, &wiring).await {
         Ok(report) => interpret(&report, &wiring),
         Err(problem) => Findings { reachable: Err(problem.clone()), isolated: Err(problem), nameservers: None },
+    });
+    // The next probe stops this one, and takes over the deletion.
+    while let Err(error) = delete_namespaces(host).await {
+        warn!(host = cluster.host, error = error_chain(&error), "failed to delete the namespace of a probe, retrying");
+        tokio::time::sleep(CLEANUP_RETRY_INTERVAL).await;
     }
 }
 

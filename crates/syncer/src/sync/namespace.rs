@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use allotment_api::names::HOST_USAGE;
 use allotment_api::requests::Cluster;
-use allotment_apiserver::server::ApiServiceAddresses;
+use allotment_apiserver::server::{ApiServiceAddresses, PodHost as _};
 use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -18,7 +18,8 @@ use super::{Result, Scope, Work};
 use crate::api::Api;
 use crate::names::{DELETE_AFTER, PLATFORM, Source};
 use crate::translate::dns;
-use crate::translate::namespace::GUARD;
+use crate::translate::environment::api_address;
+use crate::translate::namespace::{API_SERVICE, GUARD};
 
 /// The interval at which the copies that no watch covers are compared with their sources.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
@@ -68,7 +69,7 @@ impl Scope<'_> {
 
     /// Repairs the namespace if the cluster has one.
     pub(super) async fn sync_namespace(&self) -> Result<()> {
-        let was_complete = self.state.api_address.lock().await.take().is_some();
+        self.state.api_address.lock().await.take();
         if let Some(namespace) = self.namespace() {
             // A newer backup has brought the cluster back.
             if namespace.annotation(DELETE_AFTER).is_some() {
@@ -78,8 +79,6 @@ impl Scope<'_> {
             }
             self.syncer.queue.add_after(Work::Resync.key(&self.cluster.namespace), RESYNC_INTERVAL);
             self.prepare().await?;
-        } else if was_complete {
-            self.check_again(Vec::new());
         }
         Ok(())
     }
@@ -91,10 +90,24 @@ impl Scope<'_> {
             return Ok(address);
         }
         let wiring = &self.syncer.wiring;
-        let cluster_ip = cluster_ip(&self.host.ensure_all(self.settings, wiring).await?)?;
+        let cluster_ip = cluster_ip(&self.host.ensure_all(self.settings, wiring, self.lost_api_address()).await?)?;
+        let uid = self.host.cached(Kind::Namespace, &self.cluster.namespace).map(|it| it.uid().to_owned());
+        // The ConfigMaps and Secrets of an earlier namespace are gone, and no watch has reported that.
+        if std::mem::replace(&mut self.state.memory().namespace_uid, uid.clone()) != uid {
+            self.check_again(Vec::new());
+        }
         let addresses = ApiServiceAddresses { cluster_ip, endpoint: wiring.platform };
         self.syncer.leader.replica.set_api_service(&self.cluster.tenant, Some(addresses));
         Ok(*known.insert(cluster_ip))
+    }
+
+    /// Returns the address that Pods have for the API server, if its Service was deleted.
+    fn lost_api_address(&self) -> Option<IpAddr> {
+        if self.host.cached(Kind::Service, API_SERVICE).is_some() {
+            return None;
+        }
+        let known = || Some(self.syncer.leader.replica.api_service(&self.cluster.tenant)?.cluster_ip);
+        self.syncer.cache.list(Kind::Pod, &self.cluster.namespace, 1).first().and_then(api_address).or_else(known)
     }
 
     /// Repairs CoreDNS if the cluster has Pods.

@@ -33,6 +33,8 @@ pub(super) struct Memory {
     pub(super) copies: BTreeMap<Source, bool>,
     /// The Pods that have a Secret with tokens, with `POD_UID/EPOCH` and the time of renewal if they are known.
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
+    /// The host namespace that `copies` and `tokens` describe.
+    pub(super) namespace_uid: Option<String>,
     /// The objects that wait for the quota or for a claim.
     pub(super) waiting: BTreeSet<Source>,
     /// Whether a Service has a cluster IP but no selector.

@@ -153,3 +153,9 @@ fn variables_of(service: &str, host: &str, address: &str, ports: &[Value]) -> Ve
     }
     variables
 }
+
+/// Returns the address at which a host Pod expects the API server. It cannot change.
+pub(crate) fn api_address(copy: &Object) -> Option<IpAddr> {
+    let is_api_server = |alias: &&Value| alias.list("hostnames").iter().map(|name| name.text("")).eq(API_SERVER_NAMES);
+    copy.list("spec.hostAliases").iter().rfind(is_api_server)?.text("ip").parse().ok()
+}

@@ -1,0 +1,29 @@
+//! Injected bugs of the syncer. Each alters its requests to the host.
+
+use http::{Method, Request};
+use kube::client::Body;
+
+/// A bug that the simulation can inject into the syncer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncerBug {
+    /// A host Pod that needs an update is deleted instead.
+    PodReplaced,
+    /// Secrets on the host are never deleted.
+    SecretKept,
+}
+
+impl SyncerBug {
+    /// All bugs.
+    pub const ALL: [SyncerBug; 2] = [SyncerBug::PodReplaced, SyncerBug::SecretKept];
+
+    pub(super) fn alter(self, request: &mut Request<Body>) {
+        let (resource, intended, sent) = match self {
+            SyncerBug::PodReplaced => ("/pods/", Method::PUT, Method::DELETE),
+            SyncerBug::SecretKept => ("/secrets/", Method::DELETE, Method::GET),
+        };
+        if request.method() == intended && request.uri().path().contains(resource) {
+            *request.method_mut() = sent;
+            *request.body_mut() = Body::empty();
+        }
+    }
+}

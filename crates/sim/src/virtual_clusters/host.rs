@@ -1,0 +1,149 @@
+//! The host: a second API server with its own store, which the syncer reaches through a faulty network.
+
+use std::sync::Arc;
+
+use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, ServiceAccountIssuer, UserInfo};
+use allotment_apiserver::builtin::kinds;
+use allotment_apiserver::registry::Registry;
+use allotment_apiserver::server::{ApiServer, PodHost, ServerConfig, ServerOptions, TenantConfig, bootstrap_template};
+use allotment_controllers::framework::{Env, Tasks};
+use allotment_landscape::client_of;
+use allotment_pki::{PrivateKey, ServiceAccountKeys};
+use allotment_store::{HistoryLimits, Memory, Store as _, Tenant};
+use http::Request;
+use kube::Client;
+use kube::client::Body;
+use tokio_util::sync::CancellationToken;
+
+use super::bugs::SyncerBug;
+use super::client::{JsonClient, manifests};
+use super::model::HOST;
+use super::node::Node;
+use crate::invariants::InvariantChecker;
+use crate::network::{Losses, Network};
+use crate::rng::Rng;
+use crate::store::{CrashTimer, FAULTS, NO_FAULTS};
+
+const URL: &str = "https://host.example";
+const LOSSES: Losses = Losses { calls: 10, replies: 20, watches: 20, delays: 30 };
+/// Each run has one resource whose requests fail far more often, so that few seeds reach rare sequences of failures.
+const FLAKY_LOSSES: Losses = Losses { calls: 200, replies: 300, watches: 200, delays: 400 };
+const FLAKY_RESOURCES: [&str; 8] =
+    ["pods", "pods", "persistentvolumeclaims", "secrets", "configmaps", "services", "ingresses", "namespaces"];
+const OUTAGE: Losses = Losses { calls: 1000, replies: 1000, watches: 1000, delays: 0 };
+/// Random streams of the host's components.
+mod stream {
+    pub(super) const STORE: u64 = 11;
+    pub(super) const NETWORK: u64 = 12;
+    pub(super) const NODE: u64 = 13;
+    pub(super) const FLAKY: u64 = 14;
+}
+
+pub(crate) struct SimulatedHost {
+    memory: Memory,
+    server: ApiServer,
+    network: Network,
+    /// The requests for `flaky_resource` also pass through this network.
+    flaky_network: Network,
+    flaky_resource: &'static str,
+    bug: Option<SyncerBug>,
+    tasks: Tasks,
+}
+
+/// Gives the host graceful deletion and the controllers for claims and endpoints.
+#[derive(Debug)]
+struct RunsPods;
+
+impl PodHost for RunsPods {
+    fn runs_pods(&self, _tenant: &Tenant) -> bool {
+        true
+    }
+}
+
+impl SimulatedHost {
+    /// Starts a host with one node and the syncer's role. `checker` observes its writes.
+    pub(crate) async fn start(
+        seed: u64,
+        bug: Option<SyncerBug>,
+        env: &Env,
+        checker: &Arc<InvariantChecker>,
+        signing_key: PrivateKey,
+    ) -> Self {
+        let memory = Memory::new(Rng::new(seed, stream::STORE).bits(), HistoryLimits::default());
+        memory.observe(checker.clone());
+        memory.set_faults(NO_FAULTS);
+        let mut options = ServerOptions::default();
+        options.pod_host = Some(Arc::new(RunsPods));
+        options.service_range = "10.96.0.0/16".parse().expect("the range is valid");
+        let config = ServerConfig {
+            store: Arc::new(memory.clone()),
+            clock: env.clock.clone(),
+            entropy: env.entropy.clone(),
+            builtin: Registry::new(kinds()),
+            admission: Vec::new(),
+            readiness: Vec::new(),
+        };
+        let server = ApiServer::start_with(config, options);
+        let keys = ServiceAccountKeys::new(signing_key, &[]).expect("a key can sign");
+        let issuer = ServiceAccountIssuer { issuer: URL.to_owned(), keys, audiences: Vec::new() };
+        let tenant = TenantConfig {
+            tenant: Tenant::logical(HOST),
+            version: "1.36.3".to_owned(),
+            server_url: URL.to_owned(),
+            root_ca_pem: "unused".into(),
+            access: AccessConfig { service_accounts: Some(issuer), ..AccessConfig::default() },
+            template: Arc::new(bootstrap_template(env.now())),
+        };
+        server.ensure_tenant(tenant).await.expect("the store has no faults yet");
+        let network = Network::new(Rng::new(seed, stream::NETWORK));
+        let mut rng = Rng::new(seed, stream::FLAKY);
+        let (flaky_resource, flaky_network) = (*rng.pick(&FLAKY_RESOURCES), Network::new(rng));
+        let host =
+            SimulatedHost { memory, server, network, flaky_network, flaky_resource, bug, tasks: Tasks::default() };
+        let admin = host.admin();
+        allotment_syncer::role::install(&admin.0).await.expect("the host accepts the role");
+        for object in manifests(include_str!("host.yaml")) {
+            admin.create(object).await;
+        }
+        host.tasks.spawn(Node::new(admin, checker.clone(), env.clone(), Rng::new(seed, stream::NODE)).run());
+        host
+    }
+
+    /// Returns the syncer's client for one process. Each request is a point at which the process can crash.
+    pub(crate) fn link(&self, crashed: CancellationToken, crash_timer: Arc<CrashTimer>) -> Client {
+        let user = UserInfo::service_account("allot-host", "syncer", "");
+        let (client, bug) = (self.network.wrap(client_of(&self.server, &Tenant::logical(HOST), user)), self.bug);
+        let (flaky, flaky_resource) = (self.flaky_network.wrap(client.clone()), self.flaky_resource);
+        let service = tower::service_fn(move |mut request: Request<Body>| {
+            bug.inspect(|bug| bug.alter(&mut request));
+            let is_flaky = request.uri().path().rsplit('/').take(2).any(|segment| segment == flaky_resource);
+            let client = if is_flaky { &flaky } else { &client };
+            let (client, crashed, crash_timer) = (client.clone(), crashed.clone(), crash_timer.clone());
+            async move { crash_timer.step(&crashed, client.send(request)).await }
+        });
+        Client::new(service, "default")
+    }
+
+    /// Enables or disables store and network faults. Either ends an outage.
+    pub(crate) fn enable_faults(&self, enabled: bool) {
+        self.memory.set_faults(if enabled { FAULTS } else { NO_FAULTS });
+        self.network.set_losses(if enabled { LOSSES } else { Losses::default() });
+        self.flaky_network.set_losses(if enabled { FLAKY_LOSSES } else { Losses::default() });
+    }
+
+    /// Starts or ends an outage while faults are enabled. The node and the operator still reach the API server.
+    pub(super) fn set_reachable(&self, is_reachable: bool) {
+        self.network.set_losses(if is_reachable { LOSSES } else { OUTAGE });
+    }
+
+    /// Discards the history of events, so that a watch that is behind has to list again.
+    pub(super) async fn expire_watches(&self) {
+        if let Ok(revision) = self.memory.revision().await {
+            self.memory.compact(revision);
+        }
+    }
+
+    pub(super) fn admin(&self) -> JsonClient {
+        JsonClient(client_of(&self.server, &Tenant::logical(HOST), UserInfo::in_process("admin", &[GROUP_MASTERS])))
+    }
+}

@@ -1,0 +1,135 @@
+//! The host's scheduler, kubelet, volume binder and ingress controller.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_controllers::framework::Env;
+use allotment_machinery::json::Value;
+use allotment_machinery::{json, time};
+use allotment_workloads::{Fields as _, Kind, Object};
+use http::Method;
+
+use super::client::{JsonClient, path};
+use super::model::{CLAIM, HOST, VirtualModel, claim_names};
+use crate::invariants::InvariantChecker;
+use crate::rng::Rng;
+
+/// Maximum time before the node reacts to a change.
+const MAX_REACTION_MILLIS: usize = 800;
+/// The report of the probe's client on a host that passes every check.
+const PROBE_REPORT: &str = "platform\nopen\ningress\negress\nnameserver 192.0.2.53\n";
+const SIZE: &str = "spec.resources.requests.storage";
+
+pub(super) struct Node {
+    client: JsonClient,
+    checker: Arc<InvariantChecker>,
+    env: Env,
+    rng: Rng,
+    last_address: u32,
+}
+
+enum Action {
+    BindVolume,
+    ReportCapacity,
+    Schedule,
+    Start,
+    Stop,
+    Publish,
+}
+
+impl Node {
+    pub(super) fn new(client: JsonClient, checker: Arc<InvariantChecker>, env: Env, rng: Rng) -> Self {
+        Node { client, checker, env, rng, last_address: Ipv4Addr::new(10, 200, 0, 1).into() }
+    }
+
+    pub(super) async fn run(mut self) {
+        let changed = self.checker.report().model.virtual_clusters.host_changed.clone();
+        loop {
+            tokio::time::sleep(Duration::from_millis(self.rng.below(MAX_REACTION_MILLIS) as u64)).await;
+            let actions = decide(&self.checker.report().model.virtual_clusters);
+            if actions.is_empty() {
+                changed.notified().await;
+            }
+            for (action, object) in actions {
+                self.apply(action, &object).await;
+            }
+        }
+    }
+
+    async fn apply(&mut self, action: Action, object: &Object) {
+        match action {
+            Action::BindVolume => {
+                let volume = format!("pv-{}", object.uid());
+                self.client.patch(CLAIM, object, json!({"spec": {"volumeName": volume}})).await;
+            }
+            Action::ReportCapacity => {
+                let (modes, size) = (object.field("spec.accessModes").clone(), object.text(SIZE));
+                let status = json!({"phase": "Bound", "accessModes": modes, "capacity": {"storage": size}});
+                self.client.patch_status(CLAIM, object, status).await;
+            }
+            Action::Schedule => {
+                let binding =
+                    json!({"metadata": {"name": (object.name()), "uid": (object.uid())}, "target": {"name": "node"}});
+                self.client.send(Method::POST, &(path(Kind::Pod, object) + "/binding"), binding).await;
+            }
+            Action::Start => self.start(object).await,
+            Action::Stop => self.client.delete(Kind::Pod, object, json!(0_i64)).await,
+            Action::Publish => {
+                let status = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.80"}]}});
+                self.client.patch_status(Kind::Ingress, object, status).await;
+            }
+        }
+    }
+
+    async fn start(&mut self, pod: &Object) {
+        self.last_address += 1;
+        let (address, now) = (Ipv4Addr::from(self.last_address).to_string(), time::format(self.env.now()));
+        let (address, now) = (address.as_str(), now.as_str());
+        let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": now});
+        let conditions: Vec<Value> = pod.list("status.conditions").iter().cloned().chain([ready]).collect();
+        let mut status = json!({
+            "phase": "Running", "startTime": now, "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions,
+        });
+        if pod.label("probe") == Some("client") {
+            let state = json!({"terminated": {"exitCode": 0_i64, "message": PROBE_REPORT}});
+            status.set("containerStatuses", json!([{"name": "probe", "state": state}]));
+            status.set("phase", "Succeeded");
+        }
+        self.client.patch_status(Kind::Pod, pod, status).await;
+        if self.rng.per_mille(200) {
+            let (name, namespace) = (pod.name(), pod.namespace());
+            let event = json!({
+                "apiVersion": "v1", "kind": "Event", "type": "Normal", "reason": "Started",
+                "metadata": {"name": (format!("{name}.{}", self.last_address)), "namespace": namespace},
+                "involvedObject": {"kind": "Pod", "name": name, "namespace": namespace, "uid": (pod.uid())},
+            });
+            self.client.create(event).await;
+        }
+    }
+}
+
+fn decide(model: &VirtualModel) -> Vec<(Action, Object)> {
+    let for_claim = |claim: &Object| match claim.has("spec.volumeName") {
+        _ if claim.is_terminating() => None,
+        false => Some(Action::BindVolume),
+        true => (claim.text("status.capacity.storage") != claim.text(SIZE)).then_some(Action::ReportCapacity),
+    };
+    let for_pod = |pod: &Object| {
+        let is_bound = |name: &str| {
+            let claim = model.get(HOST, CLAIM, pod.namespace(), name);
+            claim.is_some_and(|claim| claim.text("status.phase") == "Bound" && !claim.is_terminating())
+        };
+        if pod.is_terminating() {
+            Some(Action::Stop)
+        } else if !pod.has("spec.nodeName") {
+            claim_names(pod).all(is_bound).then_some(Action::Schedule)
+        } else {
+            (!pod.has("status.startTime") && model.tokens(pod).iter().all(Option::is_some)).then_some(Action::Start)
+        }
+    };
+    let claims = model.all(HOST, CLAIM).filter_map(|claim| Some((for_claim(claim)?, claim.clone())));
+    let pods = model.all(HOST, Kind::Pod).filter_map(|pod| Some((for_pod(pod)?, pod.clone())));
+    let ingresses = model.all(HOST, Kind::Ingress).filter(|ingress| !ingress.has("status.loadBalancer.ingress"));
+    claims.chain(pods).chain(ingresses.map(|ingress| (Action::Publish, ingress.clone()))).collect()
+}
