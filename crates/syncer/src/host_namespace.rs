@@ -213,17 +213,22 @@ mod tests {
             listener.local_addr().unwrap()
         );
         let context = Kubeconfig::parse(text.as_bytes()).unwrap();
-        let api = Api(ClientConfig::new(&context.context(None).unwrap()).unwrap().client().unwrap());
+        let api = Api::new(ClientConfig::new(&context.context(None).unwrap()).unwrap().client().unwrap());
         let service = hyper::service::service_fn(move |request: http::Request<_>| {
             let (code, body) = if request.method() == http::Method::POST { &create } else { &read };
             std::future::ready(http::Response::builder().status(*code).body(body.to_string()))
         });
-        tokio::spawn(async move {
+        let serve = async {
+            let mut connections = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone()));
+                connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone()));
             }
-        });
-        HostNamespace { api: &api, cache: None, cluster: &cluster() }.apply(kind, None, desired).await
+        };
+        let host = HostNamespace { api: &api, cache: None, cluster: &cluster() };
+        tokio::select! {
+            result = host.apply(kind, None, desired) => result,
+            () = serve => panic!("the listener failed"),
+        }
     }
 
     #[tokio::test]

@@ -8,7 +8,7 @@ use allotment_api::names::{API_VERSION, HOST_USAGE, PLANES_NAMESPACE};
 use allotment_api::requests::{Cluster, ClusterProvider, ExistingConfig};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use k8s_openapi::api::core::v1::{Node, Secret};
-use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 

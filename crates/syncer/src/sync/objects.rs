@@ -57,14 +57,14 @@ impl Scope<'_> {
 
     /// Gives the Services without a selector those of their endpoints that are Pods of the cluster.
     pub(super) async fn sync_endpoints(&self) -> Result<()> {
-        let copies = self.host.all(Kind::Service);
-        let manual: Vec<Source> =
-            copies.iter().filter(|it| !services::has_selector(it)).filter_map(Source::of_copy).collect();
+        let manual =
+            self.map_copies(Kind::Service, |it| Source::of_copy(it).filter(|_| !services::has_selector(it))).await;
         self.state.memory().has_manual_endpoints = !manual.is_empty();
         let mut desired = Vec::new();
         if !manual.is_empty() {
             let slices = self.list(Kind::EndpointSlice, None).await?;
-            desired = services::endpoints(self.cluster, &manual, &slices, &self.host.all(Kind::Pod));
+            let pods = self.map_copies(Kind::Pod, services::backend).await;
+            desired = services::endpoints(self.cluster, &manual, &slices, &pods);
         }
         if desired.len() > MAX_ENDPOINTS {
             desired.truncate(MAX_ENDPOINTS);
@@ -75,7 +75,8 @@ impl Scope<'_> {
                 self.warn(Kind::Service, &service, "FailedSync", &message).await;
             }
         }
-        for slice in self.host.all(Kind::EndpointSlice).iter().filter(|slice| Source::of_copy(slice).is_some()) {
+        for slice in &self.map_copies(Kind::EndpointSlice, |slice| Source::of_copy(slice).map(|_| slice.clone())).await
+        {
             if desired.iter().all(|wanted| wanted.text("metadata.name") != slice.name()) {
                 self.host.delete(Kind::EndpointSlice, slice).await?;
             }

@@ -94,7 +94,16 @@ pub(crate) fn replace_node_ports(service: &mut Value, replaced: &[i64], other: &
     }
 }
 
-/// Returns the host's EndpointSlices for `services`, given the tenant's `slices` and the cluster's host `pods`.
+/// Returns the fields of a host Pod that an endpoint needs, if it can get traffic.
+pub(crate) fn backend(pod: &Object) -> Option<Object> {
+    let mut backend = Value::Null;
+    for path in ["metadata.name", "metadata.uid", "spec.nodeName", "status.podIP"] {
+        backend.set(path, pod.text(path));
+    }
+    (pod.has("status.podIP") && !is_finished(pod)).then(|| Object::new(backend))
+}
+
+/// Returns the host's EndpointSlices for `services`, given the tenant's `slices` and the [`backend`] of each Pod.
 ///
 /// Any other address is left out, because it could lead the host's proxies to another tenant. Each slice has one Pod as
 /// its endpoint and its owner, so the host removes it with that Pod even while the platform is down.
@@ -104,8 +113,7 @@ pub(crate) fn endpoints(
     slices: &[Object],
     pods: &[Object],
 ) -> Vec<Value> {
-    let running = pods.iter().filter(|pod| pod.has("status.podIP") && !is_finished(pod));
-    let pods: BTreeMap<&str, &Object> = running.map(|pod| (pod.text("status.podIP"), pod)).collect();
+    let pods: BTreeMap<&str, &Object> = pods.iter().map(|pod| (pod.text("status.podIP"), pod)).collect();
     let mut copies: BTreeMap<(Source, &str), Value> = BTreeMap::new();
     for slice in slices.iter().filter(|slice| slice.text("addressType") == "IPv4") {
         let service = Source::new(Kind::Service, slice.namespace(), slice.label(SERVICE_NAME).unwrap_or_default());
@@ -152,6 +160,7 @@ mod tests {
             ))
         };
         let pods = [pod("a", "10.0.0.1", "Running"), pod("b", "10.0.0.2", "Failed"), pod("c", "10.0.0.3", "Running")];
+        let pods: Vec<Object> = pods.iter().filter_map(backend).collect();
         let slices = [
             slice("db", "sql", "{addresses: [10.0.0.1]}, {addresses: [10.0.0.2]}, {addresses: [10.9.9.9]}"),
             slice("db", "admin", "{addresses: [10.0.0.1]}, {addresses: [10.0.0.3], conditions: {ready: false}}"),
