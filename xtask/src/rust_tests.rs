@@ -15,6 +15,8 @@ use crate::{assets, node, npm};
 
 /// The executable that runs in embedded and in external mode.
 const END_TO_END: &str = "allot/suite";
+/// Ends the name of a job in external mode.
+pub(crate) const EXTERNAL: &str = " (external)";
 /// The executable that runs inside the test node.
 const NODE: &str = "allot/node";
 /// Executables whose tests are slow enough to get a process each.
@@ -129,13 +131,20 @@ pub(crate) fn jobs(tests: &[&Test], modes: &[Mode], programs: &Programs) -> Vec<
     jobs
 }
 
+/// Makes the tests that are marked with `external_in_soak!` report a skip in external mode.
+pub(crate) fn shorten_external_mode(plan: &mut Plan) {
+    for job in plan.jobs.iter_mut().filter(|job| job.suite == END_TO_END && job.name.ends_with(EXTERNAL)) {
+        job.command.env("ALLOTMENT_BESIDE", "short");
+    }
+}
+
 fn job(tests: &[&Test], mode: Mode, programs: &Programs) -> Job {
     let first = tests[0];
     let mut command = Command::new(&first.executable.executable);
     command.envs(programs.0.iter().cloned()).env_remove("ALLOTMENT_BESIDE");
     let mut job = harness_job(tests, command);
     if mode == Mode::External {
-        job.name += " (external)";
+        job.name += EXTERNAL;
         job.command.env("ALLOTMENT_BESIDE", "1");
     }
     if TIMING_SENSITIVE.iter().any(|prefix| first.id().starts_with(prefix)) {

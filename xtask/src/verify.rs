@@ -47,6 +47,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
     if has_regular_tests {
         let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();
         plan = regular_plan(&tests, programs.as_ref(), |_| true)?;
+        rust_tests::shorten_external_mode(&mut plan);
     }
     if let Some(programs) = &programs {
         parts.iter().try_for_each(|part| soak::add(&mut plan, *part, &tests, programs))?;
@@ -70,7 +71,7 @@ pub(crate) fn test(filters: &[String], quick: bool) -> Result<bool> {
 pub(crate) fn external() -> Result<bool> {
     let (tests, programs) = prepare(false)?;
     let mut plan = regular_plan(&tests.iter().collect::<Vec<_>>(), programs.as_ref(), |_| true)?;
-    plan.jobs.retain(|job| job.name.ends_with("(external)"));
+    plan.jobs.retain(|job| job.name.ends_with(rust_tests::EXTERNAL));
     plan.skipped.clear();
     runner::run(plan)
 }

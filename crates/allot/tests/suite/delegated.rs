@@ -18,8 +18,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, is_external, run, wait_for,
-    wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, is_external, run,
+    wait_for, wait_for_deletion,
 };
 
 const FINALIZER: &str = "access.cluster.openmcp.cloud/far";
@@ -336,6 +336,7 @@ async fn provider_issues_approved_access_with_minimal_permissions() {
 
 #[tokio::test]
 async fn provided_access_must_match_the_requested_type() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (_server, provider) = FakeProvider::start(&env).await;
     provider.request_access("b", "OIDC").await;
@@ -356,6 +357,7 @@ async fn provided_access_must_match_the_requested_type() {
 
 #[tokio::test]
 async fn dead_provider_does_not_block_deletion() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (_server, provider) = FakeProvider::start(&env).await;
     provider.request_access("a", "Token").await;

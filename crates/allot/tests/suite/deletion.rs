@@ -9,7 +9,9 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use crate::access::setup_access;
-use crate::harness::{Server, TestEnv, client, client_from, code, create, wait_for, wait_for_deletion};
+use crate::harness::{
+    Server, TestEnv, client, client_from, code, create, external_in_soak, wait_for, wait_for_deletion,
+};
 
 /// Returns the API and name of the Cluster assigned to a request.
 async fn cluster_of(admin: &Client, namespace: &str, request: &str) -> (Api<Cluster>, String) {
@@ -25,6 +27,7 @@ fn is_blocked(cluster: &Cluster) -> bool {
 
 #[tokio::test]
 async fn terminating_cluster_serves_tenants_across_restart() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -51,6 +54,7 @@ async fn terminating_cluster_serves_tenants_across_restart() {
 
 #[tokio::test]
 async fn restart_removes_a_record_without_cluster_or_data() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -60,7 +60,17 @@ macro_rules! external_only {
     };
 }
 
-pub(crate) use {embedded_only, external_only};
+/// Declares that other tests already cover what this one needs from the platform's API server. `verify` then runs it only
+/// in embedded mode, because kube-apiserver costs ten times as much as a typical test.
+macro_rules! external_in_soak {
+    () => {
+        if std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|selection| selection == "short") {
+            return allotment_skip::skip("it belongs to the soak run (cases) in external mode");
+        }
+    };
+}
+
+pub(crate) use {embedded_only, external_in_soak, external_only};
 
 /// The resources of one test, which outlive server restarts.
 pub(crate) struct TestEnv {

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, create_namespace, external_only, retry_forbidden,
-    wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, create_namespace, external_in_soak, external_only,
+    retry_forbidden, wait_for,
 };
 use crate::permissions::restricted_kubeconfig;
 
@@ -161,6 +161,7 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
 
 #[tokio::test]
 async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
+    external_in_soak!();
     let fixture = Fixture::new().await;
     for name in ["one", "two"] {
         fixture.check(&format!("create cluster {name} --write-kubeconfig {name}"), 0, "Created");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, create_namespace, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, wait_for, wait_for_deletion,
 };
 use crate::policy::check_rbac_cases;
 use crate::requests::is_ready;
@@ -67,6 +67,7 @@ fn crd(plural: &str) -> CustomResourceDefinition {
 
 #[tokio::test]
 async fn tenant_cannot_write_outside_its_prefix() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -114,6 +115,7 @@ async fn tenant_cannot_write_outside_its_prefix() {
 
 #[tokio::test]
 async fn tenant_cannot_bind_cluster_roles_to_unconfined_subjects() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -136,6 +138,7 @@ async fn tenant_cannot_bind_cluster_roles_to_unconfined_subjects() {
 
 #[tokio::test]
 async fn released_prefix_is_quarantined_until_unused() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -180,6 +183,7 @@ async fn released_prefix_is_quarantined_until_unused() {
 
 #[tokio::test]
 async fn reserved_prefixes_are_never_assigned() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -211,6 +215,7 @@ async fn reserved_prefixes_are_never_assigned() {
 
 #[tokio::test]
 async fn prefix_of_existing_names_gives_no_access() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

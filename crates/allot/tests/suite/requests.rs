@@ -8,7 +8,9 @@ use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use crate::harness::{Server, TestEnv, client, code, create, create_namespace, run, wait_for, wait_for_deletion};
+use crate::harness::{
+    Server, TestEnv, client, code, create, create_namespace, external_in_soak, run, wait_for, wait_for_deletion,
+};
 
 /// Returns the sample request from the API's design proposal.
 fn sample() -> serde_json::Value {
@@ -61,6 +63,7 @@ async fn sample_request_is_granted_and_released() {
 
 #[tokio::test]
 async fn idle_cluster_and_its_keys_are_deleted_after_grace_period() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -91,6 +94,7 @@ async fn idle_cluster_and_its_keys_are_deleted_after_grace_period() {
 
 #[tokio::test]
 async fn commands_use_documented_exit_codes() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let check = |arguments: &[&str], expect: i32, message: &str| {
@@ -128,6 +132,7 @@ async fn commands_use_documented_exit_codes() {
 
 #[tokio::test]
 async fn request_takes_a_spare_and_it_is_replaced() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

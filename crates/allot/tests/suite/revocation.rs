@@ -18,7 +18,7 @@ use crate::create_cluster::check_command;
 use crate::existing::{SHARED, apply_example, grant_access, kubernetes, request_cluster};
 use crate::harness::{
     Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
-    embedded_only, impersonate, is_external, retry_forbidden, run, wait_for, wait_for_deletion,
+    embedded_only, external_in_soak, impersonate, is_external, retry_forbidden, run, wait_for, wait_for_deletion,
 };
 
 async fn start(env: &TestEnv) -> (Server, Client) {
@@ -268,6 +268,7 @@ async fn check_release_of_dedicated_cluster(admin: &Client) {
 
 #[tokio::test]
 async fn service_accounts_of_a_released_tenant_stop_working() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
     check_release(&admin, "workload", 401).await;
@@ -288,6 +289,7 @@ async fn released_prefix_is_revoked_on_an_imported_cluster() {
 
 #[tokio::test]
 async fn shared_purposes_confine_everyone_but_administrators() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
     bind(&admin, "team", json!([{"kind": "User", "name": "jane"}])).await;
@@ -347,6 +349,7 @@ fn every_shared_example_purpose_has_a_ceiling() {
 
 #[tokio::test]
 async fn upgrade_adds_a_ceiling_only_to_unedited_default_purposes() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let purposes = Api::<Purpose>::all(admin);

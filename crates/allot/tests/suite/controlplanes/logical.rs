@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{
     Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only,
-    retry_forbidden, wait_for, wait_for_deletion,
+    external_in_soak, retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::quotas::{add, fill};
 
@@ -129,6 +129,7 @@ async fn eventually(what: &str, condition: impl AsyncFn() -> bool) {
 
 #[tokio::test]
 async fn handing_over_a_component_stops_its_workload_and_keeps_the_data() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let plane = Plane::create(&client(&env.kubeconfig()).await, "a").await;
@@ -149,6 +150,7 @@ async fn handing_over_a_component_stops_its_workload_and_keeps_the_data() {
 
 #[tokio::test]
 async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -11,7 +11,9 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::fixture::{Platform, TEAM};
-use crate::harness::{Server, TIMEOUT, TestEnv, client, create, create_namespace, is_external, wait_for};
+use crate::harness::{
+    Server, TIMEOUT, TestEnv, client, create, create_namespace, external_in_soak, is_external, wait_for,
+};
 
 const FLEET: &str = "fleet";
 
@@ -140,6 +142,7 @@ async fn failure_stops_the_rollout_but_not_the_tenants(platform: &Platform<'_>, 
 
 #[tokio::test]
 async fn rolls_out_in_waves_and_stops_at_a_failure() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let platform = Platform::connect(&env).await;

@@ -10,7 +10,9 @@ use kube::api::{DeleteParams, WatchEvent, WatchParams};
 use serde_json::json;
 
 use super::fixture::{Plane, Writer, assets, has_reason, patched, scripted_assets, start};
-use crate::harness::{TIMEOUT, TestEnv, control_plane_pids, embedded_only, run, signal, wait_for_deletion};
+use crate::harness::{
+    TIMEOUT, TestEnv, control_plane_pids, embedded_only, external_in_soak, run, signal, wait_for_deletion,
+};
 
 fn restarts(status: &CommonStatus) -> i32 {
     status.members.iter().map(|member| member.restart_count).sum()
@@ -74,6 +76,7 @@ async fn kills_and_shutdown_lose_no_write() {
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn restarted_server_adopts_and_supervises_its_processes() {
+    external_in_soak!();
     let env = TestEnv::new();
     let assets = scripted_assets(&env, "exec sleep 3600");
     let server = start(&env, &assets).await;
