@@ -29,10 +29,10 @@ impl Default for HistoryLimits {
 
 /// History size that is retained however small the live state is.
 ///
-/// It covers a few hundred writes, enough for watchers of busy resources to resume after a restart. Watchers of idle
-/// resources have longer, and relisting a small state is cheap. A higher value would waste memory after a large
-/// landscape shrinks, because the remaining events fragment the heap and pin about ten times their size.
-pub(crate) const MIN_HISTORY_BYTES: usize = 512 << 10;
+/// It covers about a thousand writes. Some clients list, wait for a Pod and only then watch, and do not list again if
+/// that fails. A higher value would waste memory after a large landscape shrinks, because the remaining events
+/// fragment the heap and pin about ten times their size.
+pub(crate) const MIN_HISTORY_BYTES: usize = 2 << 20;
 
 /// Memory overhead of an event in bytes, excluding its body: the event, its entry and three ring buffer slots.
 pub const EVENT_COST: usize = 256;
