@@ -251,7 +251,7 @@ async fn authenticate_service_account(
     audiences: &[String],
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
-    let (claims, origin) = verified_claims(tenant, &issuer, token)?;
+    let (mut claims, origin) = verified_claims(tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.
     let token_audiences = if claims.aud.is_empty() { issuer.api_audiences() } else { claims.aud.clone() };
     let matching: Vec<String> =
@@ -267,6 +267,9 @@ async fn authenticate_service_account(
     claims.check_time(now).map_err(|error| TokenRejection::Invalid(error.to_string()))?;
     let (account, secret) = check_bindings(server, tenant, &claims, token, now).await?;
     let origin = origin::of_token(server, tenant, (&claims, origin), &account, secret.as_ref()).await?;
+    if claims.kubernetes.node.is_none() && server.pod_host(&tenant.tenant).is_some() {
+        claims.kubernetes.node = Box::pin(node_of_pod(server, tenant, &claims)).await?;
+    }
     let mut user = user_from_claims(&claims);
     user.extra.extend(origin.map(|origin| (EXTRA_ORIGIN.to_owned(), vec![origin.name, origin.uid])));
     Ok(AuthenticatedToken { user, audiences: matching })
@@ -357,6 +360,21 @@ async fn check_bindings(
         }
     }
     Ok((found, secret))
+}
+
+/// Returns the Node of a token's Pod. A Pod of a virtual cluster gets its token before the host schedules it.
+async fn node_of_pod(
+    server: &ApiServer,
+    tenant: &TenantState,
+    claims: &Claims,
+) -> Result<Option<BoundObject>, TokenRejection> {
+    let Some(pod) = &claims.kubernetes.pod else { return Ok(None) };
+    let pod = get_object(server, tenant, "pods", &claims.kubernetes.namespace, &pod.name).await?;
+    let Some(name) = pod.as_ref().and_then(|pod| pod.object.at(&["spec", "nodeName"])?.as_str()) else {
+        return Ok(None);
+    };
+    let uid = get_object(server, tenant, "nodes", "", name).await?.map(|node| node.uid).unwrap_or_default();
+    Ok(Some(BoundObject { name: name.to_owned(), uid }))
 }
 
 fn user_from_claims(claims: &Claims) -> UserInfo {

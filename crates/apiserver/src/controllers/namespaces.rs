@@ -12,6 +12,7 @@ use super::client::{Client, Object, ReconcileError, retain};
 use super::graph::ObjectKey;
 use crate::builtin::NAMESPACE_FINALIZER;
 use crate::endpoints::Propagation;
+use crate::proxy;
 
 /// Maximum deletions per resource and reconcile.
 const BATCH_SIZE: usize = 500;
@@ -25,7 +26,7 @@ struct Remaining {
     finalizers: BTreeMap<String, usize>,
     /// Deletion errors.
     errors: Vec<String>,
-    /// Whether a resource had more objects than one batch.
+    /// Whether a resource had more objects than one batch, or must be polled.
     more: bool,
 }
 
@@ -57,6 +58,11 @@ pub(super) async fn finalize(client: &Client, namespace: &Arc<str>) -> Result<()
 
 async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaining, ReconcileError> {
     let mut remaining = Remaining::default();
+    // Aggregated APIs come first, because their server may run in this namespace. Their objects cause no events here.
+    match Box::pin(proxy::delete_content(client.context(), namespace)).await {
+        Ok(resources) => (remaining.more, remaining.resources) = (!resources.is_empty(), resources),
+        Err(error) => remaining.errors.push(error.message),
+    }
     let mut resources = client.resources().await?;
     // A Pod that is shutting down still needs its Secrets, ServiceAccount and NetworkPolicies.
     let pods_first = client.context().server.has_kubelets(&client.tenant().tenant);

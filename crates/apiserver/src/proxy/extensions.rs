@@ -1,6 +1,7 @@
-//! Aggregated APIs that the cluster's own Pods serve: their requests, discovery and availability.
+//! Aggregated APIs that the cluster's own Pods serve: their requests, discovery, availability and deletion with a namespace.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,10 @@ use allotment_store::{ListQuery, Resource, Scope};
 use allotment_workloads::{Fields as _, Object};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures::StreamExt as _;
 use http::header::{HOST, LOCATION};
 use http::request::Parts;
-use http::{Request, Response};
+use http::{Method, Request, Response};
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
 use tokio_util::sync::CancellationToken;
 
@@ -31,6 +33,8 @@ use crate::webhook::server_verifier;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The user of a discovery check, as in Kubernetes.
 const CHECK_USER: &str = "system:kube-aggregator";
+/// The longest response that the server parses for itself.
+const MAX_DOCUMENT_BYTES: usize = 256 << 10;
 /// The work of issuing a client certificate and of a handshake, in the steps of a meter.
 const TLS_STEPS: usize = 50_000;
 
@@ -105,23 +109,66 @@ pub(crate) async fn check_availability(cx: &Context, spec: &Value) -> Result<(),
         return Err(Unavailable { reason: "ServedLocally", message });
     }
     let (extension, path) = (resolve(cx, spec).await?, format!("/apis/{group}/{version}"));
-    let ended = CancellationToken::new();
-    let _end = ended.clone().drop_guard();
-    let check = async {
-        let request = Request::get(&path).header(HOST, &extension.host).body(RequestBody::default());
-        let mut request = request.map_err(|error| ApiError::bad_request(error.to_string()))?;
-        let user = UserInfo { name: CHECK_USER.into(), groups: vec![GROUP_MASTERS.into()], ..UserInfo::default() };
-        front_proxy::set_user(request.headers_mut(), &user)?;
-        extension.destination.send(cx, request, &ended).await
-    };
-    let cause = match tokio::time::timeout(CHECK_TIMEOUT, check).await {
-        Ok(Ok(response)) if response.status().is_success() => return Ok(()),
-        Ok(Ok(response)) => format!("bad status: {}", response.status().as_u16()),
+    let cause = match tokio::time::timeout(CHECK_TIMEOUT, extension.call(cx, Method::GET, &path, 0)).await {
+        Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => error.message,
         Err(_) => "timed out".to_owned(),
     };
     let message = format!("failing or missing response from https://{}{path}: {cause}", extension.host);
     Err(Unavailable { reason: "FailedDiscoveryCheck", message })
+}
+
+/// Deletes a namespace's objects in the available aggregated APIs. Returns the numbers of those that remain, by resource.
+pub(crate) async fn delete_content(cx: &Context, namespace: &str) -> Result<BTreeMap<String, usize>, ApiError> {
+    let mut remaining = BTreeMap::new();
+    for (group, version) in available_versions(cx).await? {
+        let Some(api_service) = backend::find(cx, resource(), "", &format!("{version}.{group}")).await? else {
+            continue;
+        };
+        // The server may have run in this namespace.
+        let Ok(extension) = resolve(cx, api_service.field("spec")).await else { continue };
+        let base = format!("/apis/{group}/{version}");
+        let delete = async {
+            let discovery = extension.call(cx, Method::GET, &base, MAX_DOCUMENT_BYTES).await?;
+            let can_delete = |it: &&Value| it.list("verbs").iter().any(|verb| verb.text("") == "deletecollection");
+            for resource in discovery.list("resources").iter().filter(|it| it.flag("namespaced")).filter(can_delete) {
+                let path = format!("{base}/namespaces/{namespace}/{}", resource.text("name"));
+                extension.call(cx, Method::DELETE, &path, 0).await?;
+                let list = extension.call(cx, Method::GET, &format!("{path}?limit=1"), MAX_DOCUMENT_BYTES).await?;
+                let unlisted = list.int("metadata.remainingItemCount").and_then(|count| count.try_into().ok());
+                let count = list.list("items").len().saturating_add(unlisted.unwrap_or(0));
+                remaining.extend((count > 0).then(|| (format!("{}.{group}", resource.text("name")), count)));
+            }
+            Ok(())
+        };
+        let result = tokio::time::timeout(CHECK_TIMEOUT, delete).await.unwrap_or(Err(service_unavailable("timed out")));
+        result.map_err(|error| service_unavailable(format!("{group}/{version}: {}", error.message)))?;
+    }
+    Ok(remaining)
+}
+
+impl Extension {
+    /// Sends a request of the server itself. Returns the response's JSON, or null if it is longer than `max_bytes`.
+    async fn call(&self, cx: &Context, method: Method, path: &str, max_bytes: usize) -> Result<Value, ApiError> {
+        let ended = CancellationToken::new();
+        let _end = ended.clone().drop_guard();
+        let request = Request::builder().method(method).uri(path).header(HOST, &self.host).body(RequestBody::default());
+        let mut request = request.map_err(|error| ApiError::bad_request(error.to_string()))?;
+        let user = UserInfo { name: CHECK_USER.into(), groups: vec![GROUP_MASTERS.into()], ..UserInfo::default() };
+        front_proxy::set_user(request.headers_mut(), &user)?;
+        let response = self.destination.send(cx, request, &ended).await?;
+        if !response.status().is_success() {
+            return Err(service_unavailable(format!("bad status: {}", response.status().as_u16())));
+        }
+        let (mut body, mut text) = (response.into_body(), Vec::new());
+        while text.len() < max_bytes
+            && let Some(frame) = body.next().await
+        {
+            text.extend_from_slice(&frame.map_err(|error| service_unavailable(error.to_string()))?);
+        }
+        cx.meter.spend(text.len()).await;
+        Ok(json::parse(&text).unwrap_or_default())
+    }
 }
 
 fn resource() -> Resource {

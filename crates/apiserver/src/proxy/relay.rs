@@ -78,7 +78,9 @@ async fn check_log(cx: &Context, parts: &Parts, query: &Query) -> Result<Option<
     }
     let given = LOG_PARAMETERS.into_iter().filter_map(|name| Some((name, query.get(name)?)));
     let query = encode(given.chain([("container", container.as_str())]));
-    let request = RelayRequest { subresource: "log", method: parts.method.clone(), query, headers: HeaderMap::new() };
+    let websocket = tunnel::requested_protocol(parts).filter(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
+    let headers = websocket.map(|protocol| upgrade_headers(parts, protocol)).unwrap_or_default();
+    let request = RelayRequest { subresource: "log", method: parts.method.clone(), query, headers };
     Ok(Some(Checked { uid: pod.text("metadata.uid").to_owned(), request, also: None }))
 }
 
@@ -116,11 +118,16 @@ async fn check_upgrade(
         |protocol: &[u8]| [&b"websocket"[..], b"SPDY/3.1"].iter().any(|it| it.eq_ignore_ascii_case(protocol));
     let protocol = tunnel::requested_protocol(parts).filter(|protocol| is_known(protocol.as_bytes()));
     let protocol = protocol.ok_or_else(|| ApiError::bad_request("Upgrade request required"))?;
+    let headers = upgrade_headers(parts, protocol);
+    let request = RelayRequest { subresource, method: parts.method.clone(), query, headers };
+    Ok(Checked { uid: pod.text("metadata.uid").to_owned(), request, also })
+}
+
+fn upgrade_headers(parts: &Parts, protocol: &header::HeaderValue) -> HeaderMap {
     let mut headers = select(&parts.headers, REQUEST_HEADERS);
     tunnel::remove_tokens(&mut headers);
     tunnel::set_protocol(&mut headers, protocol.clone());
-    let request = RelayRequest { subresource, method: parts.method.clone(), query, headers };
-    Ok(Checked { uid: pod.text("metadata.uid").to_owned(), request, also })
+    headers
 }
 
 /// Builds the object that admission sees. The host's query is built from it, so both see the same request.

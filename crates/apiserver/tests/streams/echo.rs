@@ -25,7 +25,7 @@ pub(super) const FAREWELL: &[u8] = b"bye";
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// A server that echoes an upgraded connection or a request's body. A header `x-reply-NAME` sets a header of the
-/// response, and `follow=true` or `watch=true` keeps the response open.
+/// response, and `follow=true` or `watch=true` keeps the response open. It has discovery for `example.com/v1`.
 pub(super) struct EchoServer {
     pub(super) address: SocketAddr,
     requests: Arc<Mutex<Vec<Parts>>>,
@@ -102,6 +102,10 @@ async fn respond(
     } else if query.contains("follow=true") || query.contains("watch=true") {
         let frames = stream::iter([Ok(Frame::data(Bytes::from("line\n")))]).chain(stream::pending());
         Body::new(StreamBody::new(frames))
+    } else if head.uri == "/apis/example.com/v1" {
+        Body::new(Full::from(
+            r#"{"resources": [{"name": "widgets", "namespaced": true, "verbs": ["deletecollection"]}]}"#,
+        ))
     } else {
         Body::new(Full::new(body.collect().await.expect("a body").to_bytes()))
     };

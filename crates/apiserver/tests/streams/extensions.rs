@@ -123,6 +123,16 @@ async fn forwards_authorized_requests_with_the_identity_of_their_user() {
 }
 
 #[tokio::test]
+async fn deleting_a_namespace_deletes_its_objects_in_the_extension() {
+    let cluster = Cluster::start().await;
+    let (server, namespaces) = (cluster.extension().await, format!("{CLUSTER}/api/v1/namespaces"));
+    cluster.fixture.create(&namespaces, json!({"metadata": {"name": "team"}})).await;
+    cluster.fixture.delete(&format!("{namespaces}/team")).await;
+    cluster.fixture.wait_for(&format!("{namespaces}/team"), |response| response.code == 404).await;
+    assert_eq!(server.request_for("/apis/example.com/v1/namespaces/team/widgets").method, "DELETE");
+}
+
+#[tokio::test]
 async fn only_its_own_cluster_trusts_the_client_certificate() {
     let cluster = Cluster::start().await;
     let server = cluster.extension().await;

@@ -79,6 +79,9 @@ async fn upgrades_carry_no_credentials() {
 
     cluster.tunnel("GET", &path("portforward?ports=80,81&ports=82"), WEBSOCKET).await;
     assert_eq!(cluster.forwarded().0, format!("/{uid}/portforward?ports=80%2C81%2C82"));
+
+    cluster.tunnel("GET", &path("log"), &[WEBSOCKET, &[protocols]].concat()).await;
+    assert_eq!(cluster.forwarded(), (format!("/{uid}/log?container=app"), headers));
 }
 
 #[tokio::test]
