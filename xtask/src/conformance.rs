@@ -153,10 +153,10 @@ fn create_cluster(binary: &Path, platform: &Server, host: &Path) -> Result<PathB
         command
     };
     output(command(binary, "host add node --storage-class= --host-kubeconfig").arg(host))?;
-    // Some tests fill the node with Pods, create hundreds of Services and ConfigMaps, or need node ports.
+    // Some tests fill the node with Pods, create hundreds of Services and ConfigMaps, or need opt-in resources.
     let quota = json!({
         "pods": 110, "count/pods": 1000, "secrets": 1000, "configmaps": 1000, "services": 500, "services.nodeports": 50,
-        "limits.memory": "1Ti", "limits.ephemeral-storage": "10Ti",
+        "services.loadbalancers": 10, "requests.example.com/dongle": 10, "limits.memory": "1Ti", "limits.ephemeral-storage": "10Ti",
     });
     let patch = "patch providerconfigs.virtual.cluster.openmcp.cloud node --type=merge --patch";
     output(command(Path::new("kubectl"), patch).arg(json!({"spec": {"quota": quota}}).to_string()))?;

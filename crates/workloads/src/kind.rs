@@ -50,6 +50,7 @@ kinds! {
     Secret "v1" "secrets" true,
     Service "v1" "services" true,
     ServiceAccount "v1" "serviceaccounts" true,
+    ServiceCIDR "networking.k8s.io/v1" "servicecidrs" false,
     StatefulSet "apps/v1" "statefulsets" true,
     StorageClass "storage.k8s.io/v1" "storageclasses" false,
 }

@@ -30,6 +30,11 @@ fn two_clusters_run_the_same_manifests_apart() {
     second.try_run(lookup, "").expect_err("the name does not exist");
     assert_eq!(second.run("get pods -o name").lines().count(), 1);
     assert_eq!(second.run("get node node -o jsonpath={.spec.taints}"), "", "a taint keeps DaemonSets off the Node");
+    let range = "get servicecidr kubernetes -o jsonpath={.spec.cidrs}";
+    second.wait_for(range, &Kubectl::at("default").run(range));
+    let external = r#"{"spec":{"type":"ExternalName","externalName":"example.com"}}"#;
+    let edit = second.try_run(&format!("--namespace=kube-system patch service kube-dns -p {external}"), "");
+    assert!(edit.expect_err("a rejection").contains("use its address for DNS"));
 
     first.wait_until("logs deployment/web", "", |log| log.contains("response:200"));
     assert_eq!(first.run("get --raw /api/v1/namespaces/default/services/web:80/proxy/hostname"), pod);

@@ -1,14 +1,15 @@
-//! Shows a tenant the host's Nodes, classes and Events.
+//! Shows a tenant the host's Nodes, classes, Service range and Events.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use allotment_machinery::json::Value;
+use allotment_machinery::{json, time};
 use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{Result, Scope, Work};
-use crate::api::rejection;
+use crate::api::{code, rejection};
 use crate::names::{SOURCE_UID, Source};
 use crate::translate::environment::HOSTS_NAME;
 use crate::translate::mirror;
@@ -19,6 +20,7 @@ use crate::translate::update::contains;
 const MAX_SPARE_NODES: usize = 10;
 /// The time for which deletions of Pods are collected, because finding the unused Nodes reads all Pods.
 const UNUSED_NODE_DELAY: Duration = Duration::from_secs(10);
+const DEFAULT_SERVICE_CIDR: &str = "kubernetes";
 
 impl Scope<'_> {
     pub(super) async fn sync_nodes(&self) -> Result<()> {
@@ -57,7 +59,31 @@ impl Scope<'_> {
             };
             self.mirror_all(kind, names.iter().enumerate().filter_map(copy).collect()).await?;
         }
-        Ok(())
+        self.sync_service_range().await
+    }
+
+    /// Makes the default ServiceCIDR report the range from which the host allocates cluster IPs.
+    async fn sync_service_range(&self) -> Result<()> {
+        const KIND: Kind = Kind::ServiceCIDR;
+        let fetch = || async {
+            match self.syncer.connection.api.get(KIND, "", DEFAULT_SERVICE_CIDR).await {
+                Err(error) if code(&error) == Some(403) => Ok(Value::Null),
+                found => found.map(|found| found.map_or(Value::Null, |found| found.field("spec.cidrs").clone())),
+            }
+        };
+        let ranges = self.syncer.service_ranges.get_or_try_init(fetch).await?;
+        let current = self.read(&Source::new(KIND, "", DEFAULT_SERVICE_CIDR)).await?;
+        if let Some(current) = current.as_ref().filter(|current| current.field("spec.cidrs") != ranges) {
+            self.tenant.delete(KIND, current, None).await?;
+        }
+        if ranges.is_null() || current.is_some_and(|it| it.field("spec.cidrs") == ranges && it.is("Ready")) {
+            return Ok(());
+        }
+        let ready = json!({"type": "Ready", "status": "True", "reason": "", "lastTransitionTime": (time::format(self.now())),
+            "message": "Kubernetes default Service CIDR is ready"});
+        let desired = json!({"metadata": {"name": DEFAULT_SERVICE_CIDR}, "spec": {"cidrs": (ranges.clone())},
+            "status": {"conditions": [ready]}});
+        self.mirror(KIND, desired).await
     }
 
     /// Makes `desired` the only objects of a cluster-scoped kind.
@@ -88,18 +114,17 @@ impl Scope<'_> {
             // Admission taints a new Node as not ready, so even this object can need an update.
             None => self.tenant.create(kind, created.clone()).await?,
         };
-        let object = match is_current(&current, &desired) {
-            true => current,
-            false => {
-                desired.set("metadata.resourceVersion", current.text("metadata.resourceVersion"));
-                match self.tenant.update(kind, "", desired).await {
-                    // The host has replaced the object, and an immutable field differs.
-                    Err(error) if rejection(&error).is_some() => {
-                        self.tenant.delete(kind, &current, None).await?;
-                        self.tenant.create(kind, created).await?
-                    }
-                    result => result?,
+        let object = if is_current(&current, &desired) {
+            current
+        } else {
+            desired.set("metadata.resourceVersion", current.text("metadata.resourceVersion"));
+            match self.tenant.update(kind, "", desired).await {
+                // The host has replaced the object, and an immutable field differs.
+                Err(error) if rejection(&error).is_some() => {
+                    self.tenant.delete(kind, &current, None).await?;
+                    self.tenant.create(kind, created).await?
                 }
+                result => result?,
             }
         };
         if !status.is_null() && !contains(object.field("status"), &status) {

@@ -31,12 +31,13 @@ use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::Controllers;
 use allotment_controllers::framework::{Env, Next, ObjectKey, Queue, ReconcileError};
 use allotment_controllers::runtimes::logical::Tenants;
+use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::time;
 use allotment_store::{Entry, Tenant};
 use allotment_workloads::{Kind, Object};
 use kube::Client;
-use tokio::sync::Semaphore;
+use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -90,6 +91,8 @@ pub(crate) struct Syncer {
     queue: Arc<Queue<ObjectKey>>,
     clusters: Mutex<Clusters>,
     requests: Arc<Semaphore>,
+    /// The ranges of the host's default ServiceCIDR, or null if it reports none.
+    service_ranges: OnceCell<Value>,
 }
 
 #[derive(Default)]
@@ -114,9 +117,9 @@ struct Scope<'a> {
 
 impl Syncer {
     pub(crate) fn new(leader: Arc<Leader>, name: &str, connection: Arc<Connection>, wiring: Wiring) -> Self {
-        let (cache, queue, clusters) = Default::default();
+        let (cache, queue, clusters, service_ranges) = Default::default();
         let requests = Arc::new(Semaphore::new(MAX_HOST_REQUESTS));
-        Syncer { leader, name: name.to_owned(), connection, wiring, cache, queue, clusters, requests }
+        Syncer { leader, name: name.to_owned(), connection, wiring, cache, queue, clusters, requests, service_ranges }
     }
 
     /// Starts syncing a cluster that is served, unless that has started.

@@ -185,13 +185,19 @@ impl Scope<'_> {
         for message in status::killed_by_default_limit(&pod, &copy) {
             self.warn(Kind::Pod, &pod, "DefaultLimitExceeded", &message).await;
         }
-        pod = self.tenant.set_status(Kind::Pod, &pod, status::of_running(&pod, &copy, &restore)).await?;
+        let can_change = !pod.is_terminating() && !is_finished(&copy);
+        let update = if can_change { self.next_update(&pod, &copy).await } else { Ok(None) };
+        let status = status::of_running(&pod, &copy, matches!(update, Ok(None)), &restore);
+        pod = self.tenant.set_status(Kind::Pod, &pod, status).await?;
 
         let grace = pod.int(GRACE).map(|grace| grace.clamp(1, MAX_GRACE_SECONDS));
         if grace.is_some_and(|grace| copy.int(GRACE).is_none_or(|on_host| on_host > grace)) {
             self.host.api.delete(Kind::Pod, &copy, grace).await?;
         } else if copy.is_terminating() && !pod.is_terminating() {
             self.tenant.delete(Kind::Pod, &pod, copy.int(GRACE).map(|grace| grace.max(1))).await?;
+        } else if is_finished(&pod) && !is_finished(&copy) {
+            // A kubelet also stops a Pod whose phase someone else has made final.
+            self.host.delete(Kind::Pod, &copy).await?;
         }
         if is_finished(&copy) {
             // Nothing reads the tokens any more, and they would expire.
@@ -199,21 +205,24 @@ impl Scope<'_> {
         }
         let renew_at = self.ensure_tokens(&pod, &references.tokens).await?;
         self.ensure_data(&references.sources).await?;
-        if !pod.is_terminating()
-            && let Err(error) = self.update_copy(&pod, &copy).await
-        {
+        if let Err(error) = async { self.update_copy(&pod, &copy, update?).await }.await {
             let message = self.rejection(error, pod.namespace(), &names)?;
             return Ok(self.report_rejection(source, &pod, &message).await);
         }
         Ok(renew_at.map_or(Next::Change, |time| Next::After(self.syncer.leader.env.until(time))))
     }
 
-    /// Makes at most one update. Its event causes the next reconcile.
-    async fn update_copy(&self, pod: &Object, copy: &Object) -> Result<()> {
+    /// Returns the subresource and the object of the next write that brings a change of the Pod to its copy.
+    async fn next_update(&self, pod: &Object, copy: &Object) -> Result<Option<(&'static str, Value)>> {
         let count = |of: &Object| of.list("spec.ephemeralContainers").len();
         let desired = self.render(pod, count(pod) > count(copy)).await?.map_err(ReconcileError::other)?;
-        let gates = || status::with_gates(pod, copy).map(|updated| ("status", updated));
-        if let Some((subresource, updated)) = gates().or_else(|| update::pod(copy, &desired)) {
+        Ok(update::pod(copy, &desired))
+    }
+
+    /// Makes at most one update. Its event causes the next reconcile.
+    async fn update_copy(&self, pod: &Object, copy: &Object, update: Option<(&str, Value)>) -> Result<()> {
+        let gates = status::with_gates(pod, copy).map(|updated| ("status", updated));
+        if let Some((subresource, updated)) = gates.or(update).filter(|_| !pod.is_terminating()) {
             let attempt = async { Ok(self.host.update(Kind::Pod, subresource, updated.clone()).await?) };
             self.with_backoff(&Source::of(Kind::Pod, pod), &updated, attempt).await?;
         }

@@ -1,4 +1,4 @@
-//! The syncer's shares and backoff, on one API server that also plays the host. Time is paused, so rates are exact.
+//! The syncer on one API server that also plays the host. Time is paused, so rates are exact.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -14,10 +14,9 @@ use allotment_controllers::providers::{ClusterContext, Endpoint};
 use allotment_controllers::runtimes::logical::{self, TenantError};
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
-use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use allotment_pki::{KeySource as _, RandomKeys, ServiceAccountKeys, sha256};
-use allotment_store::{HistoryLimits, Memory};
+use allotment_store::{HistoryLimits, Key, Memory, Resource, Write};
 use allotment_workloads::Fields as _;
 use http::{Method, Request, Response};
 use kube::client::Body;
@@ -59,6 +58,10 @@ impl Tenants for Served {
 
     async fn remove(&self, _: &str) -> std::result::Result<(), TenantError> {
         Ok(())
+    }
+
+    async fn is_absent(&self, _: &str) -> std::result::Result<bool, TenantError> {
+        Ok(true)
     }
 
     fn home(&self) -> &str {
@@ -223,6 +226,19 @@ impl Fixture {
         self.traffic.lock().unwrap().requests.iter().filter(|line| line.starts_with(start)).count()
     }
 
+    /// Creates the claim `data` in `v-busy`, binds it on the host, and returns its copy.
+    async fn bind_claim(&self) -> Object {
+        let (host, kind) = (self.api("host"), Kind::PersistentVolumeClaim);
+        let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}});
+        let claim = json!({"metadata": {"name": "data", "namespace": "default"}, "spec": spec});
+        let name = Source::of(kind, &self.api("v-busy").create(kind, claim).await.unwrap()).host_name();
+        sleep(Duration::from_secs(5)).await;
+        let mut copy = host.get(kind, &namespace("v-busy"), &name).await.unwrap().unwrap().to_value();
+        copy.set("spec.volumeName", "volume");
+        let status = json!({"phase": "Bound", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1"}});
+        host.set_status(kind, &host.update(kind, "", copy).await.unwrap(), status).await.unwrap()
+    }
+
     /// Uses up the burst of `v-busy`, so that only its sustained rate remains.
     async fn use_burst(&self) {
         let work = self.server.host_share(&Tenant::logical("v-busy")).unwrap().start_work(Priority::Deletion).await;
@@ -359,4 +375,65 @@ async fn every_rejection_by_the_host_backs_off() {
         assert!(fixture.count_requests(&line) - before > 7, "{line}");
         assert!(fixture.syncer.cache.text(kind, &host, &Source::of(kind, &object).host_name()).is_some(), "{line}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_reports_a_generation_only_once_the_host_has_it_and_stops_when_it_is_marked_as_failed() {
+    let fixture = Fixture::new(1 << 30).await;
+    let (busy, path) = (fixture.api("v-busy"), Kind::Pod.path("default", "first"));
+    let copy = Kind::Pod.path(&namespace("v-busy"), &Source::new(Kind::Pod, "default", "first").host_name());
+    let observed = async || {
+        sleep(Duration::from_secs(5)).await;
+        busy.send(Method::GET, &path, None).await.unwrap().int("status.observedGeneration")
+    };
+    fixture.traffic.lock().unwrap().rejected = format!("PUT {copy}");
+    busy.send(Method::PATCH, &path, Some(json!({"spec": {"activeDeadlineSeconds": 999_i64}}))).await.unwrap();
+    assert_eq!(observed().await, Some(1));
+    fixture.traffic.lock().unwrap().rejected.clear();
+    assert_eq!(observed().await, Some(2));
+
+    busy.send(Method::PATCH, &format!("{path}/status"), Some(json!({"status": {"phase": "Failed"}}))).await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    assert!(!fixture.has_copy("v-busy", "first"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn bound_volume_outlives_a_missing_claim_but_not_a_deleted_one() {
+    let fixture = Fixture::new(1 << 30).await;
+    let (busy, host, kind) = (fixture.api("v-busy"), fixture.api("host"), Kind::PersistentVolumeClaim);
+    let name = Source::new(kind, "default", "data").host_name();
+    let read = async || {
+        sleep(Duration::from_secs(5)).await;
+        (busy.get(kind, "default", "data").await.unwrap(), host.get(kind, &namespace("v-busy"), &name).await.unwrap())
+    };
+    let copy = fixture.bind_claim().await;
+    let first = read().await.0.unwrap();
+
+    // As after a restore, the claim disappears without a deletion that its finalizer could see.
+    let (store, tenant) = (&fixture.syncer.leader.replica.sources.0, Tenant::logical("v-busy"));
+    let key =
+        Key { tenant, resource: Resource::new(kind.plural(), ""), namespace: "default".into(), name: "data".into() };
+    let expect = store.get(&key).await.unwrap().unwrap().revision;
+    store.commit(Write::Delete { key, expect, last: None }).await.unwrap();
+    let (recovered, kept) = read().await;
+    let recovered = recovered.unwrap();
+    assert_ne!(recovered.uid(), first.uid());
+    assert_eq!((recovered.text("spec.volumeName"), kept.unwrap().uid()), ("volume", copy.uid()));
+
+    busy.delete(kind, &recovered, None).await.unwrap();
+    assert_eq!(read().await, (None, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn namespace_of_a_missing_cluster_stays_only_for_its_volumes() {
+    let fixture = Fixture::new(1 << 30).await;
+    fixture.bind_claim().await;
+    for id in ["v-busy", "v-quiet"] {
+        fixture.syncer.remove(&fixture.syncer.state(&namespace(id)).unwrap().cluster);
+    }
+    sleep(Duration::from_secs(5)).await;
+    let find = |id| fixture.syncer.cache.get(Kind::Namespace, "", &namespace(id)).filter(|it| !it.is_terminating());
+    assert_eq!(find("v-quiet"), None);
+    assert!(find("v-busy").unwrap().annotation(crate::names::DELETE_AFTER).unwrap().starts_with("2026-07-08"));
+    assert!(!fixture.has_copy("v-busy", "first"));
 }

@@ -13,14 +13,18 @@ const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "
 const COPIED_FIELDS: &[&str] =
     &["hostIP", "hostIPs", "message", "phase", "podIP", "podIPs", "reason", "resize", "startTime"];
 
-/// Returns the status of `pod` according to its host Pod. `restore` puts the tenant's names into a message.
-pub(crate) fn of_running(pod: &Object, host: &Object, restore: &dyn Fn(&str) -> String) -> Value {
+/// Returns the status of `pod` according to its host Pod. `is_current` tells whether that has the Pod's latest spec.
+/// `restore` puts the tenant's names into a message.
+pub(crate) fn of_running(pod: &Object, host: &Object, is_current: bool, restore: &dyn Fn(&str) -> String) -> Value {
     let mut status = pick(host.field("status"), COPIED_FIELDS);
+    if is_finished(pod) && !is_finished(host) {
+        status.set("phase", pod.field("status.phase").clone());
+    }
     // The default resources can change the class on the host, but the API server treats it as immutable.
     status.set("qosClass", pod.field("status.qosClass").clone());
-    let generation = |observed: &Value| match observed.as_i64() {
-        Some(observed) if Some(observed) < host.int("metadata.generation") => pod.field("status.observedGeneration"),
-        _ => pod.field("metadata.generation"),
+    let generation = |observed: &Value| {
+        let is_observed = observed.as_i64().is_none_or(|observed| Some(observed) >= host.int("metadata.generation"));
+        pod.field(if is_current && is_observed { "metadata.generation" } else { "status.observedGeneration" })
     };
     status.set("observedGeneration", generation(host.field("status.observedGeneration")).clone());
     let restore_at = |holder: &mut Value, path: &str| {

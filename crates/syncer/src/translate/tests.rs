@@ -240,7 +240,7 @@ fn status_hides_the_host_and_keeps_the_tenants_fields() {
     let expected = "{phase: Pending, qosClass: BestEffort, observedGeneration: 3, containerStatuses: [{name: main}],
         conditions: [{type: Ready, status: 'False', message: tenant}, {type: DisruptionTarget, status: 'True'},
           {type: example.com/lb, status: 'True'}]}";
-    assert_eq!(status::of_running(&pod, &host, &|message| message.replace("host", "tenant")), parse(expected));
+    assert_eq!(status::of_running(&pod, &host, true, &|message| message.replace("host", "tenant")), parse(expected));
     let opened = Object::new(status::with_gates(&pod, &host).unwrap());
     assert!(opened.is("example.com/lb"));
     assert_eq!(status::with_gates(&pod, &opened), None);
@@ -260,7 +260,7 @@ fn later_disruption_condition_counts_until_the_host_pod_ends() {
         (pod("Running", "False", 2), pod("Failed", "True", 0), "True"),
         (pod("Running", "True", 2), pod("Failed", "False", 0), "True"),
     ] {
-        assert_eq!(status::of_running(&own, &host, &str::to_owned).list("conditions")[0].text("status"), expect);
+        assert_eq!(status::of_running(&own, &host, true, &str::to_owned).list("conditions")[0].text("status"), expect);
     }
 }
 
@@ -285,7 +285,7 @@ fn default_resources_appear_only_when_they_kill_a_container() {
          status: {{containerStatuses: [{{name: main, {resources}, state: {{terminated: {{reason: OOMKilled}}}}}}]}}"
     ));
     let mut reported = pod.to_value();
-    reported.set("status", status::of_running(&pod, &host, &str::to_owned));
+    reported.set("status", status::of_running(&pod, &host, true, &str::to_owned));
     assert_eq!(reported.list("status.containerStatuses")[0].field("resources"), &parse("{requests: {cpu: '1'}}"));
     let message = "container main exceeded the default memory limit of 512Mi; set resources.limits.memory";
     assert_eq!(status::killed_by_default_limit(&pod, &host), [message]);
