@@ -5,6 +5,8 @@
 //! leader installs the webhook configurations first, so that no object is stored without admission. It then installs
 //! the CRDs, roles and default objects ([`ExternalLandscape::install`]) and runs the controllers ([`ExternalLandscape::run_controllers`]).
 
+mod retry;
+
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -17,7 +19,7 @@ use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_controllers::framework::{
-    DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, error_chain, error_hint, log_failure,
+    DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term, log_failure,
 };
 use allotment_controllers::providers::Deployments;
 use allotment_controllers::{Controllers, ControllersBuilder, Settings};
@@ -33,8 +35,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::warn;
 
+use self::retry::{retry, with_timeout};
 use crate::admission::Context;
 use crate::admission::bypass_audit::BypassAudit;
 use crate::admission::in_flight::InFlightWrites;
@@ -56,14 +59,10 @@ const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Number of changes without a quiet minute after which the debounce delay starts to double.
 const BACKOFF_THRESHOLD: u32 = 16;
 const MAX_DEBOUNCE: Duration = Duration::from_millis(25_600);
-/// Timeout for one attempt, including all its requests.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between a change of the installation and the audit, in which the API server loads the webhooks again.
 const AUDIT_DELAY: Duration = Duration::from_secs(2);
 /// Timeout for one audit. The objects that it has signed by then stay signed.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
-const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
-const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// Configuration of an [`ExternalLandscape`].
 pub struct ExternalConfig {
@@ -549,55 +548,4 @@ fn shared_identity_warning(user: &str, groups: &[String]) -> Option<&'static str
     }
     let is_dedicated = user.starts_with("system:serviceaccount:") && !user.ends_with(":default");
     (!is_dedicated).then_some("the platform does not run as a dedicated ServiceAccount")
-}
-
-/// Retries an operation with exponential backoff until it succeeds or fails permanently.
-async fn retry<F>(mut operation: impl FnMut() -> F) -> Result<(), LandscapeError>
-where
-    F: Future<Output = Result<(), LandscapeError>>,
-{
-    let (mut retries, throttle) = (0_u32, LogThrottle::default());
-    loop {
-        let error = match with_timeout(operation()).await {
-            Ok(()) => return Ok(()),
-            Err(error) if is_transient(&error) => error,
-            Err(error) => return Err(error),
-        };
-        let text = error_chain(&error);
-        let wait = exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries);
-        // Brief delays are normal during startup. Warn about longer ones once a minute.
-        if wait < Duration::from_secs(1) {
-            info!(error = %text, "waiting for the API server");
-        } else if throttle.record(&text).is_some() {
-            warn!(error = %text, "waiting for the API server{}", error_hint(&error));
-        }
-        sleep(wait).await;
-        retries = retries.saturating_add(1);
-    }
-}
-
-/// Runs one attempt with a timeout, so that an unresponsive connection cannot block retries.
-async fn with_timeout(operation: impl Future<Output = Result<(), LandscapeError>>) -> Result<(), LandscapeError> {
-    match timeout(ATTEMPT_TIMEOUT, operation).await {
-        Ok(done) => done,
-        Err(error) => {
-            Err(LandscapeError::Wait { what: "a response from the API server".to_owned(), source: Box::new(error) })
-        }
-    }
-}
-
-/// Returns whether a retry may succeed, for example because a kind, a webhook or the server is not available yet.
-fn is_transient(error: &LandscapeError) -> bool {
-    match error {
-        LandscapeError::Call { source: kube::Error::Api(status), .. } => {
-            matches!(status.code, 404 | 409 | 429) || status.code >= 500
-        }
-        LandscapeError::Call { .. } | LandscapeError::Wait { .. } => true,
-        LandscapeError::Serve(_)
-        | LandscapeError::Keys(_)
-        | LandscapeError::Manifest { .. }
-        | LandscapeError::ForeignCatalog { .. }
-        | LandscapeError::Foreign { .. }
-        | LandscapeError::Nobody => false,
-    }
 }

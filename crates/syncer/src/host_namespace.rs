@@ -226,6 +226,7 @@ mod tests {
         };
         let host = HostNamespace { api: &api, cache: None, cluster: &cluster() };
         tokio::select! {
+            biased;
             result = host.apply(kind, None, desired) => result,
             () = serve => panic!("the listener failed"),
         }
