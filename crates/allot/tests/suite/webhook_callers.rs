@@ -349,12 +349,17 @@ async fn slow_write_on_another_replica_blocks_only_the_writes_that_conflict_with
     let touch = Patch::Merge(json!({"metadata": {"labels": {"changed": "true"}}}));
     create(&profiles, profile(&["1.31.0", "1.30.1", "1.29.0", "1.28.0"])).await;
     create(&shoots, shoot("slow", "1.31.0")).await;
-    let old = json!(wait_for(&shoots, "slow", |shoot| shoot.status.is_some()).await);
-    let update = Patch::Merge(shoot("slow", "1.30.1"));
-    let new = json!(shoots.patch("slow", &PatchParams::default().dry_run(), &update).await.expect("a dry run"));
-
-    admit(&admin, &replicas, &old, &new).await;
-    let error = offer(&["1.31.0", "1.29.0", "1.28.0"]).await.expect_err("the Shoot may still be stored");
+    wait_for_signed_objects(&admin).await;
+    // A write of the Shoot's status ends the claim, and the attempt with it.
+    let error = eventually(async || {
+        offer(&["1.31.0", "1.30.1", "1.29.0", "1.28.0"]).await.expect("a patch");
+        let old = json!(wait_for(&shoots, "slow", |shoot| shoot.status.is_some()).await);
+        let update = Patch::Merge(shoot("slow", "1.30.1"));
+        let new = json!(shoots.patch("slow", &PatchParams::default().dry_run(), &update).await.expect("a dry run"));
+        admit(&admin, &replicas, &old, &new).await;
+        offer(&["1.31.0", "1.29.0", "1.28.0"]).await.err().ok_or("removed a version that a Shoot may be about to use")
+    })
+    .await;
     assert!(error.to_string().contains("a concurrent write uses or removes"), "{error}");
     offer(&["1.31.0", "1.30.1", "1.29.0"]).await.expect("the Shoot does not use this version");
     // The slow write can no longer succeed.

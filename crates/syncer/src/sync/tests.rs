@@ -171,7 +171,8 @@ impl Fixture {
         let quota = ["pods", "count/pods", "secrets", "requests.cpu"].map(|name| (name, "9999"));
         let sizes = ["requests.memory", "limits.memory", "limits.ephemeral-storage"].map(|name| (name, "9Ti"));
         let quota: BTreeMap<_, _> = quota.into_iter().chain(sizes).collect();
-        let spec = serde_json::json!({"providerRef": "virtual", "host": {"inCluster": true}, "quota": quota});
+        let spec = serde_json::json!({"providerRef": "virtual", "host": {"inCluster": true}, "quota": quota,
+            "storageClasses": [""]});
         let config = serde_json::from_value(serde_json::json!({"metadata": {"name": "lab"}, "spec": spec})).unwrap();
         let leader = Leader {
             replica: replica.clone(),
