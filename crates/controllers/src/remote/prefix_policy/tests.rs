@@ -130,8 +130,12 @@ fn fixture(access: usize) -> PrefixPolicies {
     }
     let review =
         json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "metadata": {}, "spec": {}});
-    let (platform, _) = server(201, review);
-    let env = fixed_env();
+    let platform = service_fn(move |request: Request<Body>| {
+        let marker = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {}});
+        let body = if request.method() == Method::GET { &marker } else { &review };
+        std::future::ready(Ok::<_, std::io::Error>(Response::new(Body::from(body.to_string().into_bytes()))))
+    });
+    let (platform, env) = (Client::new(platform, "default"), fixed_env());
     PrefixPolicies::new(Tasks::default(), platform, Arc::new(cache), env)
 }
 
