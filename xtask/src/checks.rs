@@ -43,12 +43,7 @@ pub(crate) fn quick() -> Vec<Job> {
 
 /// Returns the other checks of every full run.
 pub(crate) fn full() -> Result<Vec<Job>> {
-    // This also checks that the libraries compile without the features that only tests enable.
-    let mut rustdoc =
-        cargo_job("rustdoc", &["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"]);
-    rustdoc.command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
     let mut jobs = vec![
-        rustdoc,
         task("script lints", Weight::Background, &["check", "script-lints"])?,
         task("packaged files", Weight::Normal, &["check", "packaged-files"])?,
         task("generated files", Weight::Normal, &["generate", "types", "--check"])?,
@@ -73,7 +68,11 @@ pub(crate) fn full() -> Result<Vec<Job>> {
 
 /// Returns the checks that `verify --release` adds.
 pub(crate) fn release() -> Result<Vec<Job>> {
-    Ok(vec![compiling_task("package", &["package"])?, compiling_task("semver", &["semver"])?])
+    // This also checks that the libraries compile without the features that only tests enable.
+    let mut rustdoc =
+        cargo_job("rustdoc", &["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"]);
+    rustdoc.command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
+    Ok(vec![rustdoc, compiling_task("package", &["package"])?, compiling_task("semver", &["semver"])?])
 }
 
 /// Returns a job that runs an xtask task.

@@ -19,7 +19,7 @@ pub(crate) struct Options {
     /// Also run the soak tests, or run only the named parts of them
     #[arg(long, value_name = "PART", num_args = 0..)]
     soak: Option<Vec<Part>>,
-    /// Also install from the packages, and compare the public API with the last release
+    /// Also run rustdoc, install from the packages, and compare the public API with the last release
     #[arg(long)]
     release: bool,
 }

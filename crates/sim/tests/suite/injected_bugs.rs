@@ -55,7 +55,8 @@ fn finds_injected_bugs_near_recorded_seeds() {
         }
         found.is_none()
     };
-    let missed: Vec<_> = FOUND_AT.iter().filter(is_missed).collect();
+    let step = if std::env::var_os("ALLOTMENT_SOAK").is_some() { 1 } else { 5 };
+    let missed: Vec<_> = FOUND_AT.iter().rev().step_by(step).filter(is_missed).collect();
     assert!(
         missed.is_empty(),
         "not found any more: {missed:?}; look for new seeds: cargo test -p allotment-sim looks_for -- --ignored --nocapture"
@@ -79,6 +80,7 @@ fn looks_for_every_bug_within_a_thousand_seeds() {
 }
 
 #[test]
+#[ignore = "soak(bugs): searches many seeds"]
 fn lost_update_of_a_seed_exceeds_its_capacity() {
     let mut violations = (1..=SEED_WINDOW).flat_map(|seed| simulate_placement(seed, Some(Bug::LostUpdate)).violations);
     assert!(violations.any(|violation| violation.ends_with("which is full")));
