@@ -33,6 +33,10 @@ pub struct ServerOptions {
     pub pod_host: Option<Arc<dyn PodHost>>,
 }
 
+// The released type had these traits. The options never call the host, so a panic cannot leave them inconsistent.
+impl std::panic::UnwindSafe for ServerOptions {}
+impl std::panic::RefUnwindSafe for ServerOptions {}
+
 /// An admission plugin or a controller that can be disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
