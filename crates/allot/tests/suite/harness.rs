@@ -369,10 +369,21 @@ pub(crate) async fn client(kubeconfig: &Path) -> Client {
 
 /// Builds a client from kubeconfig text.
 pub(crate) async fn client_from(text: &str) -> Client {
+    Client::try_from(config_from(text).await).expect("a client")
+}
+
+/// Builds a client that returns 429 and 503, instead of retrying.
+pub(crate) async fn client_without_retries(text: &str) -> Client {
+    let mut config = config_from(text).await;
+    config.default_retry = false;
+    Client::try_from(config).expect("a client")
+}
+
+async fn config_from(text: &str) -> kube::Config {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let kubeconfig = Kubeconfig::from_yaml(text).expect("a kubeconfig");
     let config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
-    Client::try_from(config.expect("a valid kubeconfig")).expect("a client")
+    config.expect("a valid kubeconfig")
 }
 
 /// Builds a client that impersonates `user`.

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 
 use crate::access::{is_granted, setup_access};
 use crate::harness::{
-    Server, TestEnv, client, client_with_token, code, create, eventually, external_only, impersonate, wait_for,
+    Server, TestEnv, client, client_with_token, client_without_retries, code, create, eventually, external_only,
+    impersonate, wait_for,
 };
 use crate::monitoring::{listener_client, scrape, token_with_role};
 use crate::requests::is_ready;
@@ -342,7 +343,7 @@ async fn slow_write_on_another_replica_blocks_only_the_writes_that_conflict_with
     external_only!("embedded mode holds its locks itself");
     let env = TestEnv::new();
     let replicas = Listener::start_two(&env).await;
-    let admin = client(&env.kubeconfig()).await;
+    let admin = client_without_retries(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig")).await;
     let (profiles, shoots) = (Api::<CloudProfile>::all(admin.clone()), Api::<Shoot>::default_namespaced(admin.clone()));
     let (params, post) = (PatchParams::default(), PostParams::default());
     let offer = async |versions: &[&str]| profiles.patch("central", &params, &Patch::Merge(profile(versions))).await;
@@ -350,16 +351,12 @@ async fn slow_write_on_another_replica_blocks_only_the_writes_that_conflict_with
     create(&profiles, profile(&["1.31.0", "1.30.1", "1.29.0", "1.28.0"])).await;
     create(&shoots, shoot("slow", "1.31.0")).await;
     wait_for_signed_objects(&admin).await;
-    // A write of the Shoot's status ends the claim, and the attempt with it.
-    let error = eventually(async || {
-        offer(&["1.31.0", "1.30.1", "1.29.0", "1.28.0"]).await.expect("a patch");
-        let old = json!(wait_for(&shoots, "slow", |shoot| shoot.status.is_some()).await);
-        let update = Patch::Merge(shoot("slow", "1.30.1"));
-        let new = json!(shoots.patch("slow", &PatchParams::default().dry_run(), &update).await.expect("a dry run"));
-        admit(&admin, &replicas, &old, &new).await;
-        offer(&["1.31.0", "1.29.0", "1.28.0"]).await.err().ok_or("removed a version that a Shoot may be about to use")
-    })
-    .await;
+    let old = json!(wait_for(&shoots, "slow", |shoot| shoot.status.is_some()).await);
+    let update = Patch::Merge(shoot("slow", "1.30.1"));
+    let new = json!(shoots.patch("slow", &PatchParams::default().dry_run(), &update).await.expect("a dry run"));
+
+    admit(&admin, &replicas, &old, &new).await;
+    let error = offer(&["1.31.0", "1.29.0", "1.28.0"]).await.expect_err("the Shoot may still be stored");
     assert!(error.to_string().contains("a concurrent write uses or removes"), "{error}");
     offer(&["1.31.0", "1.30.1", "1.29.0"]).await.expect("the Shoot does not use this version");
     // The slow write can no longer succeed.

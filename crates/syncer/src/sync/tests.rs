@@ -113,6 +113,15 @@ fn client(server: &ApiServer, id: &str, deny: impl Fn(&Request<Body>) -> Option<
     Client::new(tower::service_fn(send), "default")
 }
 
+/// Returns a client of a platform API without objects.
+fn empty_platform() -> Client {
+    let respond = |_: Request<Body>| {
+        let status = json!({"kind": "Status", "status": "Failure", "code": 404_i64, "reason": "NotFound"});
+        std::future::ready(Response::builder().status(404).body(Body::from(status.to_vec())))
+    };
+    Client::new(tower::service_fn(respond), "default")
+}
+
 /// The syncer's requests to the host, as `METHOD PATH`, and the request that the host rejects.
 #[derive(Default)]
 struct Traffic {
@@ -176,7 +185,7 @@ impl Fixture {
         let config = serde_json::from_value(serde_json::json!({"metadata": {"name": "lab"}, "spec": spec})).unwrap();
         let leader = Leader {
             replica: replica.clone(),
-            platform: host.clone(),
+            platform: empty_platform(),
             tenants: Arc::new(Served(server.clone())),
             env: Env { clock: seams.clone(), entropy: seams },
             controllers: OnceLock::new(),
