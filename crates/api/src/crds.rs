@@ -17,6 +17,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         crate::placement::crds(),
         crate::gardener::crds(),
         crate::hosts::crds(),
+        crate::nodes::crds(),
     ]
     .concat()
 }

@@ -14,6 +14,7 @@ mod deprecated;
 pub mod gardener;
 pub mod hosts;
 pub mod names;
+pub mod nodes;
 pub mod placement;
 pub mod reasons;
 mod reference;

@@ -16,6 +16,8 @@ mod error;
 mod fleet;
 pub mod framework;
 mod moved;
+#[doc(hidden)]
+pub mod nodes;
 pub mod placement;
 pub mod providers;
 pub mod releases;

@@ -16,6 +16,8 @@ pub mod decisions;
 pub mod fleet;
 pub mod kind_schema;
 pub mod metadata;
+#[doc(hidden)]
+pub mod nodes;
 pub mod placement;
 pub mod providers;
 pub mod quota;

@@ -15,6 +15,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::gardener::GardenerConfig;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::nodes::NodePool;
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_controllers::controlplanes::ControlPlaneOptions;
@@ -162,14 +163,23 @@ impl ExternalLandscape {
     ///
     /// # Errors
     /// Fails if the API server is unavailable.
-    pub async fn with_control_planes(mut self, options: ControlPlaneOptions) -> Result<Self, LandscapeError> {
+    pub async fn with_control_planes(mut self, mut options: ControlPlaneOptions) -> Result<Self, LandscapeError> {
         if let Some(obstacle) = self.obstacle::<NestedControlPlane>(areas::controlplanes::AREA).await? {
             warn!("nested control planes are disabled: {obstacle}, then restart");
             return Ok(self);
         }
         self.admission.set_channels(options.channels.clone());
+        self = self.with_area(areas::controlplanes::AREA);
+        if options.nodes.is_some() {
+            if let Some(obstacle) = self.obstacle::<NodePool>(areas::nodes::AREA).await? {
+                warn!("worker nodes are disabled: {obstacle}, then restart");
+                options.nodes = None;
+            } else {
+                self = self.with_area(areas::nodes::AREA);
+            }
+        }
         self.optional.control_planes = Some(options);
-        Ok(self.with_area(areas::controlplanes::AREA))
+        Ok(self)
     }
 
     /// Enables projects, groups and Shoot placement, unless the catalog is disabled.

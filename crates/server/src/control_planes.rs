@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
 use allotment_controllers::controlplanes::ControlPlaneOptions;
+use allotment_controllers::nodes::NodeOptions;
 use allotment_core::controlplanes::kubernetes::ServiceType;
 use allotment_core::placement::Strategy;
 use allotment_processes::assets::{self, Assets};
@@ -68,6 +69,7 @@ pub(crate) fn options(
     options.exposure.service_type = settings.service_type;
     options.exposure.node_address.clone_from(&settings.node_address);
     options.leaf_lifetime = leaf_lifetime;
+    options.nodes = Some(NodeOptions::default());
     if !uses_etcd {
         let assets = Arc::new(Assets::new(settings.assets.clone()));
         options.runtimes.push(Arc::new(ProcessRuntime::new(data_dir, assets, settings.check_flags)));

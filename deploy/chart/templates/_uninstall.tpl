@@ -66,7 +66,7 @@ from controller-gen.
 {{- end }}
 {{- $catalog := list "cloudprofiles" "privatecloudprofiles" "shoots" }}
 {{- $tenancy := list "projectgroups" "projects" "seedbindings" "seeds" }}
-{{- $controlPlanes := list "nestedapiservers" "nestedcontrollermanagers" "nestedcontrolplanes" "nestedetcds" }}
+{{- $controlPlanes := list "nestedapiservers" "nestedcontrollermanagers" "nestedcontrolplanes" "nestedetcds" "nestedschedulers" "nodepools" }}
 {{- range list
   (list $features.catalog "core.gardener.cloud" $catalog)
   (list (and $features.catalog $features.projects) "core.gardener.cloud" $tenancy)

@@ -54,6 +54,7 @@ mod catalog;
 mod common;
 mod controlplanes;
 mod hosts;
+mod nodes;
 mod placement;
 mod releases;
 mod requests;
@@ -63,6 +64,7 @@ pub use catalog::CatalogReason;
 pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
 pub use hosts::{HostCondition, HostReason};
+pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{AgentReason, OperationState, OperationType, PlacementReason};
 pub use releases::{FleetReason, UpdaterReason};
 pub use requests::{
@@ -81,4 +83,5 @@ pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     placement::ENUM_DOCS,
     releases::ENUM_DOCS,
     hosts::ENUM_DOCS,
+    nodes::ENUM_DOCS,
 ];

@@ -9,6 +9,7 @@ use allotment_core::controlplanes::Channels;
 use allotment_core::controlplanes::kubernetes::Exposure;
 
 use super::Runtime;
+use crate::nodes::NodeOptions;
 
 const DEFAULT_LEAF_LIFETIME: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
@@ -30,6 +31,9 @@ pub struct ControlPlaneOptions {
     pub exposure: Exposure,
     /// The runtimes that need more than an API client. The kubernetes runtime is built in.
     pub runtimes: Vec<Arc<dyn Runtime>>,
+    /// The settings of worker nodes, if the API server has their kinds.
+    #[doc(hidden)]
+    pub nodes: Option<NodeOptions>,
 }
 
 impl ControlPlaneOptions {
@@ -43,6 +47,7 @@ impl ControlPlaneOptions {
             image_registry: None,
             exposure: Exposure::default(),
             runtimes: Vec::new(),
+            nodes: None,
         }
     }
 }

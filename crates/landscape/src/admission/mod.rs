@@ -19,6 +19,7 @@ pub(crate) mod hosts;
 pub(crate) mod in_flight;
 mod locks;
 mod lookup;
+pub(crate) mod nodes;
 pub(crate) mod placement;
 pub(crate) mod releases;
 pub(crate) mod request_limits;

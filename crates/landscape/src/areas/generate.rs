@@ -17,7 +17,7 @@ const MAX_INLINE_ITEMS: usize = 7;
 
 #[test]
 fn crd_file_of_each_area_is_current() {
-    use allotment_api::{catalog, controlplanes, gardener, hosts, placement, requests, tenancy};
+    use allotment_api::{catalog, controlplanes, gardener, hosts, nodes, placement, requests, tenancy};
     let areas = [
         ("requests", requests::crds()),
         ("catalog", catalog::crds()),
@@ -25,6 +25,7 @@ fn crd_file_of_each_area_is_current() {
         ("controlplanes", controlplanes::crds()),
         ("gardener", gardener::crds()),
         ("hosts", hosts::crds()),
+        ("nodes", nodes::crds()),
     ];
     assert_eq!(areas.iter().map(|(_, crds)| crds.len()).sum::<usize>(), allotment_api::crds().len());
     for (area, crds) in areas {
@@ -78,6 +79,7 @@ const FEATURES: &[Feature] = &[
     Feature { area: "catalog", title: "the catalog", condition: "$features.catalog" },
     Feature { area: "tenancy", title: "projects", condition: "$projects" },
     Feature { area: "controlplanes", title: "nested control planes", condition: "$features.controlPlanes" },
+    Feature { area: "nodes", title: "worker nodes", condition: "$features.controlPlanes" },
 ];
 
 /// The rules that the same features need.

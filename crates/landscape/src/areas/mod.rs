@@ -10,6 +10,7 @@ pub(crate) mod gardener;
 #[cfg(test)]
 mod generate;
 pub(crate) mod hosts;
+pub(crate) mod nodes;
 mod permissions;
 mod rbac;
 pub(crate) mod releases;
@@ -27,8 +28,16 @@ pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_ru
 pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 
 /// All areas, in the order in which their admission plugins run.
-pub(crate) const ALL: &[Area] =
-    &[requests::AREA, catalog::AREA, tenancy::AREA, controlplanes::AREA, gardener::AREA, hosts::AREA, releases::AREA];
+pub(crate) const ALL: &[Area] = &[
+    requests::AREA,
+    catalog::AREA,
+    tenancy::AREA,
+    controlplanes::AREA,
+    nodes::AREA,
+    gardener::AREA,
+    hosts::AREA,
+    releases::AREA,
+];
 
 /// Returns the areas that `settings` enable.
 pub(crate) fn enabled(settings: &Settings) -> Vec<Area> {

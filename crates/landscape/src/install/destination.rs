@@ -20,6 +20,7 @@ const AREAS: &[Area] = &[
     areas::catalog::AREA,
     areas::tenancy::AREA,
     areas::controlplanes::AREA,
+    areas::nodes::AREA,
     areas::gardener::AREA,
     areas::hosts::AREA,
 ];

@@ -1,0 +1,17 @@
+//! The labels, annotations and verb of node pools.
+
+/// Finalizer that holds a NodePool until its nodes are gone.
+pub const FINALIZER: &str = "controlplane.allotment.dev/nodes";
+/// The verb on `nodepools` that a user needs to get local nodes.
+pub const LOCAL_NODES_VERB: &str = "use-local-nodes";
+/// Control plane annotation with the addresses and ranges that its nodes use, as JSON.
+pub const NODE_NETWORK: &str = "controlplane.allotment.dev/node-network";
+
+/// Node label with the name of its NodePool. A kubelet cannot set labels with this prefix.
+pub const POOL_LABEL: &str = "node-restriction.kubernetes.io/pool";
+/// Node annotation that asks the platform to drain and remove the node. Any value counts.
+pub const REMOVE: &str = "controlplane.allotment.dev/remove";
+/// Node annotation with the keys of the labels and taints that came from its NodePool, as JSON.
+pub const APPLIED: &str = "controlplane.allotment.dev/applied";
+/// The ConfigMap in a cluster's `kube-system` that describes each of its NodePools.
+pub const POOLS_CONFIG_MAP: &str = "allotment-node-pools";

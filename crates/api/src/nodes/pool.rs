@@ -1,0 +1,142 @@
+//! NodePool, a group of worker nodes of one control plane.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::MachineSource;
+use crate::requests::conditions_schema;
+
+/// The desired state of a pool.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(group = "controlplane.cluster.x-k8s.io", version = "v1alpha4", namespaced)]
+#[kube(kind = "NodePool", plural = "nodepools", shortname = "npool")]
+#[kube(doc = "A NodePool is a group of worker nodes. The first pool makes its NestedControlPlane joinable.")]
+#[kube(category = "capi", category = "capn", status = "NodePoolStatus", derive = "PartialEq")]
+#[kube(scale(spec_replicas_path = ".spec.replicas", status_replicas_path = ".status.replicas"))]
+#[kube(printcolumn(name = "Control plane", type_ = "string", json_path = ".spec.controlPlane"))]
+#[kube(printcolumn(name = "Desired", type_ = "integer", json_path = ".spec.replicas"))]
+#[kube(printcolumn(name = "Joined", type_ = "integer", json_path = ".status.replicas"))]
+#[kube(printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"))]
+#[kube(printcolumn(name = "Version", type_ = "string", json_path = ".status.version"))]
+#[kube(printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"))]
+#[kube(printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct NodePoolSpec {
+    /// Name of the NestedControlPlane in the same namespace. It is immutable.
+    #[schemars(length(min = 1, max = 253))]
+    pub control_plane: String,
+    /// Version of the kubelet, such as `1.36.3`. By default, the pool follows the API server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub version: Option<String>,
+    /// The desired state of a pool.
+    #[serde(flatten)]
+    pub template: PoolTemplate,
+}
+
+/// The desired state of a pool.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PoolTemplate {
+    /// Where the machines come from. Set exactly one field. The choice is immutable.
+    pub source: MachineSource,
+    /// Number of nodes. Defaults to 1. A manual pool is ready with this many, and accepts more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 250))]
+    pub replicas: Option<i32>,
+    /// Labels of each Node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Taints of each Node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub taints: Vec<NodeTaint>,
+    /// The cluster's network. All pools of a control plane that set a field must agree.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<PoolNetwork>,
+    /// The cluster's add-ons. All pools of a control plane that set this must agree.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub add_ons: Option<PoolAddOns>,
+}
+
+/// A taint of a Node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct NodeTaint {
+    /// The taint's key.
+    pub key: String,
+    /// The taint's value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
+    pub effect: String,
+}
+
+/// The network of a cluster with nodes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PoolNetwork {
+    /// The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for
+    /// local nodes to a range that the machine does not route.
+    #[serde(default, rename = "podCIDR", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub pod_cidr: Option<String>,
+    /// The IPv4 address at which nodes reach the control plane. The process runtime listens on it, and needs it unless
+    /// the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub address: Option<String>,
+    /// Whether the API server reaches kubelets and webhooks through konnectivity. Defaults to true, unless the nodes
+    /// are local.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<bool>,
+}
+
+/// The add-ons of a cluster with nodes: `kube-proxy`, `coredns` and `konnectivity-agent`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PoolAddOns {
+    /// The add-ons that you provide yourself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub disabled: Vec<String>,
+    /// Images that replace the upstream ones, by add-on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub images: BTreeMap<String, String>,
+}
+
+/// The observed state of a pool.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct NodePoolStatus {
+    /// Number of nodes that have joined.
+    #[serde(default)]
+    pub replicas: i32,
+    /// Number of nodes that are ready.
+    #[serde(default)]
+    pub ready_replicas: i32,
+    /// The oldest kubelet version among the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// The generation that this status describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// `Ready`, `UpToDate` and `AddOnsReady`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "conditions_schema")]
+    pub conditions: Vec<Condition>,
+}
+
+impl PoolTemplate {
+    /// Returns the number of nodes, with the default applied.
+    pub fn replicas(&self) -> i32 {
+        self.replicas.unwrap_or(1)
+    }
+}

@@ -1,0 +1,97 @@
+//! The sources from which a NodePool gets its machines.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Where the machines come from. Set exactly one field. The choice is immutable.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MachineSource {
+    /// Machines that you join with the command from `allot node join-command`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manual: Option<ManualSource>,
+    /// Linux namespaces on the platform's machine. The cluster's administrators are root on that machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local: Option<LocalSource>,
+    /// A MachineDeployment of the Cluster API Cluster that owns the control plane.
+    #[serde(default, rename = "clusterAPI", skip_serializing_if = "Option::is_none")]
+    pub cluster_api: Option<ClusterApiSource>,
+}
+
+/// The settings of manual nodes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ManualSource {}
+
+/// The settings of local nodes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct LocalSource {
+    /// If true, the nodes get no Pod network, so that you can install your own. It is immutable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disable_pod_network: bool,
+}
+
+/// The settings of nodes from Cluster API.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ClusterApiSource {
+    /// The infrastructure provider's machine template, in the pool's namespace.
+    pub infrastructure_ref: InfrastructureRef,
+    /// Name of a KubeadmConfigTemplate in the pool's namespace. By default, the pool creates a minimal one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub bootstrap_template: Option<String>,
+}
+
+/// A reference to a machine template.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct InfrastructureRef {
+    /// API group without a version, such as `infrastructure.cluster.x-k8s.io`.
+    pub api_group: String,
+    /// Kind, such as `AWSMachineTemplate`.
+    pub kind: String,
+    /// Name of the template.
+    pub name: String,
+}
+
+/// The field of a [`MachineSource`] that is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum SourceKind {
+    /// [`MachineSource::manual`]
+    Manual,
+    /// [`MachineSource::local`]
+    Local,
+    /// [`MachineSource::cluster_api`]
+    #[serde(rename = "clusterAPI")]
+    ClusterApi,
+}
+
+impl MachineSource {
+    /// Returns the source, or `None` unless exactly one field is set.
+    pub fn kind(&self) -> Option<SourceKind> {
+        match (&self.manual, &self.local, &self.cluster_api) {
+            (Some(_), None, None) => Some(SourceKind::Manual),
+            (None, Some(_), None) => Some(SourceKind::Local),
+            (None, None, Some(_)) => Some(SourceKind::ClusterApi),
+            _ => None,
+        }
+    }
+}
+
+impl SourceKind {
+    /// Returns the name of the field.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Manual => "manual",
+            Self::Local => "local",
+            Self::ClusterApi => "clusterAPI",
+        }
+    }
+}

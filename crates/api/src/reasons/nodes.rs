@@ -1,0 +1,59 @@
+//! Conditions and reasons of worker nodes.
+
+string_enums! {
+    /// Condition types of a NodePool, and of the objects that have pools.
+    NodeCondition [non_exhaustive] {
+        /// The pool has at least the requested number of ready nodes.
+        Ready,
+        /// All nodes have the pool's version, and none is being removed.
+        UpToDate,
+        /// The cluster's add-ons run.
+        AddOnsReady,
+        /// NestedControlPlane: nodes can join.
+        Joinable,
+        /// Shoot: all worker pools are ready.
+        EveryNodeReady,
+    }
+
+    /// Reasons for the conditions and Events of worker nodes.
+    NodeReason [non_exhaustive] {
+        /// The condition holds.
+        AsExpected,
+        /// The control plane is missing, starting, paused or asleep.
+        WaitingForControlPlane,
+        /// The control plane's runtime or programs cannot have these nodes.
+        RuntimeUnsupported,
+        /// The spec is invalid, or conflicts with another pool of the control plane.
+        InvalidPool,
+        /// The control plane has no address that nodes can reach.
+        NoAddress,
+        /// The platform or its machine cannot run local nodes.
+        LocalNodesUnavailable,
+        /// A program that the nodes need is not installed.
+        ProgramNotFound,
+        /// Cluster API is not installed, or no Cluster owns the control plane.
+        ClusterApiUnavailable,
+        /// The Shoot's Seed has no source of machines.
+        NoMachineSource,
+        /// A request to the cluster's API server failed.
+        ClusterUnreachable,
+        /// A machine cannot start or stop.
+        MachineFailed,
+        /// Nodes have not joined, or are not ready.
+        WaitingForNodes,
+        /// The version is newer than the API server's, or too old for it.
+        VersionSkew,
+        /// Some nodes have another version than the pool.
+        Outdated,
+        /// The platform evicts the Pods of a node.
+        Draining,
+        /// An add-on is not installed or not available.
+        AddOnUnavailable,
+        /// Event: the platform added a node.
+        NodeAdded,
+        /// Event: the platform removed a node.
+        NodeRemoved,
+        /// Event: the platform denied a kubelet's request for a certificate.
+        CertificateDenied,
+    }
+}

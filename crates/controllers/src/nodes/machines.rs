@@ -1,0 +1,82 @@
+//! The interface between the controllers and the machines of local nodes.
+
+use std::fmt::Debug;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use allotment_api::reasons::NodeReason;
+use allotment_core::controlplanes::ControlPlane;
+use allotment_core::nodes::{Machine, NodeNetwork, NodeProblem};
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Secret;
+
+use crate::controlplanes::Progress;
+
+/// The settings of the nodes area.
+#[derive(Clone, Debug, Default)]
+pub struct NodeOptions {
+    /// Present wherever the process runtime is, so that machines can be removed after local nodes were turned off.
+    pub machines: Option<Arc<dyn LocalMachines>>,
+}
+
+/// Runs nodes on the platform's machine.
+///
+/// Calls are idempotent, are cheap when nothing has changed, and do not wait for a node to become ready. Two controllers
+/// may call for the same control plane at once.
+#[async_trait]
+pub trait LocalMachines: Debug + Send + Sync + 'static {
+    /// Returns the installed kubelet version that runs for `version`, or why no node can start.
+    fn check(&self, version: &str) -> Result<String, NodeProblem>;
+
+    /// Creates the network of a cluster's nodes, with routes from the platform to the nodes and their Pods.
+    async fn ensure_network(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork, NodeProblem>;
+
+    /// Returns a cluster's machines.
+    async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem>;
+
+    /// Creates, starts or updates a machine. A new version restarts its kubelet, and keeps its data.
+    async fn ensure(&self, plane: &ControlPlane, desired: &DesiredMachine<'_>) -> Result<Machine, NodeProblem>;
+
+    /// Stops a machine and deletes its data.
+    async fn remove(&self, plane: &ControlPlane, name: &str) -> Result<Progress, NodeProblem>;
+
+    /// Removes a cluster's machines, images and network.
+    async fn purge(&self, plane: &ControlPlane) -> Result<Progress, NodeProblem>;
+}
+
+/// The addresses of a cluster's local nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalNetwork {
+    /// The platform's address in the nodes' network.
+    pub address: Ipv4Addr,
+    pub pod_cidr: String,
+}
+
+/// Everything that is needed to run one machine. It holds a key, so it does not implement `Debug`.
+#[derive(Clone, Copy)]
+pub struct DesiredMachine<'a> {
+    pub name: &'a str,
+    pub pool: &'a str,
+    pub version: &'a str,
+    pub network: &'a NodeNetwork,
+    /// The range of the Node. `None` keeps the one that the machine has, if any.
+    pub pod_cidr: Option<&'a str>,
+    pub has_pod_network: bool,
+    /// The cluster CA, which signs the kubelet's certificates. Its key never reaches the machine.
+    pub ca: &'a Secret,
+    /// The registry of the add-ons' images.
+    pub registry: &'a str,
+    /// The version in kube-proxy's image.
+    pub proxy_version: &'a str,
+}
+
+impl NodeOptions {
+    /// Returns the local machines, or why this platform has none.
+    pub fn local(&self) -> Result<&dyn LocalMachines, NodeProblem> {
+        self.machines.as_deref().ok_or_else(|| {
+            let message =
+                "local nodes need the process runtime, which this platform lacks; use manual nodes or Cluster API";
+            NodeProblem::new(NodeReason::LocalNodesUnavailable, message)
+        })
+    }
+}

@@ -1,0 +1,19 @@
+//! The observed state of a local node's machine.
+
+use super::NodeProblem;
+
+/// Maximum number of local nodes in one cluster. Each takes about 100 MiB and several inotify instances.
+pub const MAX_LOCAL_NODES: usize = 16;
+
+/// A local machine. It exists until it is removed, also while it is stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Machine {
+    /// The name of the machine and of its Node.
+    pub name: String,
+    /// The name of its NodePool.
+    pub pool: String,
+    /// The version of its kubelet.
+    pub version: String,
+    /// Why it does not run. A machine that is starting has no problem.
+    pub problem: Option<NodeProblem>,
+}

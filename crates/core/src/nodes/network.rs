@@ -1,0 +1,56 @@
+//! The addresses that a joinable control plane publishes for its nodes.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::nodes::names;
+use allotment_api::reasons::{NodeCondition, NodeReason};
+use serde::{Deserialize, Serialize};
+
+use super::NodeProblem;
+use crate::metadata::annotation;
+
+/// The audience of the agents' tokens, and the user name of the konnectivity server.
+pub const TUNNEL_AUDIENCE: &str = "system:konnectivity-server";
+/// The ServiceAccount of the agents, in `kube-system`.
+pub const TUNNEL_SERVICE_ACCOUNT: &str = "konnectivity-agent";
+
+/// The content of the annotation [`names::NODE_NETWORK`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeNetwork {
+    /// Where nodes and Pods reach the API server.
+    pub api_server: SocketAddrV4,
+    /// Where agents reach the konnectivity server, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<SocketAddrV4>,
+    pub pod_cidr: String,
+    pub service_cidr: String,
+    /// The ClusterIP of the DNS Service.
+    pub dns: Ipv4Addr,
+    /// Whether the nodes are local. Local and other nodes cannot reach each other, so a cluster has only one sort.
+    pub is_local: bool,
+}
+
+impl NodeNetwork {
+    /// Returns the recorded network, also while the control plane is down.
+    pub fn recorded(ncp: &NestedControlPlane) -> Option<Self> {
+        serde_json::from_str(annotation(&ncp.metadata, names::NODE_NETWORK)?).ok()
+    }
+
+    /// Returns the network if nodes can join now.
+    ///
+    /// # Errors
+    /// Returns the reason from the condition `Joinable`.
+    pub fn of(ncp: &NestedControlPlane) -> Result<Self, NodeProblem> {
+        let mut conditions = ncp.status.iter().flat_map(|status| &status.common.conditions);
+        let waiting = NodeReason::WaitingForControlPlane;
+        match (conditions.find(|it| it.type_ == NodeCondition::Joinable.as_str()), Self::recorded(ncp)) {
+            (Some(joinable), _) if joinable.status != "True" => {
+                Err(NodeProblem::new(NodeReason::from_text(&joinable.reason).unwrap_or(waiting), &joinable.message))
+            }
+            (Some(_), Some(network)) => Ok(network),
+            _ => Err(NodeProblem::new(waiting, "the control plane is preparing for nodes")),
+        }
+    }
+}
