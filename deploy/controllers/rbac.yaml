@@ -168,6 +168,16 @@ rules:
 - apiGroups: [""]
   resources: [services, configmaps]
   verbs: [get, list, watch, create, patch, delete]
+#
+# Required for worker nodes:
+# Manage NodePools and NestedSchedulers.
+- apiGroups: [controlplane.cluster.x-k8s.io]
+  resources: [nodepools, nodepools/status, nodepools/finalizers, nestedschedulers, nestedschedulers/status, nestedschedulers/finalizers]
+  verbs: [get, list, watch, create, update, patch, delete]
+# Get the machines of a NodePool from Cluster API.
+- apiGroups: [cluster.x-k8s.io, bootstrap.cluster.x-k8s.io]
+  resources: [machinedeployments, machines, kubeadmconfigtemplates]
+  verbs: [get, list, create, patch, delete]
 # END generated rules
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -18,6 +18,8 @@ mod kubeconfig;
 pub mod mac;
 mod request;
 #[doc(hidden)]
+pub mod requested_names;
+#[doc(hidden)]
 pub mod tls;
 mod token;
 

@@ -142,6 +142,14 @@ rules:
   resources: [services, configmaps]
   verbs: [get, list, watch, create, patch, delete]
 {{- end }}
+{{- if $features.controlPlanes }}
+- apiGroups: [controlplane.cluster.x-k8s.io]
+  resources: [nodepools, nodepools/status, nodepools/finalizers, nestedschedulers, nestedschedulers/status, nestedschedulers/finalizers]
+  verbs: [get, list, watch, create, update, patch, delete]
+- apiGroups: [cluster.x-k8s.io, bootstrap.cluster.x-k8s.io]
+  resources: [machinedeployments, machines, kubeadmconfigtemplates]
+  verbs: [get, list, create, patch, delete]
+{{- end }}
 # END generated rules
 {{- range $kind := list "Role" "ClusterRole" }}
 ---

@@ -1,0 +1,243 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: nodepools.controlplane.cluster.x-k8s.io
+spec:
+  group: controlplane.cluster.x-k8s.io
+  names:
+    categories:
+    - capi
+    - capn
+    kind: NodePool
+    plural: nodepools
+    shortNames:
+    - npool
+    singular: nodepool
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.controlPlane
+      name: Control plane
+      type: string
+    - jsonPath: .spec.replicas
+      name: Desired
+      type: integer
+    - jsonPath: .status.replicas
+      name: Joined
+      type: integer
+    - jsonPath: .status.readyReplicas
+      name: Ready
+      type: integer
+    - jsonPath: .status.version
+      name: Version
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha4
+    schema:
+      openAPIV3Schema:
+        description: A NodePool is a group of worker nodes. The first pool makes its NestedControlPlane joinable.
+        properties:
+          spec:
+            description: The desired state of a pool.
+            properties:
+              addOns:
+                description: The cluster's add-ons. All pools of a control plane that set this must agree.
+                nullable: true
+                properties:
+                  disabled:
+                    description: The add-ons that you provide yourself.
+                    items:
+                      type: string
+                    maxItems: 16
+                    type: array
+                  images:
+                    additionalProperties:
+                      type: string
+                    description: Images that replace the upstream ones, by add-on.
+                    type: object
+                type: object
+              controlPlane:
+                description: Name of the NestedControlPlane in the same namespace. It is immutable.
+                maxLength: 253
+                minLength: 1
+                type: string
+              labels:
+                additionalProperties:
+                  type: string
+                description: Labels of each Node.
+                type: object
+              network:
+                description: The cluster's network. All pools of a control plane that set a field must agree.
+                nullable: true
+                properties:
+                  address:
+                    description: The IPv4 address at which nodes reach the control plane. The process runtime listens on it, and needs it unless the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                  podCIDR:
+                    description: The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                  tunnel:
+                    description: Whether the API server reaches kubelets and webhooks through konnectivity. Defaults to true, unless the nodes are local.
+                    nullable: true
+                    type: boolean
+                type: object
+              replicas:
+                description: Number of nodes. Defaults to 1. A manual pool is ready with this many, and accepts more.
+                format: int32
+                maximum: 250.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              source:
+                description: Where the machines come from. Set exactly one field. The choice is immutable.
+                properties:
+                  clusterAPI:
+                    description: A MachineDeployment of the Cluster API Cluster that owns the control plane.
+                    nullable: true
+                    properties:
+                      bootstrapTemplate:
+                        description: Name of a KubeadmConfigTemplate in the pool's namespace. By default, the pool creates a minimal one.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      infrastructureRef:
+                        description: The infrastructure provider's machine template, in the pool's namespace.
+                        properties:
+                          apiGroup:
+                            description: API group without a version, such as `infrastructure.cluster.x-k8s.io`.
+                            type: string
+                          kind:
+                            description: Kind, such as `AWSMachineTemplate`.
+                            type: string
+                          name:
+                            description: Name of the template.
+                            type: string
+                        required:
+                        - apiGroup
+                        - kind
+                        - name
+                        type: object
+                    required:
+                    - infrastructureRef
+                    type: object
+                  local:
+                    description: Linux namespaces on the platform's machine. The cluster's administrators are root on that machine.
+                    nullable: true
+                    properties:
+                      disablePodNetwork:
+                        description: If true, the nodes get no Pod network, so that you can install your own. It is immutable.
+                        type: boolean
+                    type: object
+                  manual:
+                    description: Machines that you join with the command from `allot node join-command`.
+                    nullable: true
+                    type: object
+                type: object
+              taints:
+                description: Taints of each Node.
+                items:
+                  description: A taint of a Node.
+                  properties:
+                    effect:
+                      description: '`NoSchedule`, `PreferNoSchedule` or `NoExecute`.'
+                      type: string
+                    key:
+                      description: The taint's key.
+                      type: string
+                    value:
+                      description: The taint's value.
+                      nullable: true
+                      type: string
+                  required:
+                  - effect
+                  - key
+                  type: object
+                maxItems: 64
+                type: array
+              version:
+                description: Version of the kubelet, such as `1.36.3`. By default, the pool follows the API server.
+                maxLength: 64
+                nullable: true
+                type: string
+            required:
+            - controlPlane
+            - source
+            type: object
+          status:
+            description: The observed state of a pool.
+            nullable: true
+            properties:
+              conditions:
+                description: '`Ready`, `UpToDate` and `AddOnsReady`.'
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
+              readyReplicas:
+                description: Number of nodes that are ready.
+                format: int32
+                type: integer
+              replicas:
+                description: Number of nodes that have joined.
+                format: int32
+                type: integer
+              version:
+                description: The oldest kubelet version among the nodes.
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      scale:
+        specReplicasPath: .spec.replicas
+        statusReplicasPath: .status.replicas
+      status: {}
