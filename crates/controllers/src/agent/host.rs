@@ -177,8 +177,8 @@ impl Host {
         if !runs_controllers {
             let local = options.runtimes.iter().filter(|runtime| enabled.contains(&runtime.kind()));
             runtimes.extend(local.filter_map(|runtime| runtime.fork_for(&self.identity)));
-            let options =
-                ControlPlaneOptions { runtimes: runtimes.clone(), disabled: BTreeSet::new(), ..options.clone() };
+            let mut options = options.clone();
+            (options.runtimes, options.disabled, options.nodes) = (runtimes.clone(), BTreeSet::new(), None);
             ControllersBuilder::new(&tasks, &self.client, env).control_planes(&options, keys.clone()).start();
         }
         Running { tasks, runs_controllers, enabled, runtimes }
