@@ -120,6 +120,9 @@ enum Task {
         /// Run the tests that need a kubelet
         #[arg(long, conflicts_with = "command")]
         test: bool,
+        /// Run the command in a sandbox with the programs of a node, but without a cluster
+        #[arg(long, requires = "command")]
+        empty: bool,
         /// The command to run with KUBECONFIG set; the cluster is removed when it exits
         #[arg(trailing_var_arg = true)]
         command: Vec<std::ffi::OsString>,
@@ -198,7 +201,8 @@ fn main() -> Result<ExitCode> {
         Task::Live { arguments } => live::run_live(arguments),
         Task::External => return verify::external().map(exit_code),
         Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
-        Task::Node { command, .. } => node::exec(&command),
+        Task::Node { command, empty: true, .. } => node::exec(node::empty_command()?, &command),
+        Task::Node { command, .. } => node::exec(node::command()?, &command),
         Task::Conformance(options) => conformance::check(&options),
         Task::Image(options) => release::image::build(options),
         Task::Dist(options) => release::dist::build(options),

@@ -1,4 +1,4 @@
-//! Runs a one-node Kubernetes cluster with a real kubelet, in its own Linux namespaces.
+//! Runs a one-node Kubernetes cluster with a real kubelet, or an empty sandbox, in its own Linux namespaces.
 //!
 //! This module checks the machine and installs the programs. The scripts in `tests/node` start the cluster.
 
@@ -7,6 +7,7 @@ use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
@@ -14,10 +15,12 @@ use crate::assets;
 use crate::run::{executable, output, root, run, target_dir};
 
 const SCRIPTS: &str = "tests/node";
+/// How long the logs of an empty sandbox are kept.
+const MAX_LOG_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Replaces this process with a cluster that runs `command`, or that stays up if `command` is empty.
-pub(crate) fn exec(command: &[OsString]) -> Result<()> {
-    Err(self::command()?.args(command).exec()).context("cannot start the test node")
+/// Replaces this process with a sandbox that runs `command`.
+pub(crate) fn exec(mut sandbox: Command, command: &[OsString]) -> Result<()> {
+    Err(sandbox.args(command).exec()).context("cannot start the sandbox")
 }
 
 /// Installs ShellCheck, and the node's programs if this machine can run them.
@@ -31,7 +34,8 @@ pub(crate) fn install() -> Result<()> {
 
 /// Runs ShellCheck on the node's scripts.
 pub(crate) fn lint_scripts() -> Result<()> {
-    let scripts = output(Command::new("git").current_dir(root()).args(["ls-files", &format!("{SCRIPTS}/*.sh")]))?;
+    let patterns = ["*.sh", "machine/systemctl"].map(|pattern| format!("{SCRIPTS}/{pattern}"));
+    let scripts = output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns))?;
     run(Command::new(shellcheck()?).current_dir(root()).args(scripts.lines()))
 }
 
@@ -41,16 +45,34 @@ fn shellcheck() -> Result<PathBuf> {
 
 /// Installs the programs, and returns a command that runs its arguments in a new cluster.
 pub(crate) fn command() -> Result<Command> {
-    check_machine().context("this machine cannot run the test node")?;
-    let logs = target_dir().join("node-logs");
-    if logs.exists() {
-        fs::remove_dir_all(&logs).with_context(|| format!("cannot remove {}", logs.display()))?;
+    sandbox("init.sh", &target_dir().join("node-logs"))
+}
+
+/// Like [`command`], without a cluster. Several of these sandboxes can run at once.
+pub(crate) fn empty_command() -> Result<Command> {
+    let logs = target_dir().join("sandbox-logs");
+    for entry in fs::read_dir(&logs).into_iter().flatten().flatten() {
+        let age = entry.metadata().and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok());
+        if age.is_some_and(|age| age > MAX_LOG_AGE) {
+            // Another sandbox may be removing it too.
+            let _ = fs::remove_dir_all(entry.path());
+        }
     }
-    fs::create_dir_all(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
+    sandbox("init-empty.sh", &logs.join(std::process::id().to_string()))
+}
+
+fn sandbox(init: &str, logs: &Path) -> Result<Command> {
+    check_machine().context("this machine cannot run the test node")?;
+    if logs.exists() {
+        fs::remove_dir_all(logs).with_context(|| format!("cannot remove {}", logs.display()))?;
+    }
+    fs::create_dir_all(logs).with_context(|| format!("cannot create {}", logs.display()))?;
     let mut command = Command::new(root().join(SCRIPTS).join("run.sh"));
-    command.env("NODE_LOGS", logs.canonicalize()?);
+    command.arg(init).env("NODE_LOGS", logs.canonicalize()?);
     command.env("NODE_ASSETS", assets::node::install()?.canonicalize()?);
     command.env("ALLOTMENT_KUBERNETES", assets::kubernetes()?.canonicalize()?);
+    command.env("ALLOTMENT_PACKAGED_KUBERNETES", assets::node::packaged_kubernetes()?.canonicalize()?);
+    command.env("ALLOTMENT_REGISTRY", assets::node::registry()?);
     command.env("NODE_XTASK", executable()?).envs(assets::install()?.helm_variables());
     Ok(command)
 }

@@ -19,6 +19,10 @@ const END_TO_END: &str = "allot/suite";
 pub(crate) const EXTERNAL: &str = " (external)";
 /// The executable that runs inside the test node.
 const NODE: &str = "allot/node";
+/// The module of [`NODE`] whose tests get an empty sandbox each.
+const WORKERS: &str = "workers::";
+/// With this text in the reason of its `#[ignore]` attribute, such a test gets a test node instead.
+const FULL_NODE: &str = "full test node";
 /// Executables whose tests are slow enough to get a process each.
 const UNBATCHED: [&str; 3] = [END_TO_END, "allot/compat", "sim/suite"];
 /// Prefixes of tests that have deadlines of a few seconds in real time, or less.
@@ -48,6 +52,10 @@ impl Test {
 
     pub(crate) fn needs_node(&self) -> bool {
         self.suite == NODE
+    }
+
+    pub(crate) fn needs_empty_sandbox(&self) -> bool {
+        self.name.starts_with(WORKERS) && !self.ignored.as_ref().is_some_and(|reason| reason.contains(FULL_NODE))
     }
 
     /// Returns the module whose tests can share a process with this one.
@@ -157,19 +165,23 @@ fn job(tests: &[&Test], mode: Mode, programs: &Programs) -> Job {
     if is_long { job.timeout_minutes(15) } else { job }
 }
 
-/// Adds a job that runs `tests` in a new test node with an optional setting, or skips them if this machine cannot.
+/// Adds the jobs that run `tests` in new sandboxes with an optional setting, or skips them if this machine cannot.
 pub(crate) fn add_node_tests(plan: &mut Plan, tests: &[&Test], variable: Option<(&str, &str)>) -> Result<()> {
-    let Some(first) = tests.first() else { return Ok(()) };
     if let Err(reason) = node::check_machine() {
         plan.skipped.extend(tests.iter().map(|test| (test.id(), format!("no kubelet can run here: {reason:#}"))));
         return Ok(());
     }
-    let mut command = artifacts::xtask(&["node"])?;
-    command.arg(&first.executable.executable).envs(variable);
-    // The tests share one release of the chart, and some tests replace it.
-    let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
-    job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
-    plan.jobs.push(job.timeout_minutes(60).lock("node"));
+    // The other tests share one release of the chart, and some tests replace it.
+    let (workers, others): (Vec<&Test>, Vec<&Test>) = tests.iter().partition(|test| test.name.starts_with(WORKERS));
+    for tests in workers.chunks(1).chain([&others[..]]).filter(|tests| !tests.is_empty()) {
+        let is_empty = tests[0].needs_empty_sandbox();
+        let mut command = artifacts::xtask(&["node"])?;
+        command.args(is_empty.then_some("--empty")).arg(&tests[0].executable.executable);
+        command.env_remove("ALLOTMENT_BESIDE").envs(variable);
+        let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
+        job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
+        plan.jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });
+    }
     Ok(())
 }
 

@@ -37,7 +37,7 @@ pub(crate) enum Part {
     Seeds3,
     /// Simulation seeds 1,501 to 2,000
     Seeds4,
-    /// All tests on a real kubelet, and the chart with Helm 3 and on etcd
+    /// All tests on a real kubelet, worker nodes in both modes, and the chart with Helm 3 and on etcd
     Node,
     /// All conformance tests, in a virtual cluster and on its host
     Conformance,
@@ -113,6 +113,8 @@ fn add_node_jobs(plan: &mut Plan, tests: &[Test]) -> Result<()> {
     let (isolated, mut tests): (Vec<&Test>, Vec<&Test>) = on_node.partition(|test| test.id().contains("::isolation::"));
     add_node_tests(plan, &tests, None)?;
     add_node_tests(plan, &isolated, Some(("NODE_NETWORK_POLICIES", "1")))?;
+    let workers: Vec<&Test> = tests.iter().copied().filter(|test| test.needs_empty_sandbox()).collect();
+    add_node_tests(plan, &workers, Some(("ALLOTMENT_BESIDE", "1")))?;
     tests.retain(|test| test.id().contains(" chart::"));
     ensure!(!tests.is_empty(), "the node has no tests of the chart");
     add_node_tests(plan, &tests, Some(("NODE_HELM", "3")))?;

@@ -1,4 +1,4 @@
-//! Builds kube-apiserver, kube-controller-manager, etcd and its tools from the Go modules pinned in `tests/kube`.
+//! Builds kube-apiserver, kube-controller-manager, etcd and konnectivity from the Go modules pinned in `tests/kube`.
 //! The binaries are rebuilt only when the module files change.
 
 use std::path::{Path, PathBuf};
@@ -33,6 +33,14 @@ const MODULES: &[Module] = &[
         programs: &[
             ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
             ("kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
+        ],
+    },
+    Module {
+        dir: "konnectivity",
+        versioned: "sigs.k8s.io/apiserver-network-proxy",
+        programs: &[
+            ("proxy-server", "sigs.k8s.io/apiserver-network-proxy/cmd/server"),
+            ("proxy-agent", "sigs.k8s.io/apiserver-network-proxy/cmd/agent"),
         ],
     },
 ];

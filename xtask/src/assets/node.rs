@@ -25,15 +25,16 @@ const DEBIAN_PACKAGES: &[&str] = &[
     "runc",
 ];
 
-/// Installs any missing programs, and returns the parent of the `conda` and `debian` directories.
+/// Installs any missing programs, and returns the parent of their directories.
 pub(crate) fn install() -> Result<PathBuf> {
     let dir = assets_dir()?.join("node");
     ensure_installed(&dir.join("conda"), CONDA_PACKAGES, unpack_conda)?;
     ensure_installed(&dir.join("debian"), DEBIAN_PACKAGES, unpack_debian)?;
+    ensure_installed(&dir.join("passt"), &["passt"], unpack_debian)?;
     Ok(dir)
 }
 
-/// Installs two consecutive releases of Kubernetes for the upgrade test, and returns the parent of their directories.
+/// Installs two consecutive releases of Kubernetes, and returns the parent of their directories.
 pub(crate) fn packaged_kubernetes() -> Result<PathBuf> {
     let dir = assets_dir()?.join("packaged-kubernetes");
     for version in ["1.33.4", "1.34.3"] {

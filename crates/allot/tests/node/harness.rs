@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
@@ -102,6 +102,17 @@ impl Kubectl {
             );
             std::thread::sleep(POLL_INTERVAL);
         }
+    }
+}
+
+/// A child process that is killed when it is dropped.
+pub(crate) struct Process(pub(crate) Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // A test may have killed the process already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 

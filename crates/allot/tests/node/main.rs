@@ -1,6 +1,6 @@
 //! End-to-end tests on a real kubelet. Run them with `cargo xtask node --test`.
 //!
-//! The tests run one at a time and share one release of the chart in `deploy/chart`.
+//! Except for those in [`workers`], the tests run one at a time and share one release of the chart in `deploy/chart`.
 
 mod chart;
 mod control_planes;
@@ -11,3 +11,4 @@ mod releases;
 mod seeds;
 mod transfer;
 mod virtual_clusters;
+mod workers;

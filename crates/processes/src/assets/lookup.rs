@@ -24,6 +24,18 @@ use super::Project;
 /// Timeout for `--version`, which normally takes less than a second.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 const PROBE_INTERVAL: Duration = Duration::from_millis(5);
+/// Where packages put the tools of a node. `PATH` often lacks these, and never has the CNI plugins.
+const SYSTEM_DIRS: [&str; 9] = [
+    "/usr/local/sbin",
+    "/usr/local/bin",
+    "/usr/sbin",
+    "/usr/bin",
+    "/sbin",
+    "/bin",
+    "/opt/cni/bin",
+    "/usr/lib/cni",
+    "/usr/libexec/cni",
+];
 
 /// An installed program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +53,8 @@ pub struct Assets {
     roots: Vec<PathBuf>,
     /// The directories of `PATH`, whose subdirectories are not searched.
     path: Vec<PathBuf>,
+    /// The directories that are searched last, and only for tools.
+    system: &'static [&'static str],
     probes: Mutex<BTreeMap<PathBuf, Probe>>,
 }
 
@@ -66,6 +80,7 @@ impl Assets {
             roots: selected.clone().or_else(default_dir).into_iter().chain(envtest).collect(),
             path: env::split_paths(&env::var_os("PATH").unwrap_or_default()).filter(|dir| dir.is_absolute()).collect(),
             selected,
+            system: &SYSTEM_DIRS,
             probes: Mutex::default(),
         }
     }
@@ -96,6 +111,15 @@ impl Assets {
         })
     }
 
+    /// Returns a program whose version does not depend on Kubernetes, such as containerd or a CNI plugin.
+    /// It starts no process.
+    pub fn find_tool(&self, name: &str) -> Option<PathBuf> {
+        let dirs = self.directories().chain(self.system.iter().map(PathBuf::from));
+        // iproute2 also has a program named `bridge`. The CNI plugin is the one beside other plugins.
+        let is_namesake = |path: &Path| name == "bridge" && !path.with_file_name("host-local").exists();
+        dirs.map(|dir| dir.join(name)).find(|path| executable(path).is_some() && !is_namesake(path))
+    }
+
     /// Returns the command that installs programs where this search path finds them.
     pub fn install_command(&self) -> String {
         let quoted = |dir: &PathBuf| format!(" --assets '{}'", dir.to_string_lossy().replace('\'', r"'\''"));
@@ -105,17 +129,20 @@ impl Assets {
     /// Returns the usable copies of a program, in order of precedence.
     pub fn installed(&self, program: &str) -> impl Iterator<Item = (Version, PathBuf)> {
         let project = Project::of(program);
-        let in_roots = self.roots.iter().flat_map(|root| subdirectories(root).into_iter().chain([root.clone()]));
-        in_roots.chain(self.path.iter().cloned()).filter_map(move |dir| {
+        self.directories().filter_map(move |dir| {
             let path = dir.join(program);
-            let file =
-                fs::metadata(&path).ok().filter(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)?;
+            let file = executable(&path)?;
             // envtest keeps etcd in a directory that is named after the Kubernetes version, such as 1.36.0-linux-amd64.
             let named = dir.file_name().and_then(|name| name.to_str()?.parse::<Version>().ok());
             let named = named.filter(|version| project.supports(version) && !version.is_pre_release());
             let version = named.or_else(|| self.reported_version(&path, &file))?;
             project.supports(&version).then_some((version, path))
         })
+    }
+
+    fn directories(&self) -> impl Iterator<Item = PathBuf> {
+        let in_roots = self.roots.iter().flat_map(|root| subdirectories(root).into_iter().chain([root.clone()]));
+        in_roots.chain(self.path.iter().cloned())
     }
 
     fn reported_version(&self, path: &Path, file: &fs::Metadata) -> Option<Version> {
@@ -137,6 +164,10 @@ fn without_blocking_tasks<T>(work: impl FnOnce() -> T) -> T {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
     }
+}
+
+fn executable(path: &Path) -> Option<fs::Metadata> {
+    fs::metadata(path).ok().filter(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
 }
 
 fn subdirectories(root: &Path) -> Vec<PathBuf> {

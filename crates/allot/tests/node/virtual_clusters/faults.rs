@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use super::platform::{HOST_KUBECONFIG, Platform, Process, wait_for_probe};
+use super::platform::{HOST_KUBECONFIG, Platform, wait_for_probe};
 use super::workloads::{DATABASE, WEB, apply, reach_web, roll_out};
-use crate::harness::{Kubectl, ROOT, go_program, output, signal_daemon};
+use crate::harness::{Kubectl, Process, ROOT, go_program, output, signal_daemon};
 
 /// The node has its own network namespace and runs one test at a time, so these ports are free.
 const ETCD_URL: &str = "http://127.0.0.1:22379";

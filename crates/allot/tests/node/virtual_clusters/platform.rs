@@ -1,12 +1,12 @@
 //! Runs a platform beside the test node, which is its host.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Once;
 
 use tempfile::TempDir;
 
-use crate::harness::{ALLOT, Kubectl, import_image, output};
+use crate::harness::{ALLOT, Kubectl, Process, import_image, output};
 
 pub(super) const HOST_KUBECONFIG: &str = "/etc/kubernetes/super-admin.conf";
 const HOST: &str = "providerconfigs.virtual.cluster.openmcp.cloud lab";
@@ -20,9 +20,6 @@ pub(super) struct Platform {
     flags: String,
     server: Process,
 }
-
-/// A child process that is killed when it is dropped.
-pub(super) struct Process(pub(super) Child);
 
 impl Platform {
     pub(super) fn start() -> Option<Self> {
@@ -117,14 +114,6 @@ impl Platform {
         names.iter().for_each(|name| drop(self.allot(&format!("delete cluster {name}"))));
         self.admin().run("delete clusters --all --all-namespaces --request-timeout=0");
         Kubectl::at("default").wait_for(&format!("get pods {COPIES} -o name"), "");
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // A test may have killed the process already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

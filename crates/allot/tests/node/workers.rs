@@ -1,0 +1,6 @@
+//! Control planes with worker nodes.
+//!
+//! Each test gets its own empty sandbox. If the reason of its `#[ignore]` attribute contains "full test node", it gets its
+//! own test node instead.
+
+mod fixture;
