@@ -207,6 +207,14 @@ pub(crate) enum Command {
     /// Run a provider and stop it when the parent server exits
     #[command(hide = true)]
     ProviderGuard(ProviderGuard),
+    /// Forward the connections of nodes to an API server
+    #[command(hide = true)]
+    Relay {
+        /// Address to listen on
+        listen: std::net::SocketAddr,
+        /// Address of the API server
+        server: std::net::SocketAddr,
+    },
     /// Show help for a command, or list the exit codes
     Help(Help),
 }

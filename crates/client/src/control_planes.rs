@@ -4,7 +4,7 @@ use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane}
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::component_api;
 use allotment_core::controlplanes::ownership::owning_control_plane;
-use allotment_core::controlplanes::{SecretKind, cluster_name};
+use allotment_core::controlplanes::{Role, SecretId, cluster_name, from_scheduler};
 use anyhow::{Context as _, Result, anyhow};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
@@ -31,8 +31,9 @@ pub fn get_control_plane<'a>(
 pub fn get_secret<'a>(
     client: &'a kube::Client,
     ncp: &'a NestedControlPlane,
-    kind: SecretKind,
+    kind: impl Into<SecretId>,
 ) -> LocalBoxFuture<'a, Result<Option<Secret>>> {
+    let kind = kind.into();
     Box::pin(async move {
         let api = Api::<Secret>::namespaced(client.clone(), &ncp.namespace().unwrap_or_default());
         let secret = api.get_opt(&kind.name(cluster_name(ncp))).await.map_err(explain)?;
@@ -70,6 +71,13 @@ pub async fn read_components(reader: &impl Reader, ncp: &NestedControlPlane) -> 
                 reader.note(&format!("not shown: {}", status.message))
             }
             Err(error) => return Err(explain(error)),
+        }
+    }
+    let mut summaries = ncp.status.iter().flat_map(|status| &status.components);
+    if let Some(summary) = summaries.find(|summary| summary.kind == Role::Scheduler.kind()) {
+        match Api::namespaced(client.clone(), &ncp.namespace().unwrap_or_default()).get_opt(&summary.name).await {
+            Ok(scheduler) => components.extend(scheduler.map(from_scheduler)),
+            Err(error) => reader.note(&format!("not shown: {}", explain(error))),
         }
     }
     let uid = ncp.uid().unwrap_or_default();

@@ -3,7 +3,9 @@
 use allotment_api::controlplanes::{CommonStatus, Component, Member, NestedControlPlane, names};
 use allotment_api::reasons::ConditionType;
 use allotment_core::conditions;
+use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::cluster_name;
+use allotment_core::controlplanes::update::follows_apiserver;
 use allotment_machinery::printable;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -25,7 +27,7 @@ pub fn not_ready(ncp: &NestedControlPlane) -> Option<String> {
 pub fn as_value(ncp: &NestedControlPlane, components: &[Component]) -> Value {
     let component = |component: &Component| {
         json!({
-            "kind": component.kind,
+            "kind": Role::of(component).kind(),
             "name": component.name(),
             "generation": component.metadata.generation,
             "managedBy": manager(component),
@@ -58,7 +60,7 @@ pub fn as_text(ncp: &NestedControlPlane, components: &[Component]) -> String {
 
 fn component_lines(component: &Component) -> Vec<String> {
     let (spec, status) = (&component.spec, component.status.clone().unwrap_or_default().common);
-    let mut lines = vec![String::new(), format!("{} {}", component.kind, component.name())];
+    let mut lines = vec![String::new(), format!("{} {}", Role::of(component), component.name())];
     lines.extend(manager(component).map(|manager| field("manager", manager)));
     let requested = requested_version(component);
     lines.push(field("version", &format!("{} (requested: {requested})", status.version.as_deref().unwrap_or("none"))));
@@ -97,7 +99,10 @@ pub fn is_outdated(metadata: &ObjectMeta, status: &CommonStatus) -> bool {
 }
 
 /// Returns the version or the channel in the spec.
-pub fn requested_version(Component { spec, .. }: &Component) -> String {
+pub fn requested_version(component @ Component { spec, .. }: &Component) -> String {
+    if spec.version().is_none() && follows_apiserver(component) {
+        return "the API server's version".to_owned();
+    }
     spec.version().map_or_else(|| format!("channel {}", spec.channel()), str::to_owned)
 }
 

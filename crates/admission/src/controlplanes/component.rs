@@ -1,14 +1,16 @@
-//! Validation of NestedEtcds, NestedAPIServers and NestedControllerManagers.
+//! Validation of NestedEtcds, NestedAPIServers, NestedControllerManagers and NestedSchedulers.
 
 use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, Resources, RuntimeKind, names};
+use allotment_api::nodes::NestedScheduler;
 use allotment_core::controlplanes::{
-    Channels, ControlPlane, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version,
-    validate_patch_targets, validate_patches,
+    Channels, ControlPlane, PatchError, RenderInput, Role, is_valid_channel_name, is_valid_template_version,
+    validate_patch_targets, validate_patches_as,
 };
 use allotment_core::metadata::controller_of;
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
+use super::control_plane::cluster_name_error;
 use super::lookups::LookupResults;
 use crate::change::Change;
 
@@ -23,9 +25,16 @@ pub(super) fn validate(change: &Change<Component>, channels: &Channels, results:
         // The same patches are valid on every runtime.
         let plane = ControlPlane::of(ncp, RuntimeKind::Kubernetes);
         let version = spec.version().or_else(|| annotation(&change.new, names::RESOLVED_VERSION));
-        errors.extend(dry_run(channels, &plane, *kind, version, spec, &at));
+        errors.extend(dry_run(channels, &plane, Role::of(&change.new), version, spec, &at));
     }
     errors
+}
+
+/// Checks a NestedScheduler's `spec.controlPlane`.
+pub(super) fn control_plane_error(Change { new, old }: &Change<NestedScheduler>) -> Option<FieldError> {
+    let (at, name) = (Path::new("spec").child("controlPlane"), &new.spec.control_plane);
+    let Some(old) = old.as_ref().map(|old| &old.spec.control_plane) else { return cluster_name_error(&at, name) };
+    (old != name).then(|| FieldError::forbidden(&at, format!("the field is immutable; keep the value {old:?}")))
 }
 
 pub(super) fn warnings(spec: &ComponentSpec) -> Vec<String> {
@@ -73,15 +82,17 @@ pub(super) fn validate_spec(kind: ComponentKind, spec: &ComponentSpec, at: &Path
 pub(super) fn dry_run(
     channels: &Channels,
     plane: &ControlPlane,
-    kind: ComponentKind,
+    role: impl Into<Role>,
     version: Option<&str>,
     spec: &ComponentSpec,
     at: &Path,
 ) -> Option<FieldError> {
-    let packaged = || channels.versions(kind).map(|(packaged, _)| packaged.to_string());
+    let role = role.into();
+    let packaged = || channels.versions(role).map(|(packaged, _)| packaged.to_string());
     let version = packaged().find(|packaged| Some(packaged.as_str()) == version).or_else(|| packaged().next_back())?;
-    let input = RenderInput { plane, kind, version: &version, spec, etcd_servers: &[], image_registry: None };
-    validate_patches(channels, &input).err().map(|error| patch_error(error, at))
+    let input =
+        RenderInput { plane, kind: role.rules(), version: &version, spec, etcd_servers: &[], image_registry: None };
+    validate_patches_as(role, channels, &input).err().map(|error| patch_error(error, at))
 }
 
 fn validate_resources(resources: &Resources, at: &Path, errors: &mut Vec<FieldError>) {

@@ -4,6 +4,8 @@ use std::net::IpAddr;
 
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use allotment_core::controlplanes::{MAX_CLUSTER_NAME_LENGTH, is_valid_cluster_name};
+use allotment_core::metadata::annotation;
+use allotment_core::nodes::NodeNetwork;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::dns1123_subdomain;
 
@@ -31,7 +33,14 @@ pub(super) fn validate(change: &Change<NestedControlPlane>) -> Vec<FieldError> {
     errors
 }
 
-fn cluster_name_error(at: &Path, name: &str) -> Option<FieldError> {
+/// Warns of what a new request to rotate the CA does to nodes.
+pub(super) fn warnings(change: &Change<NestedControlPlane>) -> Vec<String> {
+    let rotates_ca = |ncp: &NestedControlPlane| annotation(&ncp.metadata, names::ROTATE) == Some("ca");
+    let network = NodeNetwork::recorded(&change.new).filter(|_| rotates_ca(&change.new) && change.alters(rotates_ca));
+    network.iter().map(|network| network.ca_rotation_warning().to_owned()).collect()
+}
+
+pub(super) fn cluster_name_error(at: &Path, name: &str) -> Option<FieldError> {
     let detail =
         format!("must be a DNS label that begins with a letter and has at most {MAX_CLUSTER_NAME_LENGTH} characters");
     (!is_valid_cluster_name(name)).then(|| FieldError::invalid(at, name, detail))

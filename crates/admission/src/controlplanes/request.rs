@@ -1,7 +1,7 @@
 //! Decodes a write and passes it to the rules of its kind.
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedConfig, NestedControlPlane};
-use allotment_core::controlplanes::Channels;
+use allotment_core::controlplanes::{Channels, from_scheduler};
 use serde::de::DeserializeOwned;
 
 use super::lookups::LookupResults;
@@ -24,12 +24,20 @@ impl ParsedRequest {
     /// Decodes a write. Returns `None` if no rule applies to it.
     ///
     /// # Errors
-    /// Fails if the object does not decode.
+    /// Fails if the object does not decode, or a NestedScheduler cannot name its control plane.
     pub fn parse(write: &Write<'_>) -> Result<Option<Self>, Denial> {
         let subject = match write.kind {
             _ if write.operation == Operation::Delete || !write.subresource.is_empty() => return Ok(None),
             "NestedControlPlane" => Subject::ControlPlane(decode_change(write)?),
             "ProviderConfig" => Subject::ProviderConfig(decode_change(write)?),
+            "NestedScheduler" => {
+                let change = decode_change(write)?;
+                if let Some(error) = component::control_plane_error(&change) {
+                    return Err(Denial::Invalid(vec![error]));
+                }
+                let Change { new, old } = *change;
+                Subject::Component(Box::new(Change { new: from_scheduler(new), old: old.map(from_scheduler) }))
+            }
             kind if ComponentKind::ALL.map(ComponentKind::kind).contains(&kind) => {
                 Subject::Component(decode_change(write)?)
             }
@@ -50,7 +58,7 @@ impl ParsedRequest {
     /// Returns the invalid fields.
     pub fn validate(&self, channels: &Channels, results: &LookupResults) -> Result<Vec<String>, Denial> {
         let (errors, warnings) = match &self.0 {
-            Subject::ControlPlane(change) => (control_plane::validate(change), Vec::new()),
+            Subject::ControlPlane(change) => (control_plane::validate(change), control_plane::warnings(change)),
             Subject::Component(change) if change.alters(|component| &component.spec) => {
                 (component::validate(change, channels, results), component::warnings(&change.new.spec))
             }

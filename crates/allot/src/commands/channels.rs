@@ -3,8 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use allotment_api::controlplanes::ComponentKind;
-use allotment_core::controlplanes::Channels;
+use allotment_core::controlplanes::{Channels, Role};
 use allotment_processes::assets::load_channels;
 use allotment_system::exit::Outcome;
 use anyhow::{Context, anyhow};
@@ -36,7 +35,7 @@ pub(crate) fn templates(arguments: &CpTemplates) -> Outcome {
         None => Channels::embedded(),
     };
     let (mut items, mut names, mut rows) = (Vec::new(), Vec::new(), Vec::new());
-    for kind in ComponentKind::ALL {
+    for kind in Role::all() {
         for (version, listed) in channels.versions(kind) {
             let (component, listed) = (kind.program(), listed.iter().map(String::as_str).collect::<Vec<_>>());
             items.push(json!({"component": component, "version": version.to_string(), "channels": listed}));

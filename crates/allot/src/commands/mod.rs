@@ -38,6 +38,7 @@ mod version;
 
 use allotment_client::connection::Target;
 use allotment_client::wait::with_timeout;
+use allotment_processes::control_planes::relay;
 use allotment_processes::providers::guard;
 use allotment_server::standalone::etcd;
 use allotment_system::exit::Outcome;
@@ -157,6 +158,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::ProviderGuard(arguments) => {
             Box::pin(async move { guard::run(&arguments.lock, &arguments.program, &arguments.arguments).await })
         }
+        Command::Relay { listen, server } => Box::pin(async move { Ok(relay::run(listen, server).await?) }),
         Command::Help(arguments) => Box::pin(async move { help::run(&arguments) }),
     }
 }

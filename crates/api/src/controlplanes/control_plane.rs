@@ -3,6 +3,7 @@
 use std::fmt;
 
 use k8s_openapi::api::core::v1::ObjectReference;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{CustomResource, ResourceExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -77,6 +78,23 @@ pub struct NestedControlPlaneStatus {
     pub components: Vec<ComponentSummary>,
 }
 
+/// The fields of a control plane's status that [`NestedControlPlaneStatus`] lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StatusVersions {
+    /// The form of `version` in Cluster API's v1beta2 contract.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub versions: Option<Vec<StatusVersion>>,
+}
+
+/// A running version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StatusVersion {
+    /// The version, with a leading `v`.
+    pub version: String,
+}
+
 /// The progress of the first start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -129,6 +147,14 @@ impl NestedControlPlaneSpec {
     }
 }
 
+impl StatusVersions {
+    /// Returns the fields that belong to `status`.
+    pub fn of(status: &NestedControlPlaneStatus) -> Self {
+        let version = status.common.version.as_ref().map(|version| format!("v{}", version.trim_start_matches('v')));
+        StatusVersions { versions: version.map(|version| vec![StatusVersion { version }]) }
+    }
+}
+
 impl ApiEndpoint {
     /// Returns `https://host:port`.
     pub fn url(&self) -> String {
@@ -141,4 +167,19 @@ impl fmt::Display for ApiEndpoint {
         let ApiEndpoint { host, port } = self;
         if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
+}
+
+/// Adds the schema of [`StatusVersions`] to the CRD of control planes.
+pub(super) fn with_status_versions(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    let version = serde_json::json!({"type": "string", "description": "The version, with a leading `v`."});
+    let versions = serde_json::json!({
+        "type": "array",
+        "description": "The form of `version` in Cluster API's v1beta2 contract.",
+        "items": {"type": "object", "required": ["version"], "properties": {"version": version}},
+    });
+    let root = crd.spec.versions.first_mut().and_then(|version| version.schema.as_mut()?.open_api_v3_schema.as_mut());
+    if let Some(fields) = root.and_then(|root| root.properties.as_mut()?.get_mut("status")?.properties.as_mut()) {
+        fields.insert("versions".to_owned(), serde_json::from_value(versions).expect("the schema is valid"));
+    }
+    crd
 }

@@ -21,7 +21,8 @@ pub use component::{
 };
 pub use component_spec::{ComponentSpec, DEFAULT_CHANNEL, Resources, UpdatePolicy};
 pub use control_plane::{
-    ApiEndpoint, ComponentSummary, Initialization, NestedControlPlane, NestedControlPlaneSpec, NestedControlPlaneStatus,
+    ApiEndpoint, ComponentSummary, Initialization, NestedControlPlane, NestedControlPlaneSpec,
+    NestedControlPlaneStatus, StatusVersion, StatusVersions,
 };
 pub use provider_config::{ComponentSettings, NestedConfig, NestedConfigSpec};
 pub use runtime::RuntimeKind;
@@ -30,7 +31,7 @@ pub use status::{CommonStatus, ComponentStatus, EtcdAddress, Exit, Member};
 /// Returns the CRDs of this area, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
     vec![
-        contract_crd::<NestedControlPlane>(),
+        control_plane::with_status_versions(contract_crd::<NestedControlPlane>()),
         contract_crd::<NestedEtcd>(),
         contract_crd::<NestedAPIServer>(),
         contract_crd::<NestedControllerManager>(),

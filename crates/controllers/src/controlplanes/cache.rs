@@ -7,8 +7,9 @@ use std::time::Duration;
 use allotment_api::controlplanes::{
     Component, ComponentKind, NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd,
 };
+use allotment_api::nodes::{NestedScheduler, NodePool};
 use allotment_core::controlplanes::ownership::owning_control_plane;
-use allotment_core::controlplanes::{ControlPlane, SecretKind, cluster_name};
+use allotment_core::controlplanes::{ControlPlane, Role, SecretId, cluster_name, from_scheduler};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Resource;
@@ -24,6 +25,8 @@ pub(super) struct State {
     etcds: ObjectCache<NestedEtcd>,
     apiservers: ObjectCache<NestedAPIServer>,
     controller_managers: ObjectCache<NestedControllerManager>,
+    pub(super) schedulers: ObjectCache<NestedScheduler>,
+    pools: ObjectCache<NodePool>,
     /// The Secrets with a cluster name label. A supplied Secret may have none.
     pub(super) secrets: ObjectCache<Secret>,
     pub(super) services: ObjectCache<Service>,
@@ -33,7 +36,10 @@ pub(super) struct State {
     /// Control planes by the components that they refer to.
     by_reference: Index<(ComponentKind, ObjectKey), ObjectKey>,
     /// Components by the UID of their control plane.
-    by_owner: Index<String, (ComponentKind, ObjectKey)>,
+    by_owner: Index<String, (Role, ObjectKey)>,
+    /// Schedulers and pools by the control plane that they name.
+    schedulers_by_plane: Index<ObjectKey, ObjectKey>,
+    pools_by_plane: Index<ObjectKey, ObjectKey>,
 }
 
 #[derive(Debug, Default)]
@@ -48,8 +54,9 @@ impl CacheState for State {
 }
 
 impl State {
-    pub(super) fn component(&self, kind: ComponentKind, key: &ObjectKey) -> Option<Component> {
-        Some(match kind {
+    pub(super) fn component(&self, role: Role, key: &ObjectKey) -> Option<Component> {
+        Some(match role.rules() {
+            _ if role == Role::Scheduler => from_scheduler(self.schedulers.get(key)?.as_ref().clone()),
             ComponentKind::Etcd => self.etcds.get(key)?.as_ref().clone().into(),
             ComponentKind::ApiServer => self.apiservers.get(key)?.as_ref().clone().into(),
             ComponentKind::ControllerManager => self.controller_managers.get(key)?.as_ref().clone().into(),
@@ -60,6 +67,14 @@ impl State {
     pub(super) fn owned_by(&self, plane: &ControlPlane) -> Vec<Component> {
         let owned = self.by_owner.get(&plane.uid).filter(|(_, key)| key.namespace == plane.namespace);
         owned.filter_map(|(kind, key)| self.component(*kind, key)).collect()
+    }
+
+    pub(super) fn schedulers_of(&self, plane: &ControlPlane) -> Vec<Arc<NestedScheduler>> {
+        self.schedulers_by_plane.get(&plane.key()).filter_map(|key| self.schedulers.get(key).cloned()).collect()
+    }
+
+    pub(super) fn pools_of(&self, plane: &ControlPlane) -> Vec<Arc<NodePool>> {
+        self.pools_by_plane.get(&plane.key()).filter_map(|key| self.pools.get(key).cloned()).collect()
     }
 
     /// Returns the control planes with the same namespace and cluster name.
@@ -119,7 +134,7 @@ macro_rules! cached_component {
 
             fn index(state: &mut State, change: &Change<Self>) {
                 let owner = |component: &Self| Some(owning_control_plane(&component.metadata)?.uid.clone());
-                state.by_owner.update(change, ($kind, change.key.clone()), owner);
+                state.by_owner.update(change, ($kind.into(), change.key.clone()), owner);
             }
 
             fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
@@ -139,14 +154,53 @@ cached_component!(NestedEtcd, ComponentKind::Etcd, etcds);
 cached_component!(NestedAPIServer, ComponentKind::ApiServer, apiservers);
 cached_component!(NestedControllerManager, ComponentKind::ControllerManager, controller_managers);
 
+impl Cached<State> for NestedScheduler {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.schedulers
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        let owner = |scheduler: &Self| Some(owning_control_plane(&scheduler.metadata)?.uid.clone());
+        state.by_owner.update(change, (Role::Scheduler, change.key.clone()), owner);
+        let plane = |scheduler: &Self| Some(ObjectKey::new(&change.key.namespace, &scheduler.spec.control_plane));
+        state.schedulers_by_plane.update(change, change.key.clone(), plane);
+    }
+
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        for scheduler in change.before.iter().chain(&change.after) {
+            queues.control_planes.add(ObjectKey::new(&change.key.namespace, &scheduler.spec.control_plane));
+        }
+        if change.after.as_ref().is_some_and(|scheduler| !state.has_owner(&scheduler.metadata)) {
+            queues.orphans.add_after(change.key.clone(), ADOPTION_DELAY);
+        }
+    }
+}
+
+impl Cached<State> for NodePool {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.pools
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        let plane = |pool: &Self| Some(ObjectKey::new(&change.key.namespace, &pool.spec.control_plane));
+        state.pools_by_plane.update(change, change.key.clone(), plane);
+    }
+
+    fn enqueue(_: &State, queues: &Queues, change: &Change<Self>) {
+        for pool in change.before.iter().chain(&change.after) {
+            queues.control_planes.add(ObjectKey::new(&change.key.namespace, &pool.spec.control_plane));
+        }
+    }
+}
+
 impl Cached<State> for Secret {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.secrets
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
-        let cluster_name = |kind: SecretKind| change.key.name.strip_suffix(kind.suffix())?.strip_suffix('-');
-        for name in SecretKind::ALL.into_iter().filter_map(cluster_name) {
+        let cluster_name = |kind: SecretId| change.key.name.strip_suffix(kind.suffix())?.strip_suffix('-');
+        for name in SecretId::all().filter_map(cluster_name) {
             state.enqueue_cluster(queues, &change.key.namespace, name);
         }
     }

@@ -14,5 +14,5 @@ mod writes;
 
 pub(crate) use objects::PlaneObjects;
 pub use options::ControlPlaneOptions;
-pub use runtime::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
+pub use runtime::{DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError};
 pub(crate) use setup::register;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::ComponentKind;
 use allotment_api::reasons::ControlPlaneReason;
-use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::ownership::{is_external, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
+use allotment_core::controlplanes::{Problem, Role};
 use allotment_macros::async_impl;
 
 use super::cache::State;
@@ -28,17 +28,20 @@ impl Reconcile for OrphanController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for kind in ComponentKind::ALL {
+        for role in Role::all() {
             let orphan = {
                 let state = self.cache.read();
-                state.component(kind, key).filter(|component| !state.has_owner(&component.metadata))
+                state.component(role, key).filter(|component| !state.has_owner(&component.metadata))
             };
             let Some(mut component) = orphan else { continue };
             self.writes.edit_component(&mut component, |component| remove_finalizer(&mut component.metadata)).await?;
             let mut report = ComponentReport::new(component.clone(), is_external(&component, &self.disabled));
             if report.is_managed() {
-                let message =
-                    format!("no NestedControlPlane owns this {kind}; name it in spec.{} of one", kind.field());
+                let fix = match role {
+                    Role::Scheduler => "create the one in spec.controlPlane, or delete its other scheduler".to_owned(),
+                    _ => format!("name it in spec.{} of one", role.rules().field()),
+                };
+                let message = format!("no NestedControlPlane owns this {role}; {fix}");
                 report.problem = Some(Problem::new(ControlPlaneReason::WaitingForControlPlane, message));
                 let status = report.status(None, self.env.now());
                 self.writes.edit_component(&mut component, |component| component.status = Some(status)).await?;

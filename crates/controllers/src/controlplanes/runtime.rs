@@ -5,9 +5,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use allotment_api::controlplanes::{Component, ComponentKind, RuntimeKind};
+use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan};
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, Secrets, Workload, WorkloadState};
+use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Secret, Service};
 
 use crate::framework::{ObjectKey, Queue};
 use crate::runtimes::etcd::Snapshot;
@@ -78,6 +80,46 @@ pub trait Runtime: Debug + Send + Sync + 'static {
 
     /// Removes everything that is left of a control plane, including its data.
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;
+
+    /// Returns the runtime's support for nodes. Only a runtime with it receives schedulers in [`Runtime::ensure`].
+    #[doc(hidden)]
+    fn nodes(&self) -> Option<&dyn NodeRuntime> {
+        None
+    }
+}
+
+/// Internal: what a [`Runtime`] does for a control plane with nodes. The same rules apply to its calls.
+#[doc(hidden)]
+#[async_trait]
+pub trait NodeRuntime: Send + Sync {
+    /// Checks that the programs of a control plane with this API server version can serve nodes.
+    async fn check_programs(
+        &self,
+        _plane: &ControlPlane,
+        _version: &str,
+        _has_tunnel: bool,
+    ) -> Result<(), NodeProblem> {
+        Ok(())
+    }
+
+    /// Returns where nodes will reach the control plane. It follows [`Runtime::prepare`].
+    async fn addresses(&self, plane: &ControlPlane, plan: &NetworkPlan) -> Result<Addresses, NodeProblem>;
+
+    /// Serves the addresses of `network`, or stops doing so. It fails until they accept connections.
+    async fn expose(
+        &self,
+        _plane: &ControlPlane,
+        _network: Option<&NodeNetwork>,
+        _tunnel: Option<&Secret>,
+    ) -> Result<(), NodeProblem> {
+        Ok(())
+    }
+
+    /// Works like [`Runtime::observe`].
+    async fn observe_scheduler(&self, plane: &ControlPlane) -> Result<WorkloadState, RuntimeError>;
+
+    /// Works like [`Runtime::remove`].
+    async fn remove_scheduler(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;
 }
 
 /// Everything that a runtime needs to run one component. It holds keys, so it does not implement `Debug`.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::controlplanes::{NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd, names};
+use allotment_api::nodes::{NestedScheduler, NodePool};
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -25,6 +26,10 @@ pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, k
     registry.watch::<NestedEtcd, _>(&cache);
     registry.watch::<NestedAPIServer, _>(&cache);
     registry.watch::<NestedControllerManager, _>(&cache);
+    if options.nodes.is_some() {
+        registry.watch::<NestedScheduler, _>(&cache);
+        registry.watch::<NodePool, _>(&cache);
+    }
     let (named, owned) = (names::CLUSTER_NAME_LABEL, names::CONTROL_PLANE_UID_LABEL);
     registry.watch_with(&cache, WatchOptions::default().labels(named), |secret: Secret| secret);
     registry.watch_with(&cache, WatchOptions::default().labels(owned), |service: Service| service);

@@ -1,6 +1,7 @@
 //! Conditional writes that keep a reconcile's own copies of objects current, and skip writes that change nothing.
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedAPIServer, NestedControllerManager, NestedEtcd};
+use allotment_core::controlplanes::{Role, from_scheduler, to_scheduler};
 use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -57,6 +58,9 @@ impl Writes {
         if after != *component {
             let before = component.clone();
             *component = match component.kind {
+                _ if Role::of(&before) == Role::Scheduler => {
+                    from_scheduler(self.replace(&to_scheduler(before), &to_scheduler(after)).await?)
+                }
                 ComponentKind::Etcd => self.replace::<NestedEtcd>(&before.into(), &after.into()).await?.into(),
                 ComponentKind::ApiServer => {
                     self.replace::<NestedAPIServer>(&before.into(), &after.into()).await?.into()
@@ -83,6 +87,7 @@ impl Writes {
 
     pub(super) async fn delete_component(&self, component: Component) -> Result<(), kube::Error> {
         match component.kind {
+            _ if Role::of(&component) == Role::Scheduler => self.delete(&to_scheduler(component)).await,
             ComponentKind::Etcd => self.delete::<NestedEtcd>(&component.into()).await,
             ComponentKind::ApiServer => self.delete::<NestedAPIServer>(&component.into()).await,
             ComponentKind::ControllerManager => self.delete::<NestedControllerManager>(&component.into()).await,
@@ -90,7 +95,7 @@ impl Writes {
     }
 
     /// Returns the response, or `object` if there is none.
-    async fn send<K: Object>(&self, object: &K, operation: Option<Operation<'_>>) -> Result<K, kube::Error> {
+    pub(super) async fn send<K: Object>(&self, object: &K, operation: Option<Operation<'_>>) -> Result<K, kube::Error> {
         let response = match operation {
             Some(operation) => self.0.write_returning(&ObjectKey::of(object.meta()), &operation).await?,
             None => None,

@@ -8,6 +8,7 @@ use allotment_machinery::names::dns1035_label;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 
+use super::{Role, SecretId};
 use crate::metadata::{annotation, controller_of};
 use crate::write::ObjectKey;
 
@@ -84,13 +85,13 @@ impl ControlPlane {
     }
 
     /// Returns the name of a component's StatefulSet and Service.
-    pub fn workload_name(&self, kind: ComponentKind) -> String {
-        format!("{}-{}", self.cluster_name, kind.suffix())
+    pub fn workload_name(&self, role: impl Into<Role>) -> String {
+        format!("{}-{}", self.cluster_name, role.into().suffix())
     }
 
     /// Returns the name of a Secret.
-    pub fn secret_name(&self, kind: SecretKind) -> String {
-        kind.name(&self.cluster_name)
+    pub fn secret_name(&self, secret: impl Into<SecretId>) -> String {
+        secret.into().name(&self.cluster_name)
     }
 
     /// Returns the TLS server name that identifies the control plane on a shared listener.
@@ -105,12 +106,12 @@ impl ControlPlane {
     }
 
     /// Returns the labels of a component's objects, which also select its Pods.
-    pub fn labels(&self, kind: ComponentKind) -> BTreeMap<String, String> {
+    pub fn labels(&self, role: impl Into<Role>) -> BTreeMap<String, String> {
         let labels = [
             (names::CLUSTER_NAME_LABEL, self.cluster_name.as_str()),
             (names::CONTROL_PLANE_NAME_LABEL, &self.name),
             (names::CONTROL_PLANE_UID_LABEL, &self.uid),
-            (names::COMPONENT_LABEL, kind.suffix()),
+            (names::COMPONENT_LABEL, role.into().suffix()),
         ];
         labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
     }
@@ -170,7 +171,7 @@ impl SecretKind {
 
     /// Returns the Secret's name for a cluster name.
     pub fn name(self, cluster_name: &str) -> String {
-        format!("{cluster_name}-{}", self.suffix())
+        SecretId::Base(self).name(cluster_name)
     }
 
     /// Returns the component with which the Secret is created.

@@ -2,11 +2,14 @@
 
 pub mod endpoint;
 mod identity;
+#[doc(hidden)]
+pub mod joinable;
 pub mod kubernetes;
 mod logical;
 pub mod membership;
 pub mod order;
 pub mod ownership;
+mod role;
 pub mod status;
 mod templates;
 pub mod transfer;
@@ -17,9 +20,10 @@ pub use identity::{
     ControlPlane, MAX_CLUSTER_NAME_LENGTH, SecretKind, Secrets, cluster_name, is_valid_cluster_name, owning_cluster,
 };
 pub use logical::LogicalSettings;
+pub use role::{Role, SecretId, from_scheduler, to_scheduler};
 pub use templates::{
     Channels, ChannelsError, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version, render,
-    validate_patch_targets, validate_patches,
+    render_as, validate_patch_targets, validate_patches, validate_patches_as,
 };
 pub use transfer::can_migrate;
 pub use workload::{

@@ -1,4 +1,4 @@
-//! The start order: the API server depends on etcd, and the controller manager on the API server.
+//! The start order: the API server depends on etcd, and the controller manager and scheduler on the API server.
 
 use allotment_api::controlplanes::{Component, ComponentKind, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;

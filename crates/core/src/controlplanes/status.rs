@@ -11,8 +11,8 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::order::Dependency;
 use super::ownership::is_paused;
-use super::update::{UpdatePlan, applied_spec, has_started, reached_version};
-use super::{ControlPlane, Problem, Readiness, WorkloadState};
+use super::update::{UpdatePlan, applied_spec, has_started, parse, reached_version};
+use super::{ControlPlane, Problem, Readiness, Role, Workload, WorkloadState};
 use crate::conditions::{self, DesiredCondition};
 
 /// The conditions that a control plane repeats from its components.
@@ -57,6 +57,11 @@ impl ComponentReport {
     pub fn new(component: Component, is_external: bool) -> Self {
         let (update, state) = Default::default();
         ComponentReport { component, is_external, update, state, problem: None, waiting: None }
+    }
+
+    /// Returns the component's role.
+    pub fn role(&self) -> Role {
+        Role::of(&self.component)
     }
 
     /// Returns whether Allotment should run the component.
@@ -118,7 +123,7 @@ impl ComponentReport {
     }
 
     /// Returns the most useful reason why the component is not ready: what a user must fix comes first.
-    fn not_ready(&self) -> Option<Problem> {
+    pub(super) fn not_ready(&self) -> Option<Problem> {
         let paused_spec = is_paused(&self.component.metadata).then(|| applied_spec(&self.component)).flatten();
         let is_asleep = paused_spec.as_ref().unwrap_or(&self.component.spec).replicas() == 0;
         let sleeping = || Problem::new(Reason::Sleeping, "spec.replicas is 0; set it to 1 to wake the component");
@@ -150,27 +155,46 @@ impl ComponentReport {
     }
 
     fn describe(&self, message: &str) -> String {
-        format!("{} {}: {message}", self.component.kind, self.component.name())
+        format!("{} {}: {message}", self.role(), self.component.name())
     }
 }
 
 impl Report {
     /// Returns the report of one component.
-    pub fn get(&self, kind: ComponentKind) -> Option<&ComponentReport> {
-        self.components.iter().find(|report| report.component.kind == kind)
+    pub fn get(&self, role: impl Into<Role>) -> Option<&ComponentReport> {
+        let role = role.into();
+        self.components.iter().find(|report| report.role() == role)
     }
 
     /// Returns the version of the component that limits the version of `kind`.
     pub fn peer_version(&self, kind: ComponentKind) -> Option<&str> {
-        let peer = match kind {
-            ComponentKind::Etcd => None,
-            // A sleeping controller manager cannot reach a new version, so it must not hold back the API server.
-            ComponentKind::ApiServer => {
-                self.get(ComponentKind::ControllerManager).filter(|peer| peer.component.spec.replicas() > 0)
-            }
-            ComponentKind::ControllerManager => self.get(ComponentKind::ApiServer),
-        }?;
-        reached_version(&peer.component).or_else(|| peer.update.target.as_ref()?.0.version())
+        self.peer(kind).map(|(_, version)| version)
+    }
+
+    /// Returns the component that limits the version of `kind` most, with its version.
+    pub fn peer(&self, kind: ComponentKind) -> Option<(Role, &str)> {
+        let peers = self.components.iter().filter(|peer| match (kind, peer.component.kind) {
+            // A sleeping client cannot reach a new version, so it must not hold back the API server.
+            (ComponentKind::ApiServer, ComponentKind::ControllerManager) => peer.component.spec.replicas() > 0,
+            (ComponentKind::ControllerManager, ComponentKind::ApiServer) => true,
+            _ => false,
+        });
+        let versions = peers.filter_map(|peer| {
+            let version = reached_version(&peer.component).or_else(|| peer.update.target.as_ref()?.0.version())?;
+            Some((peer.role(), version))
+        });
+        versions.min_by_key(|(_, version)| parse(version))
+    }
+
+    /// Returns the planned workload of a component.
+    pub fn workload(&self, role: Role) -> Option<&Workload> {
+        self.get(role)?.update.target.as_ref().map(|(_, workload)| workload)
+    }
+
+    /// Returns the version of the API server's planned template, or the one that an external API server reports.
+    pub fn apiserver_version(&self) -> Option<&str> {
+        let planned = self.workload(Role::ApiServer).map(|workload| workload.version.as_str());
+        planned.or_else(|| Some(reached_version(&self.get(Role::ApiServer)?.component)?.trim_start_matches('v')))
     }
 
     /// Returns whether the first start is complete. A sleeping controller manager does not delay this, because the
@@ -204,7 +228,7 @@ impl Report {
             common.errors.extend(error.map(|problem| report.describe(&problem.message)));
             common.members.extend(report.state.members.iter().cloned());
             components.push(ComponentSummary {
-                kind: report.component.kind.to_string(),
+                kind: report.role().to_string(),
                 name: report.component.name().to_owned(),
                 version: report.version(),
                 program: report.state.program.clone(),

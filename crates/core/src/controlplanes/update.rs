@@ -7,7 +7,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_machinery::version::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Problem, Readiness, Workload, WorkloadState};
+use super::{Problem, Readiness, Role, Workload, WorkloadState};
 use crate::metadata::annotation;
 
 /// What a component should run, and why that differs from its spec.
@@ -32,6 +32,17 @@ pub fn decide_update(
     peer: Option<&str>,
     render: impl Fn(&ComponentSpec) -> Result<Workload, Problem>,
 ) -> UpdatePlan {
+    let role = if component.kind == ComponentKind::ApiServer { Role::ControllerManager } else { Role::ApiServer };
+    decide_update_beside(component, head, peer.map(|version| (role, version)), render)
+}
+
+/// Works like [`decide_update`] for a peer of any role.
+pub fn decide_update_beside(
+    component: &Component,
+    head: Result<String, Problem>,
+    peer: Option<(Role, &str)>,
+    render: impl Fn(&ComponentSpec) -> Result<Workload, Problem>,
+) -> UpdatePlan {
     let applied = applied_spec(component);
     let mut plan = UpdatePlan::default();
     let target = requested_version(component, applied.as_ref(), head).and_then(|(version, available)| {
@@ -39,7 +50,7 @@ pub fn decide_update(
         let spec = ComponentSpec { version: Some(version.clone()), ..component.spec.clone() };
         let workload = render(&spec)?;
         if applied.as_ref().is_none_or(|applied| applied.version != spec.version) {
-            plan.blocked = check_skew(component.kind, reached_version(component), &version, peer);
+            plan.blocked = check_skew(Role::of(component), reached_version(component), &version, peer);
         }
         let Some(blocked) = &plan.blocked else { return Ok((spec, workload)) };
         // Only the version waits. Other changes, such as waking the component, still apply.
@@ -60,6 +71,11 @@ pub fn last_good(
 ) -> Option<(ComponentSpec, Workload)> {
     let spec = applied_spec(component)?;
     render(&spec).ok().map(|workload| (spec, workload))
+}
+
+/// Returns whether the API server's version takes the place of the component's channel head.
+pub fn follows_apiserver(component: &Component) -> bool {
+    Role::of(component) == Role::Scheduler && component.spec.channel.as_ref().is_none_or(String::is_empty)
 }
 
 /// Returns whether the component's workload has ever been passed to the runtime.
@@ -92,14 +108,17 @@ pub fn record_reached(metadata: &mut ObjectMeta, state: &WorkloadState) {
 /// Copies the version of a deleted component to its control plane, because the data outlives the component.
 pub fn remember_version(control_plane: &mut ObjectMeta, component: &Component) {
     if let Some(version) = annotation(&component.metadata, names::REACHED_VERSION) {
-        control_plane.annotations.get_or_insert_default().insert(remembered_key(component.kind), version.to_owned());
+        control_plane
+            .annotations
+            .get_or_insert_default()
+            .insert(remembered_key(Role::of(component)), version.to_owned());
     }
 }
 
 /// Gives a component that has never been ready the version of its predecessor, so that the skew limits apply to it.
 pub fn inherit_version(component: &mut Component, control_plane: &ObjectMeta) {
     if let (None, Some(version)) =
-        (reached_version(component), annotation(control_plane, &remembered_key(component.kind)))
+        (reached_version(component), annotation(control_plane, &remembered_key(Role::of(component))))
     {
         component
             .metadata
@@ -109,8 +128,8 @@ pub fn inherit_version(component: &mut Component, control_plane: &ObjectMeta) {
     }
 }
 
-fn remembered_key(kind: ComponentKind) -> String {
-    format!("{}-{}", names::REACHED_VERSION, kind.suffix())
+fn remembered_key(role: Role) -> String {
+    format!("{}-{}", names::REACHED_VERSION, role.suffix())
 }
 
 /// Returns whether the component's patches differ from those of its last good spec.
@@ -136,6 +155,7 @@ fn requested_version(
     let head = head?;
     // Choosing another channel is a manual update.
     let follows_head = spec.update_policy == Some(UpdatePolicy::FollowChannel)
+        || follows_apiserver(component)
         || applied.is_some_and(|applied| applied.channel() != spec.channel());
     // `kubectl replace` drops the annotations, which must not cause an update.
     let resolved = annotation(&component.metadata, names::RESOLVED_VERSION).or_else(|| reached_version(component));
@@ -146,11 +166,12 @@ fn requested_version(
 }
 
 /// Returns the limit that a move from `reached` to `target` would exceed.
-fn check_skew(kind: ComponentKind, reached: Option<&str>, target: &str, peer: Option<&str>) -> Option<Problem> {
-    let (reached, target, peer) = (reached.and_then(parse), parse(target)?, peer.and_then(parse));
-    let blocked = |reason, why: String| Some(Problem::new(reason, format!("{} {target} {why}", kind.program())));
+fn check_skew(role: Role, reached: Option<&str>, target: &str, peer: Option<(Role, &str)>) -> Option<Problem> {
+    let (kind, reached, target) = (role.rules(), reached.and_then(parse), parse(target)?);
+    let peer = peer.and_then(|(role, version)| Some((role, parse(version)?)));
+    let blocked = |reason, why: String| Some(Problem::new(reason, format!("{} {target} {why}", role.program())));
     if kind == ComponentKind::ControllerManager {
-        let apiserver = peer?;
+        let (_, apiserver) = peer?;
         let fix = format!("set spec.version to {apiserver}");
         if minor(&target) > minor(&apiserver) {
             let why = format!("is newer than the API server; update the API server first, or {fix}");
@@ -173,12 +194,13 @@ fn check_skew(kind: ComponentKind, reached: Option<&str>, target: &str, peer: Op
         let why = format!("skips a minor version after {reached}; set spec.version to a {major}.{minor} release first");
         return blocked(Reason::SkippedMinor, why);
     }
-    let behind = peer.filter(|peer| minor(&target) > next_minor(peer))?;
-    let why = format!("is too new for kube-controller-manager {behind}; update the controller manager first");
+    let (peer, behind) = peer.filter(|(_, peer)| minor(&target) > next_minor(peer))?;
+    let why =
+        format!("is too new for {} {behind}; update the {} first", peer.program(), peer.suffix().replace('-', " "));
     blocked(Reason::WaitingForControllerManager, why)
 }
 
-fn parse(version: &str) -> Option<Version> {
+pub(super) fn parse(version: &str) -> Option<Version> {
     version.trim_start_matches('v').parse().ok()
 }
 
@@ -211,7 +233,8 @@ mod tests {
             (Etcd, Some("3.6.2"), "3.5.21", None, Some(Reason::Downgrade)),
             (Etcd, Some("3.5.21"), "3.7.0", None, Some(Reason::SkippedMinor)),
         ] {
-            let reason = check_skew(kind, reached, target, peer).map(|problem| problem.reason);
+            let reason = check_skew(kind.into(), reached, target, peer.map(|peer| (Role::Scheduler, peer)))
+                .map(|problem| problem.reason);
             assert_eq!(reason, expected, "{kind} from {reached:?} to {target} with {peer:?}");
         }
     }

@@ -6,13 +6,14 @@
 //! - `programs`: whether the control plane runs the upstream programs or their substitutes.
 //! - `volumes/<component>/<volume>/`: Secrets and scratch directories.
 //! - `<member>.pid`, `<member>.json` and `<member>.log`: a process's identity, its supervisor's record, and its output.
+//! - `konnectivity.sock`: the API server's end of the tunnel to its nodes.
 //! - `original-uid`: the control plane's first UID, if `allot bootstrap` has moved it.
 //! - `restore/` and `data.replaced/`: data that waits to replace `data/`, and the data that it replaced.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use allotment_api::controlplanes::ComponentKind;
+use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::membership::MAX_MEMBERS;
 use anyhow::{Context as _, Result, ensure};
 
@@ -23,19 +24,39 @@ pub(super) const VOTERS: &str = "etcd-voters";
 /// The identity of one process within its control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MemberId {
-    pub kind: ComponentKind,
+    pub kind: Role,
     pub(super) ordinal: u32,
+    pub(super) sidecar: Option<Sidecar>,
+}
+
+/// A process beside the API server of a control plane with nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Sidecar {
+    Relay,
+    Tunnel,
 }
 
 impl MemberId {
+    pub(super) const RELAY: Self = MemberId { sidecar: Some(Sidecar::Relay), ..Self::first(Role::ApiServer) };
+    pub(super) const TUNNEL: Self = MemberId { sidecar: Some(Sidecar::Tunnel), ..Self::first(Role::ApiServer) };
+
+    pub(super) const fn first(kind: Role) -> Self {
+        MemberId { kind, ordinal: 0, sidecar: None }
+    }
+
     pub fn etcd(ordinal: u32) -> Self {
-        MemberId { kind: ComponentKind::Etcd, ordinal }
+        MemberId { kind: Role::Etcd, ordinal, sidecar: None }
     }
 
     /// Returns every member that a component can have.
-    pub fn all(kind: ComponentKind) -> impl Iterator<Item = Self> {
-        let count = if kind == ComponentKind::Etcd { MAX_MEMBERS } else { 1 };
-        (0..count).map(move |ordinal| MemberId { kind, ordinal })
+    pub fn all(kind: Role) -> impl Iterator<Item = Self> {
+        let count = if kind == Role::Etcd { MAX_MEMBERS } else { 1 };
+        (0..count).map(move |ordinal| MemberId { kind, ordinal, sidecar: None })
+    }
+
+    /// Returns every process that a component can have.
+    pub(super) fn with_sidecars(kind: Role) -> impl Iterator<Item = Self> {
+        Self::all(kind).chain([Self::RELAY, Self::TUNNEL].into_iter().filter(move |id| id.kind == kind))
     }
 
     pub fn file(self, dir: &Path, extension: &str) -> PathBuf {
@@ -58,7 +79,12 @@ impl MemberId {
 
 impl fmt::Display for MemberId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}-{}", self.kind.suffix(), self.ordinal)
+        let name = match self.sidecar {
+            None => self.kind.suffix(),
+            Some(Sidecar::Relay) => "relay",
+            Some(Sidecar::Tunnel) => "konnectivity",
+        };
+        write!(formatter, "{name}-{}", self.ordinal)
     }
 }
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use allotment_api::controlplanes::ComponentKind::{ApiServer, Etcd};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials, ListedMember};
+use allotment_core::controlplanes::Role::{ApiServer, Etcd};
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, decide_membership};
 use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadState};
 use allotment_machinery::printable;
@@ -142,7 +142,7 @@ impl EtcdCluster {
         let etcd = members.state(MemberId::etcd(0));
         let is_outdated =
             etcd.is_ready() && etcd.running.is_some_and(|it| it.secrets_revision != template.secrets_revision);
-        let apiserver = members.state(MemberId { kind: ApiServer, ordinal: 0 }).running;
+        let apiserver = members.state(MemberId::first(ApiServer)).running;
         let Some(current) = apiserver.filter(|_| is_outdated).map(|spec| spec.secrets_revision) else {
             self.draining = None;
             return false;

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use allotment_api::controlplanes::ComponentKind;
+use allotment_core::controlplanes::Role;
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result};
 
@@ -17,7 +17,8 @@ const RANGE: Range<u16> = 11_000..20_000;
 const BLOCK_SIZE: u16 = 20;
 const FILE: &str = "ports";
 
-/// A block of ports: the API server, the controller manager, and three for each possible etcd member.
+/// A block of ports: the API server, the controller manager, three for each possible etcd member, the scheduler, and
+/// two for the tunnel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ports(u16);
 
@@ -74,9 +75,13 @@ impl Ports {
     /// Returns the ports of a member. For etcd, they are the client, peer and metrics ports.
     pub fn of(self, member: MemberId) -> Range<u16> {
         let (offset, count) = match member.kind {
-            ComponentKind::ApiServer => (0, 1),
-            ComponentKind::ControllerManager => (1, 1),
-            ComponentKind::Etcd => (2 + 3 * member.ordinal as u16, 3),
+            _ if member == MemberId::TUNNEL => (18, 2),
+            // The relay has no loopback port.
+            _ if member == MemberId::RELAY => (0, 0),
+            Role::ApiServer => (0, 1),
+            Role::ControllerManager => (1, 1),
+            Role::Etcd => (2 + 3 * member.ordinal as u16, 3),
+            _ => (17, 1),
         };
         self.0 + offset..self.0 + offset + count
     }
@@ -107,9 +112,9 @@ mod tests {
     #[test]
     fn members_have_distinct_ports_within_the_block() {
         let block = Ports(RANGE.start);
-        let members = ComponentKind::ALL.into_iter().flat_map(MemberId::all);
+        let members = Role::all().flat_map(MemberId::with_sidecars);
         let ports: BTreeSet<u16> = members.flat_map(|member| block.of(member)).collect();
-        assert_eq!(ports.len(), 17);
+        assert_eq!(ports.len(), 20);
         assert!(ports.into_iter().all(|port| Ports::containing(port) == Some(block)));
     }
 }

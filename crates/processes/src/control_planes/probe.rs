@@ -1,4 +1,4 @@
-//! Runs a container's startup, readiness and liveness probes against a loopback port.
+//! Runs a container's startup, readiness and liveness probes against a local port.
 
 use std::future::pending;
 use std::net::Ipv4Addr;
@@ -25,6 +25,9 @@ pub(super) struct Probes {
 /// A rendered probe with its local port. Anything other than `httpGet` checks that the port accepts connections.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Probe {
+    /// The address for a TCP probe, if it is not the loopback address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) host: Option<Ipv4Addr>,
     pub(super) port: u16,
     pub(super) spec: v1::Probe,
 }
@@ -114,7 +117,9 @@ impl<'a> Prober<'a> {
 
     async fn attempt(&self) -> Option<bool> {
         let Some(get) = &self.probe.spec.http_get else {
-            return Some(TcpStream::connect((Ipv4Addr::LOCALHOST, self.probe.port)).await.is_ok());
+            return Some(
+                TcpStream::connect((self.probe.host.unwrap_or(Ipv4Addr::LOCALHOST), self.probe.port)).await.is_ok(),
+            );
         };
         let scheme = if get.scheme.as_deref() == Some("HTTPS") { "https" } else { "http" };
         let path = get.path.as_deref().unwrap_or("").trim_start_matches('/');

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_controllers::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
+use allotment_controllers::controlplanes::{DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError};
 use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_core::controlplanes::update::has_untried_patches;
-use allotment_core::controlplanes::{ControlPlane, Network, Problem, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, WorkloadState};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_system::files::create_private_dir;
@@ -41,9 +41,9 @@ const FLAG_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The runtime that runs control planes on this machine.
 pub struct ProcessRuntime {
     root: PathBuf,
-    assets: Arc<Assets>,
+    pub(super) assets: Arc<Assets>,
     /// The path of this executable at startup. Linux reports another one after an upgrade has replaced the file.
-    executable: Option<PathBuf>,
+    pub(super) executable: Option<PathBuf>,
     flag_check: FlagCheck,
     notifier: Arc<Mutex<Notifier>>,
     /// The supervised control planes, by UID.
@@ -51,8 +51,8 @@ pub struct ProcessRuntime {
     port_reservation: Arc<Mutex<()>>,
 }
 
-struct Plane {
-    members: Members,
+pub(super) struct Plane {
+    pub(super) members: Members,
     etcd: EtcdCluster,
 }
 
@@ -71,7 +71,7 @@ impl ProcessRuntime {
     }
 
     /// Returns a control plane's members, and adopts them on first use.
-    async fn supervised(&self, plane: &ControlPlane) -> Result<OwnedMutexGuard<Plane>> {
+    pub(super) async fn supervised(&self, plane: &ControlPlane) -> Result<OwnedMutexGuard<Plane>> {
         let dir = directory::join(&self.root, &plane.uid)?;
         let create = || {
             let (notifier, key) = (self.notifier.clone(), plane.key());
@@ -104,7 +104,7 @@ impl ProcessRuntime {
 
     async fn ensure_workload(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState> {
         let DesiredWorkload { plane, component, workload, secrets_revision, external_etcd, .. } = *desired;
-        let (kind, replicas) = (workload.kind, component.spec.replicas().unsigned_abs());
+        let (kind, replicas) = (workload.role(), component.spec.replicas().unsigned_abs());
         let mut supervised = self.supervised(plane).await?;
         let ports = self.ensure_directory(&mut supervised)?;
         let Plane { members, etcd } = &mut *supervised;
@@ -128,7 +128,7 @@ impl ProcessRuntime {
         let template =
             Template { plane, container, program, is_substitute, ports, mounts, secrets_revision, external_etcd };
 
-        let first = MemberId { kind, ordinal: 0 };
+        let first = MemberId::first(kind);
         let spec = template.spec(first);
         if has_untried_patches(component) {
             check_startup(members, kind, &template)?;
@@ -137,10 +137,10 @@ impl ProcessRuntime {
         if members.state(first).desired_spec().map_or(!component.spec.patches.is_empty(), is_changed) {
             check_flags(&members.dir, kind, &spec, self.flag_check).await?;
         }
-        let mut state = if kind == ComponentKind::Etcd {
+        let mut state = if kind == Role::Etcd {
             etcd.ensure(members, &template, replicas).await?
         } else {
-            let uses_etcd = kind == ComponentKind::ApiServer && !external_etcd;
+            let uses_etcd = kind == Role::ApiServer && !external_etcd;
             let peer_args = if uses_etcd { vec![etcd::servers_flag(&members.dir, ports)?] } else { Vec::new() };
             let current = members.state(first);
             let revision = current.desired_spec().map_or(0, |spec| spec.peer_revision);
@@ -157,10 +157,15 @@ impl ProcessRuntime {
         Ok(state)
     }
 
+    pub(super) async fn stop(&self, plane: &ControlPlane, kind: Role) -> Result<Progress, RuntimeError> {
+        let stopped = self.supervised(plane).await.and_then(|it| it.members.stop(kind)).map_err(runtime_error)?;
+        Ok(if stopped { Progress::Done } else { Progress::Pending })
+    }
+
     /// Submits the data. The runtime switches to it before it starts any member again.
     async fn submit_snapshot(&self, plane: &ControlPlane, version: &str, snapshot: Snapshot) -> Result<()> {
         let ports = self.ensure_directory(&mut *self.supervised(plane).await?)?;
-        let etcdutl = self.find_program(ComponentKind::Etcd, version).await??.path.with_file_name("etcdutl");
+        let etcdutl = self.find_program(Role::Etcd, version).await??.path.with_file_name("etcdutl");
         let data_dir = self.root.parent().unwrap_or(&self.root);
         restore::Restore::unpack(data_dir, &etcdutl, snapshot, ports).await?.submit(&plane.uid).map(drop)
     }
@@ -173,13 +178,14 @@ impl ProcessRuntime {
         ports: Ports,
         version: &str,
     ) -> Result<(Program, bool)> {
-        let kind = desired.workload.kind;
+        let kind = desired.workload.role();
         let installed = self.find_program(kind, version).await?;
-        if kind == ComponentKind::Etcd {
+        if kind == Role::Etcd {
             return Ok((installed?, false));
         }
         match programs::ensure(members, desired, ports, installed.is_ok()).await? {
             Programs::Upstream => Ok((installed.map_err(|missing| substitute::cannot_replace(kind, missing))?, false)),
+            Programs::Substitutes if kind == Role::Scheduler => Err(substitute::has_no_nodes(&self.assets).into()),
             Programs::Substitutes => {
                 let path = self.executable.clone().context("cannot find the path of this executable")?;
                 Ok((Program { path, version: version.to_owned() }, true))
@@ -187,7 +193,7 @@ impl ProcessRuntime {
         }
     }
 
-    async fn find_program(&self, kind: ComponentKind, version: &str) -> Result<Result<Program, Problem>> {
+    pub(super) async fn find_program(&self, kind: Role, version: &str) -> Result<Result<Program, Problem>> {
         let (assets, version) = (self.assets.clone(), version.to_owned());
         // The lookup may run programs to learn their versions.
         Ok(tokio::task::spawn_blocking(move || assets.find(kind.program(), &version)).await?)
@@ -259,13 +265,16 @@ impl Runtime for ProcessRuntime {
         let supervised = self.supervised(plane).await.map_err(runtime_error)?;
         match kind {
             ComponentKind::Etcd => supervised.etcd.observe(&supervised.members, plane).map_err(runtime_error),
-            _ => Ok(supervised.members.observe(plane, kind)),
+            _ => Ok(supervised.members.observe(plane, kind.into())),
         }
     }
 
     async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
-        let stopped = self.supervised(plane).await.and_then(|it| it.members.stop(kind)).map_err(runtime_error)?;
-        Ok(if stopped { Progress::Done } else { Progress::Pending })
+        self.stop(plane, kind.into()).await
+    }
+
+    fn nodes(&self) -> Option<&dyn NodeRuntime> {
+        Some(self)
     }
 
     async fn restore(&self, plane: &ControlPlane, version: &str, snapshot: Snapshot) -> Result<(), RuntimeError> {
@@ -302,7 +311,7 @@ pub fn stop_all(data_dir: &Path) -> LocalBoxFuture<'_, Result<usize>> {
 
 async fn stop_plane(dir: &Path) -> Result<bool> {
     let mut was_running = false;
-    for id in ComponentKind::ALL.into_iter().rev().flat_map(MemberId::all) {
+    for id in Role::all().rev().flat_map(MemberId::with_sidecars) {
         if let Some(mut child) = Child::adopt(dir, id).with_context(|| format!("cannot read {}", dir.display()))? {
             child.stop().await;
             cgroup::remove(dir, id);
@@ -313,7 +322,7 @@ async fn stop_plane(dir: &Path) -> Result<bool> {
 }
 
 /// Rejects patches that would run another program on this machine, or bypass the version skew rules.
-fn check_container(kind: ComponentKind, container: &Container, image: &str, template: &str) -> Result<(), Problem> {
+fn check_container(kind: Role, container: &Container, image: &str, template: &str) -> Result<(), Problem> {
     let program = kind.program();
     let cause = if container.command.iter().flatten().next().is_some_and(|it| !Path::new(it).ends_with(program)) {
         format!("the process runtime runs only {program}; remove the command, and use --assets for another build")
@@ -328,7 +337,7 @@ fn check_container(kind: ComponentKind, container: &Container, image: &str, temp
 /// Rejects changed patches with which a member has failed to start, so that the controller restores the previous ones.
 ///
 /// A failure after a version change is not blamed on them, because the new program may have changed the data.
-fn check_startup(members: &Members, kind: ComponentKind, template: &Template<'_>) -> Result<(), Problem> {
+fn check_startup(members: &Members, kind: Role, template: &Template<'_>) -> Result<(), Problem> {
     for (id, state) in members.active(kind) {
         let peer_revision = state.desired_spec().map_or(0, |spec| spec.peer_revision);
         let spec = ProcessSpec { peer_revision, ..template.spec(id) };
@@ -345,7 +354,7 @@ fn check_startup(members: &Members, kind: ComponentKind, template: &Template<'_>
 }
 
 /// Lets the program parse its new flags, so that a mistyped one does not take down the running process.
-async fn check_flags(dir: &Path, kind: ComponentKind, spec: &ProcessSpec, check: FlagCheck) -> Result<()> {
+async fn check_flags(dir: &Path, kind: Role, spec: &ProcessSpec, check: FlagCheck) -> Result<()> {
     if spec.is_substitute {
         return Ok(substitute::check_flags(kind, &spec.args, check)?);
     }
@@ -364,6 +373,6 @@ async fn check_flags(dir: &Path, kind: ComponentKind, spec: &ProcessSpec, check:
     Err(Problem::new(Reason::PatchInvalid, message).into())
 }
 
-fn runtime_error(error: anyhow::Error) -> RuntimeError {
+pub(super) fn runtime_error(error: anyhow::Error) -> RuntimeError {
     error.downcast().map_or_else(|error| RuntimeError::other(format!("{error:#}")), RuntimeError::Blocked)
 }

@@ -1,6 +1,7 @@
 //! Lists the settings of a component that a local process cannot honor, for the `NotApplied` condition.
 
-use allotment_api::controlplanes::{ComponentKind, ComponentSpec};
+use allotment_api::controlplanes::ComponentSpec;
+use allotment_core::controlplanes::Role;
 use serde_json::Value;
 
 use super::directory::MemberId;
@@ -11,12 +12,12 @@ const CONTAINERS: &str = "spec.template.spec.containers";
 const IDENTITY: [&str; 4] = ["apiVersion", "kind", "metadata.name", "metadata.namespace"];
 
 /// Returns each ignored setting as `field: reason`.
-pub(super) fn not_applied(kind: ComponentKind, spec: &ComponentSpec, template: &Template<'_>) -> Vec<String> {
+pub(super) fn not_applied(kind: Role, spec: &ComponentSpec, template: &Template<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     if template.is_substitute {
         notes.push(substitute::note(kind, &template.program.version));
     }
-    if kind != ComponentKind::Etcd && spec.replicas() > 1 {
+    if kind != Role::Etcd && spec.replicas() > 1 {
         notes.push(format!("spec.replicas: one machine runs one {}", kind.program()));
     }
     if let Some(resources) = &spec.resources {
@@ -25,7 +26,7 @@ pub(super) fn not_applied(kind: ComponentKind, spec: &ComponentSpec, template: &
         let fields = other_limits.map(|name| format!("limits.{name}")).chain(requests);
         notes.extend(fields.map(|field| format!("spec.resources.{field}: a process has only CPU and memory limits")));
     }
-    let member = MemberId { kind, ordinal: 0 };
+    let member = MemberId::first(kind);
     let (overrides, process) = (template.overrides(member), template.spec(member));
     let ignored_flags = if template.is_substitute { substitute::ignored_flags(kind) } else { Vec::new() };
     let filter = PatchFilter {
@@ -47,7 +48,7 @@ pub(super) fn not_applied(kind: ComponentKind, spec: &ComponentSpec, template: &
 }
 
 struct PatchFilter<'a> {
-    kind: ComponentKind,
+    kind: Role,
     reserved_flags: Vec<&'a str>,
     /// The environment variables that have a local value.
     variables: Vec<&'a str>,
@@ -122,7 +123,7 @@ mod tests {
         });
         let pod = json!({"containers": [etcd, {"name": "sidecar"}], "nodeSelector": {"a": "b"}});
         let patch = json!({"kind": "StatefulSet", "metadata": {"name": "a-etcd"}, "spec": {"template": {"spec": pod}}});
-        let filter = PatchFilter { kind: ComponentKind::Etcd, reserved_flags: vec!["--name"], variables: vec!["A"] };
+        let filter = PatchFilter { kind: Role::Etcd, reserved_flags: vec!["--name"], variables: vec!["A"] };
         assert_eq!(
             filter.ignored("", &patch).join(", "),
             r#"--name, env[B].valueFrom, livenessProbe.exec, the container "sidecar", spec.template.spec.nodeSelector"#

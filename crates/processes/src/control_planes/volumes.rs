@@ -5,11 +5,13 @@ use std::fs;
 use std::path::Path;
 
 use allotment_controllers::controlplanes::DesiredWorkload;
+use allotment_core::controlplanes::joinable::tunnel;
 use allotment_system::files::{create_private_dir, write_private};
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::core::v1::{Container, Secret, SecretVolumeSource, Volume};
 
 use super::directory::{self, if_exists};
+use super::sidecars::TUNNEL_SOCKET;
 
 /// Brings the volumes up to date. Returns the directory for each mount path, relative to `dir`.
 pub(super) fn ensure(
@@ -18,7 +20,7 @@ pub(super) fn ensure(
     container: &Container,
     volumes: &[Volume],
 ) -> Result<BTreeMap<String, String>> {
-    let parent = format!("volumes/{}", desired.workload.kind.suffix());
+    let parent = format!("volumes/{}", desired.workload.role().suffix());
     let mut mounts = BTreeMap::new();
     for mount in container.volume_mounts.iter().flatten() {
         let path = directory::join(&dir.join(&parent), &mount.name)?;
@@ -29,12 +31,22 @@ pub(super) fn ensure(
                 secret.map_or(Ok(()), |secret| replace_files(&path, &files(source, secret)))
             }
             Some(Volume { empty_dir: Some(_), .. }) => create_private_dir(&path).map_err(Into::into),
+            Some(volume) if volume.name == tunnel::EGRESS_VOLUME => replace_files(
+                &path,
+                &[(tunnel::EGRESS_FILE, tunnel::egress_configuration(TUNNEL_SOCKET).as_bytes())].into(),
+            ),
             _ => continue,
         };
         written.with_context(|| format!("cannot write {}", path.display()))?;
         mounts.insert(mount.mount_path.clone(), format!("{parent}/{}", mount.name));
     }
     Ok(mounts)
+}
+
+/// Writes all entries of a Secret to the directory `path`.
+pub(super) fn write_secret(path: &Path, secret: &Secret) -> Result<()> {
+    replace_files(path, &files(&SecretVolumeSource::default(), secret))
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 fn files<'a>(source: &'a SecretVolumeSource, secret: &'a Secret) -> BTreeMap<&'a str, &'a [u8]> {

@@ -7,7 +7,8 @@ use allotment_api::reasons::ConditionType;
 use allotment_client::certificates::{self, SecretSummary};
 use allotment_client::control_planes::explain;
 use allotment_client::wait::{self, WaitStatus};
-use allotment_core::controlplanes::SecretKind;
+use allotment_core::controlplanes::{SecretId, SecretKind};
+use allotment_core::nodes::NodeNetwork;
 use allotment_views::control_plane::{condition, not_ready};
 use anyhow::{Context as _, Result, bail, ensure};
 use kube::api::{Patch, PatchParams};
@@ -29,6 +30,15 @@ pub(super) async fn run(
     let api = Api::<NestedControlPlane>::namespaced(client.clone(), &namespace);
     let mut before = Vec::new();
     if !ncp.annotations().contains_key(names::ROTATE) {
+        if let Some(network) = NodeNetwork::recorded(ncp).filter(|_| rotation == Rotation::Ca) {
+            let (warning, key) = (network.ca_rotation_warning(), names::ROTATE);
+            ensure!(
+                network.is_local,
+                "{namespace}/{name} was not rotated: {warning}. To rotate anyway, run \
+                 `kubectl annotate ncp {name} -n {namespace} {key}=ca`"
+            );
+            note(&format!("warning: {warning}"));
+        }
         before = certificates::read_certificates(client, ncp).await?;
         before.retain(|secret| Rotation::of(secret.kind) == rotation);
         let patch = Patch::Merge(json!({"metadata": {"annotations": {names::ROTATE: target}}}));
@@ -77,10 +87,10 @@ fn report_skipped(before: &[SecretSummary], after: &[SecretSummary]) -> usize {
 }
 
 impl Rotation {
-    fn of(kind: SecretKind) -> Self {
+    fn of(kind: SecretId) -> Self {
         match kind {
-            SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa => Rotation::Ca,
-            SecretKind::ServiceAccount => Rotation::Sa,
+            SecretId::Base(SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa) => Rotation::Ca,
+            SecretId::Base(SecretKind::ServiceAccount) => Rotation::Sa,
             _ => Rotation::Leaves,
         }
     }

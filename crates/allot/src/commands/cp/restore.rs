@@ -32,6 +32,8 @@ use crate::output::note;
 const RESTORED_AT: &str = "controlplane.allotment.dev/restored-at";
 const REVOKED_ACCESS_WARNING: &str = "warning: access that was revoked after the backup works again; in the restored \
     cluster, review `kubectl get serviceaccounts,rolebindings,clusterrolebindings -A` and delete the revoked ones";
+const NODES_WARNING: &str = "warning: Nodes and Pods return to their state in the backup; afterwards, restart the kubelet \
+    on each machine that joined since, and join all machines again if the control plane's address has changed";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Restores the backup and waits until the control plane is ready.
@@ -51,6 +53,9 @@ pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
             .with_context(|| format!("cannot restore {}", location.key))?;
     }
 
+    if !backup.pools().is_empty() {
+        note(NODES_WARNING);
+    }
     let ncp = if saved.runtime == RuntimeKind::Kubernetes {
         let restored = restore_pods(&location, &backup, snapshot, arguments.timeout).await.map_err(explain_transfer);
         restored.context("the restore is incomplete, and components may be asleep; run it again with --force")?

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::error::Error;
 
 use allotment_api::controlplanes::RuntimeKind;
-use allotment_core::controlplanes::{FIRST_SERVICE_IP, SecretKind};
+use allotment_core::controlplanes::SecretId::{self, Base};
+use allotment_core::controlplanes::SecretKind;
+use allotment_core::nodes::TUNNEL_AUDIENCE;
 use allotment_pki::{
     CaBundle, CertificateAuthority, CertificatePair, ChainError, Kubeconfig, KubeconfigUser, Leaf, LeafUsage,
     SubjectName,
@@ -22,32 +24,35 @@ const MAX_ETCD_MEMBERS: usize = 5;
 /// The desired state of one leaf Secret.
 pub(super) struct DesiredLeaf<'a> {
     input: &'a CertificateInput<'a>,
-    pub(super) kind: SecretKind,
+    pub(super) kind: SecretId,
     pub(super) issuer: SecretKind,
     pub(super) parameters: Leaf,
 }
 
 impl<'a> DesiredLeaf<'a> {
     /// Returns `None` if `kind` is not a leaf, or the control plane's runtime does not use it.
-    pub(super) fn new(input: &'a CertificateInput<'a>, kind: SecretKind) -> Option<Self> {
+    pub(super) fn new(input: &'a CertificateInput<'a>, kind: SecretId) -> Option<Self> {
         use LeafUsage::{Client, Peer, Server};
         use SecretKind as K;
         let (issuer, common_name, usage) = match kind {
-            K::Ca | K::ProxyCa | K::EtcdCa | K::ServiceAccount => return None,
-            K::Kubeconfig => (K::Ca, "kubernetes-admin", Client),
-            K::ApiServer => (K::Ca, "kube-apiserver", Server),
-            K::KubeletClient => (K::Ca, "kube-apiserver-kubelet-client", Client),
-            K::ProxyClient => (K::ProxyCa, "front-proxy-client", Client),
-            K::ControllerManager => (K::Ca, "system:kube-controller-manager", Client),
+            Base(K::Ca | K::ProxyCa | K::EtcdCa | K::ServiceAccount) => return None,
+            Base(K::Kubeconfig) => (K::Ca, "kubernetes-admin", Client),
+            Base(K::ApiServer) => (K::Ca, "kube-apiserver", Server),
+            Base(K::KubeletClient) => (K::Ca, "kube-apiserver-kubelet-client", Client),
+            Base(K::ProxyClient) => (K::ProxyCa, "front-proxy-client", Client),
+            Base(K::ControllerManager) => (K::Ca, "system:kube-controller-manager", Client),
             _ if input.plane.runtime == RuntimeKind::Logical => return None,
-            K::EtcdClient => (K::EtcdCa, "kube-apiserver-etcd-client", Client),
+            Base(K::EtcdClient) => (K::EtcdCa, "kube-apiserver-etcd-client", Client),
             // Etcd's JSON gateway connects to etcd with the serving certificate.
-            K::EtcdServer => (K::EtcdCa, "etcd-server", Peer),
-            K::EtcdPeer => (K::EtcdCa, "etcd-peer", Peer),
+            Base(K::EtcdServer) => (K::EtcdCa, "etcd-server", Peer),
+            Base(K::EtcdPeer) => (K::EtcdCa, "etcd-peer", Peer),
+            SecretId::Scheduler => (K::Ca, "system:kube-scheduler", Client),
+            SecretId::Tunnel if input.nodes?.tunnel.is_some() => (K::Ca, TUNNEL_AUDIENCE, Peer),
+            _ => return None,
         };
         let parameters = Leaf {
             common_name: common_name.to_owned(),
-            organization: matches!(kind, K::Kubeconfig | K::KubeletClient).then(|| "system:masters".to_owned()),
+            organization: matches!(kind, Base(K::Kubeconfig | K::KubeletClient)).then(|| "system:masters".to_owned()),
             usage,
             names: if usage == Client { Vec::new() } else { server_names(input, kind).into_iter().collect() },
             lifetime_secs: input.leaf_lifetime.as_secs().try_into().unwrap_or(i64::MAX),
@@ -59,9 +64,8 @@ impl<'a> DesiredLeaf<'a> {
     pub(super) fn render(&self, pair: &CertificatePair, bundle: &CaBundle, rotation: Option<&str>) -> Secret {
         let network = self.input.network;
         let server = match self.kind {
-            SecretKind::Kubeconfig => Some(network.endpoint.url()),
-            SecretKind::ControllerManager => Some(network.internal_url.clone()),
-            _ => None,
+            Base(SecretKind::Kubeconfig) => Some(network.endpoint.url()),
+            _ => self.has_internal_kubeconfig().then(|| network.internal_url.clone()),
         };
         let kubeconfig = server.map(|server| Kubeconfig {
             name: self.input.plane.cluster_name.clone(),
@@ -74,7 +78,7 @@ impl<'a> DesiredLeaf<'a> {
         let (text, certificate, key) =
             (kubeconfig.as_ref().map(Kubeconfig::to_yaml), pair.certificate_pem(), pair.key_pem());
         let mut data: Vec<_> = text.iter().map(|text| (KUBECONFIG, text.as_str())).collect();
-        if self.kind != SecretKind::Kubeconfig {
+        if self.kind != Base(SecretKind::Kubeconfig) {
             data.extend([(CERTIFICATE, certificate.as_str()), (KEY, key.as_str())]);
         }
         render_secret(self.input, self.kind, &data, rotation)
@@ -109,15 +113,15 @@ impl<'a> DesiredLeaf<'a> {
         bundle: Option<&CaBundle>,
         now: i64,
     ) -> Result<Option<i64>, Box<dyn Error>> {
-        if matches!(self.kind, SecretKind::Kubeconfig | SecretKind::ControllerManager) {
+        if self.kind == Base(SecretKind::Kubeconfig) || self.has_internal_kubeconfig() {
             let kubeconfig = entry(secret, KUBECONFIG).ok_or("it has no kubeconfig in the key value")?;
-            // The controller manager would run a credential plugin, on the process runtime as the server's user.
-            if self.kind == SecretKind::ControllerManager {
+            // The program would run a credential plugin, on the process runtime as the server's user.
+            if self.has_internal_kubeconfig() {
                 UntrustedKubeconfig::read(kubeconfig)?;
             }
         }
         // A supplied admin kubeconfig may use any kind of credentials, from any issuer.
-        let is_kubeconfig = self.kind == SecretKind::Kubeconfig;
+        let is_kubeconfig = self.kind == Base(SecretKind::Kubeconfig);
         let pair = match self.parse(secret) {
             Err(_) if is_kubeconfig => return Ok(None),
             pair => pair?,
@@ -127,13 +131,20 @@ impl<'a> DesiredLeaf<'a> {
             None if pair.certificate().is_valid_at(now) => {}
             None => return Err(ChainError::OutsideValidity.into()),
         }
-        if self.kind == SecretKind::ApiServer
+        let node_host = self.input.nodes.map(|nodes| nodes.api_server.ip().to_string());
+        if self.kind == Base(SecretKind::ApiServer)
             && !self.input.plane.owns(&secret.metadata)
-            && let Some(host) = self.kubeconfig_hosts().find(|host| !pair.certificate().is_valid_for_host(host))
+            && let Some(host) =
+                self.kubeconfig_hosts().chain(node_host).find(|host| !pair.certificate().is_valid_for_host(host))
         {
             return Err(format!("tls.crt lacks the subject alternative name {host}, which a kubeconfig uses").into());
         }
         Ok(Some(pair.certificate().not_after()))
+    }
+
+    /// Returns whether a program of the control plane reaches the API server with this Secret.
+    fn has_internal_kubeconfig(&self) -> bool {
+        matches!(self.kind, Base(SecretKind::ControllerManager) | SecretId::Scheduler | SecretId::Tunnel)
     }
 
     /// Returns the server names that the managed kubeconfigs verify.
@@ -143,7 +154,8 @@ impl<'a> DesiredLeaf<'a> {
             (SecretKind::Kubeconfig, network.endpoint.url()),
             (SecretKind::ControllerManager, network.internal_url.clone()),
         ];
-        let is_managed = move |kind: &SecretKind| secrets.get(kind).is_none_or(|secret| plane.owns(&secret.metadata));
+        let is_managed =
+            move |kind: &SecretKind| secrets.get(&Base(*kind)).is_none_or(|secret| plane.owns(&secret.metadata));
         servers.into_iter().filter(move |(kind, _)| is_managed(kind)).filter_map(move |(_, url)| {
             let host = || Some(url.parse::<http::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned());
             network.tls_server_name.clone().or_else(host)
@@ -161,7 +173,7 @@ impl<'a> DesiredLeaf<'a> {
 
     fn parse(&self, secret: &Secret) -> Result<CertificatePair, Box<dyn Error>> {
         let text = |key| entry(secret, key).unwrap_or_default();
-        if self.kind != SecretKind::Kubeconfig {
+        if self.kind != Base(SecretKind::Kubeconfig) {
             return Ok(CertificatePair::from_pem(text(CERTIFICATE), text(KEY))?);
         }
         let kubeconfig = crate::client::Kubeconfig::parse(text(KUBECONFIG).as_bytes())?;
@@ -174,18 +186,21 @@ impl<'a> DesiredLeaf<'a> {
 }
 
 fn server_names(
-    &CertificateInput { plane, network, .. }: &CertificateInput<'_>,
-    kind: SecretKind,
+    &CertificateInput { plane, network, nodes, .. }: &CertificateInput<'_>,
+    kind: SecretId,
 ) -> BTreeSet<SubjectName> {
+    if kind == SecretId::Tunnel {
+        return nodes.iter().map(|nodes| SubjectName::Ip((*nodes.api_server.ip()).into())).collect();
+    }
     let service = |name: &str, namespace: &str| {
         let qualified = ["", ".svc", ".svc.cluster.local"].map(|suffix| format!("{name}.{namespace}{suffix}"));
         qualified.into_iter().chain([name.to_owned()])
     };
     let mut names = Vec::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-    names.extend(service(&plane.workload_name(kind.component()), &plane.namespace));
-    if kind == SecretKind::ApiServer {
+    names.extend(service(&plane.workload_name(kind.role()), &plane.namespace));
+    if kind == Base(SecretKind::ApiServer) {
         names.extend(service("kubernetes", "default").chain(network.extra_sans.iter().cloned()));
-        names.extend([plane.server_name(), network.endpoint.host.clone(), FIRST_SERVICE_IP.to_owned()]);
+        names.extend([plane.server_name(), network.endpoint.host.clone()]);
     } else {
         names.extend((0..MAX_ETCD_MEMBERS).map(|ordinal| plane.etcd_member_host(ordinal)));
     }

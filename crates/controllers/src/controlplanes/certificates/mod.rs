@@ -9,11 +9,13 @@ mod secret;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
+use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::{ControlPlane, Network, Problem, SecretKind, Secrets};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, SecretId, SecretKind};
+use allotment_core::nodes::NodeNetwork;
 use allotment_pki::{KeySource, PkiError, sha256};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -26,15 +28,19 @@ use crate::framework::Env;
 use authority::{AUTHORITIES, Authority, create_authority};
 use leaf::DesiredLeaf;
 
+/// The existing Secrets of a control plane, including those for nodes.
+pub(crate) type AllSecrets = BTreeMap<SecretId, Arc<Secret>>;
+
 pub(crate) struct CertificateInput<'a> {
     pub(crate) plane: &'a ControlPlane,
     pub(crate) ncp: &'a NestedControlPlane,
     /// The components that Allotment runs.
-    pub(crate) managed: &'a BTreeSet<ComponentKind>,
-    pub(crate) secrets: &'a Secrets,
+    pub(crate) managed: &'a BTreeSet<Role>,
+    pub(crate) secrets: &'a AllSecrets,
     pub(crate) network: &'a Network,
+    pub(crate) nodes: Option<&'a NodeNetwork>,
     /// The revision that each running component has loaded, if it is known.
-    pub(crate) loaded: &'a BTreeMap<ComponentKind, Option<String>>,
+    pub(crate) loaded: &'a BTreeMap<Role, Option<String>>,
     pub(crate) leaf_lifetime: Duration,
 }
 
@@ -46,7 +52,7 @@ pub(crate) struct CertificatePlan {
     /// Changes to the control plane's annotations, to apply if there are no `writes`.
     pub(crate) annotations: BTreeMap<String, Option<String>>,
     /// For each managed component, a hash of what it reads only at startup.
-    pub(crate) revisions: BTreeMap<ComponentKind, Result<String, Problem>>,
+    pub(crate) revisions: BTreeMap<Role, Result<String, Problem>>,
     pub(crate) problem: Option<Problem>,
     pub(crate) ca_missing: Option<String>,
     /// Whether a rotation waits for components to load their revisions.
@@ -61,7 +67,7 @@ struct Planner<'a> {
     /// The authorities that exist and are valid.
     authorities: BTreeMap<SecretKind, Authority<'a>>,
     /// The problems that make Secrets unusable.
-    faults: BTreeMap<SecretKind, Problem>,
+    faults: BTreeMap<SecretId, Problem>,
     plan: CertificatePlan,
 }
 
@@ -108,7 +114,7 @@ impl<'a> Planner<'a> {
         let (input, mut missing) = (self.input, Vec::new());
         for kind in AUTHORITIES {
             let name = input.plane.secret_name(kind);
-            match input.secrets.get(&kind) {
+            match input.secrets.get(&kind.into()) {
                 Some(secret) => self.load_authority(kind, secret),
                 None if !self.is_needed(kind) => {
                     let reason = if kind == SecretKind::EtcdCa {
@@ -119,7 +125,8 @@ impl<'a> Planner<'a> {
                     let message =
                         format!("waiting for the controller of the {} to supply Secret {name}", kind.component());
                     // An external API server need not have a front proxy.
-                    self.faults.extend((kind != SecretKind::ProxyCa).then(|| (kind, Problem::new(reason, message))));
+                    self.faults
+                        .extend((kind != SecretKind::ProxyCa).then(|| (kind.into(), Problem::new(reason, message))));
                 }
                 None if input.plane.initialized => missing.push(name),
                 None => {
@@ -164,14 +171,14 @@ impl<'a> Planner<'a> {
     }
 
     fn plan_leaves(&mut self) -> Result<(), PkiError> {
-        let mut unissued = BTreeMap::<SecretKind, Vec<SecretKind>>::new();
+        let mut unissued = BTreeMap::<SecretKind, Vec<SecretId>>::new();
         for leaf in self.leaves() {
-            if self.is_needed(leaf.kind) && !self.faults.contains_key(&leaf.issuer) && !self.plan_leaf(&leaf)? {
+            if self.is_needed(leaf.kind) && !self.faults.contains_key(&leaf.issuer.into()) && !self.plan_leaf(&leaf)? {
                 unissued.entry(leaf.issuer).or_default().push(leaf.kind);
             }
         }
         for (issuer, leaves) in unissued {
-            let name = |kind: &SecretKind| self.input.plane.secret_name(*kind);
+            let name = |kind: &SecretId| self.input.plane.secret_name(*kind);
             let (reason, cause) = match self.authorities.get(&issuer) {
                 None => (Reason::CAMissing, "was deleted; restore it"),
                 Some(_) if issuer == SecretKind::EtcdCa && !self.is_needed(issuer) => {
@@ -180,7 +187,7 @@ impl<'a> Planner<'a> {
                 Some(_) => (Reason::CAKeyMissing, "has no tls.key; add it"),
             };
             let list = leaves.iter().map(name).collect::<Vec<_>>().join(", ");
-            let problem = Problem::new(reason, format!("Secret {} {cause}, or supply {list}", name(&issuer)));
+            let problem = Problem::new(reason, format!("Secret {} {cause}, or supply {list}", name(&issuer.into())));
             self.faults.extend(leaves.into_iter().map(|kind| (kind, problem.clone())));
         }
         Ok(())
@@ -222,23 +229,36 @@ impl<'a> Planner<'a> {
     }
 
     /// Hashes the recorded keys instead of the Secrets, so that deleting a CA restarts nothing.
-    fn revision(&self, component: ComponentKind) -> Result<String, Problem> {
+    fn revision(&self, component: Role) -> Result<String, Problem> {
         let trusted: &[SecretKind] = match component {
-            ComponentKind::Etcd => &[SecretKind::EtcdCa],
-            ComponentKind::ApiServer => &AUTHORITIES,
-            ComponentKind::ControllerManager => &[SecretKind::Ca, SecretKind::ServiceAccount],
+            Role::Etcd => &[SecretKind::EtcdCa],
+            Role::ApiServer => &AUTHORITIES,
+            Role::ControllerManager => &[SecretKind::Ca, SecretKind::ServiceAccount],
+            _ => &[SecretKind::Ca],
         };
         // No component reads the admin kubeconfig, so its faults must not hold back renewed certificates.
-        let is_read = |kind: SecretKind| kind.component() == component && kind != SecretKind::Kubeconfig;
-        if let Some((_, fault)) = self.faults.iter().find(|(kind, _)| trusted.contains(kind) || is_read(**kind)) {
+        let is_read = |id: SecretId| id.role() == component && id != SecretKind::Kubeconfig.into();
+        let is_trusted = |id: SecretId| matches!(id, SecretId::Base(kind) if trusted.contains(&kind));
+        if let Some((_, fault)) = self.faults.iter().find(|(kind, _)| is_trusted(**kind) || is_read(**kind)) {
             return Err(fault.clone());
         }
         let mut parts: Vec<_> =
             trusted.iter().filter_map(|kind| self.annotation(&trusted_keys_annotation(*kind))).collect();
-        if component == ComponentKind::ControllerManager {
-            let credentials = self.input.secrets.get(&SecretKind::ControllerManager);
-            parts.extend(credentials.and_then(|credentials| entry(credentials, secret::KUBECONFIG)));
-        }
+        let credentials = match component {
+            Role::ControllerManager => Some(SecretKind::ControllerManager.into()),
+            Role::Scheduler => Some(SecretId::Scheduler),
+            // The konnectivity server does not reload its certificate, and shares the API server's Pod.
+            Role::ApiServer if self.input.plane.runtime == RuntimeKind::Kubernetes => Some(SecretId::Tunnel),
+            _ => None,
+        };
+        parts.extend(credentials.and_then(|id| entry(self.input.secrets.get(&id)?, secret::KUBECONFIG)));
+        // With these, the loaded revision also tells whether a component runs with the settings for nodes.
+        let settings = self.input.nodes.and_then(|nodes| match component {
+            Role::ApiServer => Some(format!("{} {}", nodes.api_server.ip(), nodes.tunnel.is_some())),
+            Role::ControllerManager => Some(nodes.pod_cidr.clone()),
+            _ => None,
+        });
+        parts.extend(settings.as_deref());
         Ok(URL_SAFE_NO_PAD.encode(&sha256(parts.join("\n").as_bytes())[..12]))
     }
 
@@ -256,7 +276,7 @@ impl<'a> Planner<'a> {
             if self.is_supplied(kind) || self.leaves().any(|leaf| leaf.issuer == kind && self.is_supplied(leaf.kind)) {
                 continue;
             }
-            let request = self.pending_request(kind).filter(|_| !authority.is_rotating());
+            let request = self.pending_request(kind.into()).filter(|_| !authority.is_rotating());
             is_done &= request.is_none() && !authority.is_rotating();
             match request.map(|_| self.now).or_else(|| authority.next_step_at()) {
                 Some(time) if time > self.now => self.plan.wake_at(time),
@@ -278,10 +298,10 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the ID of the requested rotation, if it covers the Secret and has not reached it yet.
-    fn pending_request(&self, kind: SecretKind) -> Option<&'a str> {
+    fn pending_request(&self, kind: SecretId) -> Option<&'a str> {
         let target = match kind {
-            SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa => "ca",
-            SecretKind::ServiceAccount => "sa",
+            SecretId::Base(SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa) => "ca",
+            SecretId::Base(SecretKind::ServiceAccount) => "sa",
             _ => "leaves",
         };
         let seen = self.input.secrets.get(&kind).and_then(|secret| secret.annotations().get(names::ROTATION_ID));
@@ -289,23 +309,24 @@ impl<'a> Planner<'a> {
         id.filter(|_| self.annotation(names::ROTATE) == Some(target))
     }
 
-    fn reject(&mut self, kind: SecretKind, fault: impl Display) {
+    fn reject(&mut self, kind: impl Into<SecretId>, fault: impl Display) {
+        let kind = kind.into();
         let message = format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name(kind));
         self.faults.insert(kind, Problem::new(Reason::CAInvalid, message));
     }
 
     fn leaves(&self) -> impl Iterator<Item = DesiredLeaf<'a>> + use<'a> {
         let input = self.input;
-        SecretKind::ALL.into_iter().filter_map(move |kind| DesiredLeaf::new(input, kind))
+        SecretId::all().filter_map(move |kind| DesiredLeaf::new(input, kind))
     }
 
     /// Returns whether the Secret belongs to a component that Allotment runs.
-    fn is_needed(&self, kind: SecretKind) -> bool {
-        self.input.managed.contains(&kind.component())
+    fn is_needed(&self, kind: impl Into<SecretId>) -> bool {
+        self.input.managed.contains(&kind.into().role())
     }
 
-    fn is_supplied(&self, kind: SecretKind) -> bool {
-        self.input.secrets.get(&kind).is_some_and(|secret| !self.input.plane.owns(&secret.metadata))
+    fn is_supplied(&self, kind: impl Into<SecretId>) -> bool {
+        self.input.secrets.get(&kind.into()).is_some_and(|secret| !self.input.plane.owns(&secret.metadata))
     }
 
     fn annotation(&self, key: &str) -> Option<&'a str> {

@@ -1,7 +1,7 @@
 //! Builds the Secrets of a control plane.
 
 use allotment_api::controlplanes::names;
-use allotment_core::controlplanes::SecretKind;
+use allotment_core::controlplanes::SecretId;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
@@ -18,7 +18,7 @@ pub(super) const KUBECONFIG: &str = "value";
 /// Returns a Secret with exactly this data. It keeps the metadata of an existing one, and records a requested rotation.
 pub(super) fn render_secret(
     input: &CertificateInput<'_>,
-    kind: SecretKind,
+    kind: SecretId,
     data: &[(&str, &str)],
     rotation: Option<&str>,
 ) -> Secret {

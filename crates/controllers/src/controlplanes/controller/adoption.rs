@@ -2,12 +2,13 @@
 
 use allotment_api::controlplanes::{Component, ComponentKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::Problem;
+use allotment_core::controlplanes::joinable::select_scheduler;
 use allotment_core::controlplanes::ownership::{
     adopt, check_cluster_name, check_secret_owners, claim, disown, has_claimed_name, remove_finalizer,
     resolve_reference,
 };
 use allotment_core::controlplanes::update::inherit_version;
+use allotment_core::controlplanes::{Problem, Role, from_scheduler};
 use futures::future::try_join_all;
 
 use super::Pass;
@@ -19,7 +20,7 @@ impl Pass<'_> {
     pub(super) async fn adopt_components(&mut self) -> Result<(), RuntimeError> {
         let (controller, referenced) = (self.controller, self.resolve_references());
         self.claim_name(!referenced.is_empty()).await?;
-        self.release_unreferenced().await?;
+        self.release_unreferenced(&referenced).await?;
         let (plane, ncp) = (&self.plane, &self.ncp);
         let adoptions = referenced.into_iter().map(|component| async move {
             let mut report = controller.report_of(component);
@@ -41,12 +42,14 @@ impl Pass<'_> {
         let state = self.controller.cache.read();
         let (mut components, mut problems) = (Vec::new(), Vec::new());
         for kind in ComponentKind::ALL {
-            let find = |name: &str| state.component(kind, &ObjectKey::new(&self.plane.namespace, name));
+            let find = |name: &str| state.component(kind.into(), &ObjectKey::new(&self.plane.namespace, name));
             match resolve_reference(&self.ncp, kind, find) {
                 Ok(component) => components.push(component),
                 Err(problem) => problems.push(problem),
             }
         }
+        components
+            .extend(select_scheduler(&self.plane, &state.schedulers_of(&self.plane)).cloned().map(from_scheduler));
         // A component that does not exist may be about to be created, so other problems come first.
         self.report.problem = problems.into_iter().min_by_key(|problem| problem.reason == Reason::RefNotFound);
         components
@@ -56,20 +59,24 @@ impl Pass<'_> {
         let (controller, plane) = (self.controller, &self.plane);
         let _guard = if has_claimed_name(&self.ncp) { None } else { Some(controller.name_lock.lock().await) };
         check_cluster_name(&self.ncp, &plane.cluster_name, controller.cache.read().namesakes(plane))?;
-        check_secret_owners(plane, &self.secrets)?;
+        check_secret_owners(plane, &self.base_secrets())?;
         // The finalizer could never be removed without the runtime.
         self.runtime()?;
         Ok(controller.writes.edit(&mut self.ncp, |ncp| claim(&mut ncp.metadata, plane, fix_name)).await?)
     }
 
     /// Stops and disowns components whose reference was changed before the control plane was initialized.
-    async fn release_unreferenced(&mut self) -> Result<(), RuntimeError> {
+    async fn release_unreferenced(&mut self, referenced: &[Component]) -> Result<(), RuntimeError> {
+        let name_of = |role| match role {
+            Role::Scheduler => referenced.iter().find(|other| Role::of(other) == role).map(Component::name),
+            _ => self.ncp.spec.component_name(role.rules()),
+        };
         let owned = self.report.components.iter().map(|report| &report.component);
         let unreferenced: Vec<_> =
-            owned.filter(|owned| self.ncp.spec.component_name(owned.kind) != Some(owned.name())).cloned().collect();
+            owned.filter(|owned| name_of(Role::of(owned)) != Some(owned.name())).cloned().collect();
         for mut component in unreferenced {
             if self.remove_workload(&component).await? == Progress::Pending {
-                let message = format!("waiting for the replaced {} {} to stop", component.kind, component.name());
+                let message = format!("waiting for the replaced {} {} to stop", Role::of(&component), component.name());
                 return Err(Problem::new(Reason::ComponentsNotReady, message).into());
             }
             let release = |component: &mut Component| {

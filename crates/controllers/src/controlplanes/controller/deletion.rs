@@ -7,7 +7,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::ownership::{has_claimed_name, is_paused, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
 use allotment_core::controlplanes::update::{has_started, remember_version};
-use allotment_core::controlplanes::{Problem, Readiness};
+use allotment_core::controlplanes::{Problem, Readiness, Role};
 use allotment_core::metadata::{controller_of, has_finalizer};
 use allotment_machinery::metadata::FINALIZER_ORPHAN;
 
@@ -15,7 +15,7 @@ use super::{Pass, bounded};
 use crate::controlplanes::{Progress, RuntimeError};
 use crate::framework::ObjectKey;
 
-const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Pass<'_> {
     /// Succeeds once the finalizer is removed. Until then, the error says what the deletion waits for.
@@ -30,7 +30,7 @@ impl Pass<'_> {
         let writes = &self.controller.writes;
         if let Some(mut last) = self.report.components.pop() {
             let component = &mut last.component;
-            let message = format!("waiting for {} {} to be deleted", component.kind, component.name());
+            let message = format!("waiting for {} {} to be deleted", Role::of(component), component.name());
             if component.metadata.deletion_timestamp.is_none() {
                 writes.delete_component(component.clone()).await?;
             } else {
@@ -40,6 +40,7 @@ impl Pass<'_> {
             return Err(Problem::new(Reason::Deleting, message).into());
         }
         if has_claimed_name(&self.ncp) {
+            self.purge_machines().await.map_err(|problem| Problem::new(Reason::Deleting, problem.message))?;
             if bounded(self.runtime()?.purge(&self.plane)).await? == Progress::Pending {
                 self.requeue_after(REMOVAL_POLL_INTERVAL);
                 return Err(Problem::new(Reason::Deleting, "waiting for the data to be deleted").into());
@@ -62,7 +63,7 @@ impl Pass<'_> {
         let state = self.controller.cache.read();
         let orphans = ComponentKind::ALL.into_iter().filter_map(|kind| {
             let name = self.ncp.spec.component_name(kind)?;
-            let component = state.component(kind, &ObjectKey::new(&self.plane.namespace, name))?;
+            let component = state.component(kind.into(), &ObjectKey::new(&self.plane.namespace, name))?;
             let is_orphan = controller_of(&component.metadata).is_none() && has_started(&component);
             is_orphan.then(|| format!("{kind} {name}"))
         });
@@ -107,7 +108,7 @@ impl Pass<'_> {
                 continue;
             }
             let mut component = component.clone();
-            if bounded(self.runtime()?.observe(&self.plane, component.kind)).await?.readiness == Readiness::Ready {
+            if self.observe_role(Role::of(&component)).await?.readiness == Readiness::Ready {
                 // The status describes the workload that is about to stop.
                 let reset = |component: &mut Component| component.status = Some(ComponentStatus::default());
                 self.controller.writes.edit_component(&mut component, reset).await?;
@@ -122,7 +123,12 @@ impl Pass<'_> {
         if !has_finalizer(&component.metadata, names::FINALIZER) {
             return Ok(Progress::Done);
         }
-        let progress = bounded(self.runtime()?.remove(&self.plane, component.kind)).await?;
+        let runtime = self.runtime()?;
+        let progress = match (Role::of(component), runtime.nodes()) {
+            (Role::Scheduler, Some(nodes)) => bounded(nodes.remove_scheduler(&self.plane)).await?,
+            (Role::Scheduler, None) => Progress::Done,
+            _ => bounded(runtime.remove(&self.plane, component.kind)).await?,
+        };
         if progress == Progress::Pending {
             self.requeue_after(REMOVAL_POLL_INTERVAL);
         }

@@ -10,6 +10,7 @@
 mod adoption;
 mod deletion;
 mod network;
+mod nodes;
 mod patches;
 mod secrets;
 mod status;
@@ -22,12 +23,14 @@ use allotment_api::controlplanes::{Component, NestedControlPlane, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::ownership::{is_external, is_paused};
 use allotment_core::controlplanes::status::{ComponentReport, Report};
-use allotment_core::controlplanes::{ControlPlane, Problem, Secrets};
+use allotment_core::controlplanes::{ControlPlane, Problem};
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use kube::{Client, ResourceExt};
 
+use self::nodes::Nodes;
 use super::cache::State;
+use super::certificates::AllSecrets;
 use super::cluster_api::{Cluster, find_cluster};
 use super::writes::Writes;
 use super::{ControlPlaneOptions, Runtime, RuntimeError};
@@ -55,7 +58,8 @@ struct Pass<'a> {
     ncp: NestedControlPlane,
     plane: ControlPlane,
     cluster: Option<Cluster>,
-    secrets: Secrets,
+    secrets: AllSecrets,
+    nodes: Nodes,
     report: Report,
     requeue: Option<Duration>,
 }
@@ -88,7 +92,8 @@ impl<'a> Pass<'a> {
         let owned = controller.cache.read().owned_by(&plane);
         let components = owned.into_iter().map(|component| controller.report_of(component)).collect();
         let (report, requeue) = (Report { components, ..Report::default() }, cluster.as_ref().map(|_| POLL_INTERVAL));
-        Pass { controller, ncp, plane, cluster, secrets: Secrets::new(), report, requeue }
+        let nodes = Nodes::new(&ncp, controller.cache.read().pools_of(&plane));
+        Pass { controller, ncp, plane, cluster, secrets: AllSecrets::new(), nodes, report, requeue }
     }
 
     async fn run(&mut self) -> Result<(), ReconcileError> {
@@ -104,6 +109,7 @@ impl<'a> Pass<'a> {
                 let problem = self.problem_from(error)?;
                 let problem = if is_deleting { Problem::new(Reason::Deleting, problem.message) } else { problem };
                 self.observe_workloads(&problem).await?;
+                self.nodes.problem.get_or_insert_with(|| problem.clone().into());
                 self.report.problem = Some(problem);
             }
         }
@@ -116,9 +122,15 @@ impl<'a> Pass<'a> {
         self.finalize_components().await?;
         self.hand_over_components().await?;
         self.plan_updates();
-        let network = self.ensure_network().await?;
+        self.plan_nodes().await;
+        let mut network = self.ensure_network().await?;
+        self.ensure_node_network().await?;
+        network.extra_sans.extend(self.nodes.network.as_ref().map(|nodes| nodes.api_server.ip().to_string()));
+        self.ensure_scheduler().await?;
+        self.sync_node_secrets().await?;
         let certificates = self.ensure_certificates(&network, &self.unknown_revisions()).await?;
         self.ensure_workloads(&certificates.revisions).await?;
+        self.expose_to_nodes(&certificates.revisions).await;
         // A rotation moves to its next phase once the workloads have loaded the current Secrets.
         if certificates.awaits_workloads {
             self.ensure_certificates(&network, &self.loaded_revisions()).await?;

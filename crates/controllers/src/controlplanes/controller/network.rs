@@ -7,8 +7,10 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::endpoint::{
     external_network, render_endpoint_slice, render_service, set_default_endpoint, user_endpoint,
 };
+use allotment_core::controlplanes::joinable::{first_service_ips, tunnel};
 use allotment_core::controlplanes::ownership::has_claimed_name;
-use allotment_core::controlplanes::{Network, Problem};
+use allotment_core::controlplanes::update::{has_untried_patches, last_good};
+use allotment_core::controlplanes::{FIRST_SERVICE_IP, Network, Problem, Role};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -26,8 +28,11 @@ impl Pass<'_> {
             return Ok(Network::default());
         }
         let apiserver = self.report.get(ComponentKind::ApiServer);
-        let service = apiserver.and_then(|report| report.update.target.as_ref()?.1.service.as_ref());
-        let mut network = bounded(self.runtime()?.prepare(&self.plane, service)).await?;
+        let mut service = self.report.workload(Role::ApiServer).and_then(|workload| workload.service.clone());
+        if let Some(service) = service.as_mut().filter(|_| self.nodes.has_tunnel()) {
+            tunnel::add_port(service);
+        }
+        let mut network = bounded(self.runtime()?.prepare(&self.plane, service.as_ref())).await?;
         let is_managed = apiserver.is_some_and(|report| report.is_managed());
         if !is_managed {
             self.delete_service().await?;
@@ -44,7 +49,21 @@ impl Pass<'_> {
             network.extra_sans.push(std::mem::replace(&mut network.endpoint, endpoint.clone()).host);
         }
         network.extra_sans.extend(self.cluster.as_ref().and_then(|cluster| cluster.endpoint_host.clone()));
+        network.extra_sans.extend(self.service_ips());
         Ok(network)
+    }
+
+    /// Returns the addresses that the Service `kubernetes` can have.
+    fn service_ips(&self) -> Vec<String> {
+        let role = Role::ApiServer;
+        // The logical runtime applies no flags.
+        let Some(planned) = self.report.workload(role).filter(|_| self.plane.runtime != RuntimeKind::Logical) else {
+            return vec![FIRST_SERVICE_IP.to_owned()];
+        };
+        // The last good spec keeps running if the program rejects new patches.
+        let changed = self.report.get(role).filter(|report| has_untried_patches(&report.component));
+        let previous = changed.and_then(|report| last_good(&report.component, |spec| self.render(role, spec)));
+        previous.iter().map(|(_, workload)| workload).chain([planned]).flat_map(first_service_ips).collect()
     }
 
     pub(super) async fn delete_service(&self) -> Result<(), kube::Error> {

@@ -1,16 +1,18 @@
 //! Writes the statuses of a control plane and its in-tree components, and emits Events for their transitions.
 
-use allotment_api::controlplanes::{Component, NestedControlPlane, names};
+use allotment_api::controlplanes::{Component, NestedControlPlane, NestedControlPlaneStatus, StatusVersions, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::status::{ComponentReport, is_error, mark_paused, transitions};
 use allotment_core::controlplanes::update::record_reached;
 use futures::future::try_join_all;
-use kube::{Resource, ResourceExt};
+use kube::api::{ApiResource, DynamicObject};
+use kube::{Api, Resource, ResourceExt};
+use serde_json::{Value, json};
 use tracing::debug;
 
 use super::Pass;
-use crate::framework::{emit, error_chain, new_event, with_timeout};
+use crate::framework::{Operation, emit, error_chain, new_event, with_timeout};
 
 impl Pass<'_> {
     pub(super) async fn write_statuses(&mut self) -> Result<(), kube::Error> {
@@ -22,8 +24,9 @@ impl Pass<'_> {
         }
         let reports = std::mem::take(&mut self.report.components);
         self.report.components = try_join_all(reports.into_iter().map(|report| self.write_component(report))).await?;
-        let (old, new) = (self.ncp.status.clone().unwrap_or_default(), self.report.status(&self.ncp, now));
-        writes.edit(&mut self.ncp, |ncp| ncp.status = Some(new.clone())).await?;
+        let (old, mut new) = (self.ncp.status.clone().unwrap_or_default(), self.report.status(&self.ncp, now));
+        new.common.conditions.extend(self.nodes.condition(&self.ncp, now));
+        self.write_status(&new).await?;
         for (reason, message) in transitions(&old.common.conditions, &new.common.conditions) {
             self.emit(reason, message).await;
         }
@@ -41,6 +44,27 @@ impl Pass<'_> {
             mark_paused(&mut ncp.status.get_or_insert_default().common, ncp.metadata.generation, message, now);
         };
         self.controller.writes.edit(&mut self.ncp, edit).await
+    }
+
+    /// Writes the control plane's status together with `status.versions`, which the cached type lacks.
+    async fn write_status(&self, status: &NestedControlPlaneStatus) -> Result<(), kube::Error> {
+        let (versions, client) = (json!(StatusVersions::of(status).versions), &self.controller.client);
+        let after = NestedControlPlane { status: Some(status.clone()), ..self.ncp.clone() };
+        let mut patch: Value = match Operation::update_status(&self.ncp, &after)? {
+            Some(Operation::PatchStatus(patch)) => serde_json::from_str(&patch).map_err(kube::Error::SerdeError)?,
+            _ if self.cluster.is_none() => return Ok(()),
+            // Cluster API also needs the field in a status that an earlier release wrote.
+            _ => {
+                let resource = ApiResource::erase::<NestedControlPlane>(&());
+                let api = Api::<DynamicObject>::namespaced_with(client.clone(), &self.plane.namespace, &resource);
+                if with_timeout(api.get(&self.plane.name)).await?.data["status"]["versions"] == versions {
+                    return Ok(());
+                }
+                json!({"metadata": {"resourceVersion": self.ncp.resource_version()}})
+            }
+        };
+        patch["status"]["versions"] = versions;
+        self.controller.writes.send(&self.ncp, Some(Operation::PatchStatus(patch.to_string().into()))).await.map(drop)
     }
 
     async fn write_component(&self, mut report: ComponentReport) -> Result<ComponentReport, kube::Error> {

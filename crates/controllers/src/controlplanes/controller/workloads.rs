@@ -2,11 +2,16 @@
 
 use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::joinable::adapt_to_nodes;
 use allotment_core::controlplanes::order::{Gate, decide_gate, etcd_servers, is_restarting};
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::status::ComponentReport;
-use allotment_core::controlplanes::update::{UpdatePlan, applied_spec, decide_update, has_started, last_good};
-use allotment_core::controlplanes::{Problem, Readiness, RenderInput, Workload, WorkloadState, render};
+use allotment_core::controlplanes::update::{
+    UpdatePlan, applied_spec, decide_update_beside, follows_apiserver, has_started, last_good,
+};
+use allotment_core::controlplanes::{
+    Problem, Readiness, RenderInput, Role, SecretId, SecretKind, Workload, WorkloadState, render_as,
+};
 
 use super::secrets::{LoadedRevisions, Revisions};
 use super::{Pass, bounded};
@@ -16,15 +21,23 @@ impl Pass<'_> {
     pub(super) fn plan_updates(&mut self) {
         for index in self.managed() {
             let component = &self.report.components[index].component;
-            let render = |spec: &ComponentSpec| self.render(component.kind, spec);
+            let render = |spec: &ComponentSpec| self.render(Role::of(component), spec);
             let update = if is_paused(&component.metadata) {
                 UpdatePlan { target: last_good(component, render), ..UpdatePlan::default() }
             } else {
-                let head = self.controller.options.channels.head(component.kind, component.spec.channel());
-                decide_update(component, head, self.report.peer_version(component.kind), render)
+                decide_update_beside(component, self.head(component), self.report.peer(component.kind), render)
             };
             self.report.components[index].update = update;
         }
+    }
+
+    /// Returns the version for a component that names none.
+    fn head(&self, component: &Component) -> Result<String, Problem> {
+        if !follows_apiserver(component) {
+            return self.controller.options.channels.head(Role::of(component), component.spec.channel());
+        }
+        let version = self.report.apiserver_version().map(str::to_owned);
+        version.ok_or_else(|| Problem::new(Reason::WaitingForAPIServer, "waiting for the API server's version"))
     }
 
     pub(super) async fn ensure_workloads(&mut self, revisions: &Revisions) -> Result<(), kube::Error> {
@@ -70,7 +83,9 @@ impl Pass<'_> {
         self.read_secrets().await?;
         for index in self.managed() {
             let component = &self.report.components[index].component;
-            if let Some((spec, workload)) = last_good(component, |spec| self.render(component.kind, spec)) {
+            if Role::of(component) != Role::Scheduler
+                && let Some((spec, workload)) = last_good(component, |spec| self.render(Role::of(component), spec))
+            {
                 self.apply(&Component { spec, ..component.clone() }, workload, "").await?;
             }
         }
@@ -81,12 +96,12 @@ impl Pass<'_> {
     pub(super) fn unknown_revisions(&self) -> LoadedRevisions {
         let managed = self.report.components.iter().filter(|report| report.is_managed());
         let started = managed.filter(|report| self.plane.initialized || has_started(&report.component));
-        started.map(|report| (report.component.kind, None)).collect()
+        started.map(|report| (report.role(), None)).collect()
     }
 
     pub(super) fn loaded_revisions(&self) -> LoadedRevisions {
         let running = self.report.components.iter().filter(|report| report.state.readiness != Readiness::Stopped);
-        running.map(|report| (report.component.kind, report.state.secrets_revision.clone())).collect()
+        running.map(|report| (report.role(), report.state.secrets_revision.clone())).collect()
     }
 
     /// Returns `None` if the workload must stay as it is.
@@ -96,6 +111,9 @@ impl Pass<'_> {
         revisions: &Revisions,
     ) -> Result<Option<WorkloadState>, RuntimeError> {
         let component = &self.report.components[index].component;
+        if Role::of(component) == Role::Scheduler {
+            self.node_runtime()?;
+        }
         let gate = decide_gate(self.plane.runtime, component, |kind| {
             self.report.get(kind).map(ComponentReport::as_dependency)
         });
@@ -108,11 +126,11 @@ impl Pass<'_> {
                 return Ok(None);
             }
         }
-        let revision = revisions.get(&report.component.kind).cloned().transpose()?;
+        let revision = revisions.get(&report.role()).cloned().transpose()?;
         let Some((revision, (spec, workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
         if self.plane.runtime == RuntimeKind::Process
             && let Some(applied) = applied_spec(&report.component).filter(|applied| applied.patches != spec.patches)
-            && self.render(workload.kind, &applied).is_ok()
+            && self.render(workload.role(), &applied).is_ok()
         {
             return self.try_patches(index, (spec, workload), applied, &revision).await.map(Some);
         }
@@ -128,11 +146,13 @@ impl Pass<'_> {
         revision: &str,
     ) -> Result<WorkloadState, RuntimeError> {
         let mut component = Component { spec, ..self.report.components[index].component.clone() };
-        // A controller manager that has to restart anyway stays stopped until the API server is back.
-        if component.kind == ComponentKind::ControllerManager
+        // Whatever puts a control plane to sleep knows only the components that it refers to.
+        let sleeps = workload.role() == Role::Scheduler && self.is_apiserver_asleep();
+        // A client that has to restart anyway stays stopped until the API server is back.
+        let waits = component.kind == ComponentKind::ControllerManager
             && self.report.get(ComponentKind::ApiServer).is_some_and(|apiserver| is_restarting(&apiserver.state))
-            && self.observe(index).await?.secrets_revision.as_deref() != Some(revision)
-        {
+            && self.observe(index).await?.secrets_revision.as_deref() != Some(revision);
+        if sleeps || waits {
             component.spec.replicas = Some(0);
             workload.stateful_set.spec.get_or_insert_default().replicas = Some(0);
         }
@@ -145,8 +165,16 @@ impl Pass<'_> {
         mut workload: Workload,
         secrets_revision: &str,
     ) -> Result<WorkloadState, RuntimeError> {
-        let (plane, secrets, external_etcd) = (&self.plane, &self.secrets, self.external_etcd().is_some());
+        let mut secrets = self.base_secrets();
+        if let (Role::Scheduler, Some(own)) = (workload.role(), self.secrets.get(&SecretId::Scheduler)) {
+            // Runtimes find a volume's Secret by name, so the key does not matter.
+            secrets.insert(SecretKind::ControllerManager, own.clone());
+        }
+        let (plane, secrets, external_etcd) = (&self.plane, &secrets, self.external_etcd().is_some());
         workload.adapt_to_ca(secrets);
+        if let Some(network) = &self.nodes.network {
+            adapt_to_nodes(&mut workload, plane, network, self.controller.options.image_registry.as_deref());
+        }
         let desired =
             DesiredWorkload { plane, component, workload: &workload, secrets, secrets_revision, external_etcd };
         bounded(self.runtime()?.ensure(&desired)).await
@@ -157,23 +185,37 @@ impl Pass<'_> {
         if !self.plane.initialized && !has_started(component) {
             return Ok(WorkloadState::default());
         }
-        let state = async { bounded(self.runtime()?.observe(&self.plane, component.kind)).await }.await;
+        let state = self.observe_role(Role::of(component)).await;
         state.or_else(|error| {
             Ok(WorkloadState { readiness: Readiness::NotReady(self.problem_from(error)?), ..WorkloadState::default() })
         })
     }
 
-    pub(super) fn render(&self, kind: ComponentKind, spec: &ComponentSpec) -> Result<Workload, Problem> {
+    pub(super) async fn observe_role(&self, role: Role) -> Result<WorkloadState, RuntimeError> {
+        let runtime = self.runtime()?;
+        match (role, runtime.nodes()) {
+            (Role::Scheduler, Some(nodes)) => bounded(nodes.observe_scheduler(&self.plane)).await,
+            (Role::Scheduler, None) => Ok(WorkloadState::default()),
+            _ => bounded(runtime.observe(&self.plane, role.rules())).await,
+        }
+    }
+
+    pub(super) fn is_apiserver_asleep(&self) -> bool {
+        let apiserver = self.report.get(Role::ApiServer).map(|report| &report.component);
+        apiserver.is_some_and(|component| component.spec.replicas() == 0 && !is_paused(&component.metadata))
+    }
+
+    pub(super) fn render(&self, role: Role, spec: &ComponentSpec) -> Result<Workload, Problem> {
         let options = &self.controller.options;
         let input = RenderInput {
             plane: &self.plane,
-            kind,
+            kind: role.rules(),
             version: spec.version().unwrap_or_default(),
             spec,
             etcd_servers: &self.external_etcd().map(etcd_servers).unwrap_or_default(),
             image_registry: options.image_registry.as_deref(),
         };
-        render(&options.channels, &input)
+        render_as(role, &options.channels, &input)
     }
 
     fn external_etcd(&self) -> Option<&Component> {

@@ -4,11 +4,14 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use allotment_api::controlplanes::{Component, ComponentKind, EtcdAddress, NestedControlPlane, RuntimeKind, names};
+use allotment_api::nodes::{NestedScheduler, NodePool};
 use allotment_core::controlplanes::transfer::put_to_sleep;
 use allotment_core::controlplanes::update::has_started;
-use allotment_core::controlplanes::{ControlPlane, SecretKind, Secrets};
+use allotment_core::controlplanes::{ControlPlane, Role, SecretId, SecretKind, Secrets};
+use allotment_core::metadata::annotation;
+use allotment_core::nodes::NodeNetwork;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::{ListParams, ObjectMeta, PostParams};
 use kube::{Api, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,6 +33,10 @@ pub struct Backup {
     pub control_plane: NestedControlPlane,
     components: Vec<Component>,
     secrets: Vec<Secret>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    scheduler: Option<NestedScheduler>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pools: Vec<NodePool>,
 }
 
 impl Backup {
@@ -40,10 +47,20 @@ impl Backup {
             return Err(location.error("has no data yet; wait until it is ready"));
         }
         let components = location.components(&control_plane).await?;
-        let mut backup = Backup { control_plane, components, secrets: Vec::new() };
+        let mut backup = Backup { control_plane, components, secrets: Vec::new(), scheduler: None, pools: Vec::new() };
         let (plane, api) = (backup.plane(), location.api::<Secret>());
-        for kind in SecretKind::ALL {
+        for kind in SecretId::all() {
             backup.secrets.extend(with_timeout(api.get_opt(&plane.secret_name(kind))).await?);
+        }
+        // These kinds may not be installed, so they are read only if the control plane has them.
+        let mut summaries = backup.control_plane.status.iter().flat_map(|status| &status.components);
+        let scheduler = summaries.find(|it| it.kind == Role::Scheduler.kind()).map(|it| it.name.clone());
+        if let Some(name) = scheduler {
+            backup.scheduler = with_timeout(location.api().get_opt(&name)).await?;
+        }
+        if NodeNetwork::recorded(&backup.control_plane).is_some() {
+            backup.pools = with_timeout(location.api().list(&ListParams::default())).await?.items;
+            backup.pools.retain(|pool| pool.spec.control_plane == plane.name);
         }
         Ok(backup)
     }
@@ -52,6 +69,11 @@ impl Backup {
     pub fn plane(&self) -> ControlPlane {
         // An initialized control plane has recorded its runtime, so the default does not apply.
         ControlPlane::of(&self.control_plane, RuntimeKind::Logical)
+    }
+
+    /// Returns the saved pools.
+    pub fn pools(&self) -> &[NodePool] {
+        &self.pools
     }
 
     /// Returns a saved component.
@@ -147,7 +169,24 @@ impl Backup {
             let object = serde_json::from_value(object).map_err(RuntimeError::other)?;
             create_if_missing(&location.component_api(kind), &object).await?;
         }
+        if annotation(&ncp.metadata, names::PAUSED) == Some(RESTORING) {
+            self.recreate_nodes(location, &plane).await?;
+        }
         Ok(ncp)
+    }
+
+    async fn recreate_nodes(&self, location: &Location, plane: &ControlPlane) -> Result<(), kube::Error> {
+        if let Some(NestedScheduler { metadata, spec, .. }) = self.scheduler.clone() {
+            let scheduler = NestedScheduler { metadata: copied(&metadata, Some(plane)), spec, status: None };
+            create_if_missing(&location.api(), &scheduler).await?;
+        }
+        for NodePool { metadata, spec, .. } in self.pools.clone() {
+            if metadata.deletion_timestamp.is_none() {
+                create_if_missing(&location.api(), &NodePool { metadata: copied(&metadata, None), spec, status: None })
+                    .await?;
+            }
+        }
+        Ok(())
     }
 
     fn secrets(&self) -> Secrets {

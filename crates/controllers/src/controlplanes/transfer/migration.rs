@@ -139,6 +139,8 @@ impl Migration {
             format!("the {to} runtime cannot read the data of the {from} runtime")
         } else if let Some(kind) = backup.unmanaged_component() {
             format!("its {kind} is missing or external")
+        } else if let Some(name) = backup.pools().first().map(|pool| pool.name_any()) {
+            format!("its nodes would keep the old address; delete NodePool {name}, and recreate it afterwards")
         } else if let Some(name) = backup.missing_authorities().first() {
             format!("Secret {name} is missing; restore it")
         } else if from != RuntimeKind::Logical && backup.etcd_addresses().is_empty() {

@@ -4,10 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
+use allotment_api::reasons::NodeReason;
+use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan};
 use allotment_core::controlplanes::kubernetes::{
     Exposure, MemberConfig, owned_metadata, render_disruption_budget, render_stateful_set,
 };
-use allotment_core::controlplanes::{ControlPlane, Network, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Network, Role, WorkloadState};
+use allotment_core::nodes::NodeProblem;
 use allotment_macros::async_impl;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
@@ -17,7 +20,9 @@ use kube::{Client, ResourceExt as _};
 use super::cache::{self, State};
 use super::etcd::EtcdChecks;
 use super::objects::Objects;
-use crate::controlplanes::{ControlPlaneOptions, DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
+use crate::controlplanes::{
+    ControlPlaneOptions, DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError,
+};
 use crate::framework::{Cache, Registry};
 
 /// Runs control planes on the cluster that the controllers are connected to.
@@ -43,6 +48,17 @@ impl KubernetesRuntime {
         })
     }
 
+    async fn remove_role(&self, plane: &ControlPlane, kind: Role) -> Result<Progress, RuntimeError> {
+        let (objects, name) = (self.objects(plane).await, plane.workload_name(kind));
+        let mut gone = objects.delete_named::<StatefulSet>(&name).await?;
+        gone &= objects.delete_named::<PodDisruptionBudget>(&name).await?;
+        if kind == Role::Etcd {
+            self.etcd.forget(plane);
+            gone &= objects.delete_named::<Service>(&name).await?;
+        }
+        Ok(if gone && objects.observe(kind).pods.is_empty() { Progress::Done } else { Progress::Pending })
+    }
+
     async fn objects<'a>(&'a self, plane: &'a ControlPlane) -> Objects<'a> {
         self.cache.barrier.wait().await;
         Objects { plane, client: &self.client, cache: &self.cache }
@@ -60,23 +76,24 @@ impl Runtime for KubernetesRuntime {
         if let Some(service) = service {
             objects.apply(&self.exposure.render_service(plane, service)).await?;
         }
-        let service = objects.get::<Service>(&plane.workload_name(ComponentKind::ApiServer));
+        let service = objects.get::<Service>(&plane.workload_name(Role::ApiServer));
         Ok(self.exposure.network(plane, service.as_deref())?)
     }
 
     async fn ensure(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState, RuntimeError> {
         let DesiredWorkload { plane, component, workload, secrets_revision, .. } = *desired;
-        let (objects, kind) = (self.objects(plane).await, workload.kind);
+        let (objects, kind) = (self.objects(plane).await, workload.role());
         let mut observed = objects.observe(kind);
-        let mut set = render_stateful_set(plane, workload, component.owner_reference(), secrets_revision, &observed);
-        if kind != ComponentKind::Etcd {
+        let mut set =
+            render_stateful_set(plane, workload, kind.owner_reference(component), secrets_revision, &observed);
+        if kind != Role::Etcd {
             apply_stateful_set(&objects, &set).await?;
             return Ok(objects.observe(kind).state(plane, kind));
         }
 
         objects.check_claims(kind)?;
         if let Some(service) = &workload.service {
-            let metadata = owned_metadata(plane, kind, component.owner_reference(), &service.metadata);
+            let metadata = owned_metadata(plane, kind, kind.owner_reference(component), &service.metadata);
             objects.apply(&Service { metadata, ..service.clone() }).await?;
         }
         let stored = objects.get::<ConfigMap>(&MemberConfig::name(plane));
@@ -98,33 +115,53 @@ impl Runtime for KubernetesRuntime {
     }
 
     async fn observe(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<WorkloadState, RuntimeError> {
-        Ok(self.objects(plane).await.observe(kind).state(plane, kind))
+        Ok(self.objects(plane).await.observe(kind.into()).state(plane, kind))
     }
 
     async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
-        let (objects, name) = (self.objects(plane).await, plane.workload_name(kind));
-        let mut gone = objects.delete_named::<StatefulSet>(&name).await?;
-        gone &= objects.delete_named::<PodDisruptionBudget>(&name).await?;
-        if kind == ComponentKind::Etcd {
-            self.etcd.forget(plane);
-            gone &= objects.delete_named::<Service>(&name).await?;
-        }
-        Ok(if gone && objects.observe(kind).pods.is_empty() { Progress::Done } else { Progress::Pending })
+        self.remove_role(plane, kind.into()).await
+    }
+
+    fn nodes(&self) -> Option<&dyn NodeRuntime> {
+        Some(self)
     }
 
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
-        for kind in ComponentKind::ALL.into_iter().rev() {
-            if self.remove(plane, kind).await? == Progress::Pending {
+        for kind in Role::all().rev() {
+            if self.remove_role(plane, kind).await? == Progress::Pending {
                 return Ok(Progress::Pending);
             }
         }
         let objects = self.objects(plane).await;
-        let mut gone = objects.delete_named::<Service>(&plane.workload_name(ComponentKind::ApiServer)).await?;
+        let mut gone = objects.delete_named::<Service>(&plane.workload_name(Role::ApiServer)).await?;
         gone &= objects.delete_named::<ConfigMap>(&MemberConfig::name(plane)).await?;
-        for claim in objects.observe(ComponentKind::Etcd).claims.values() {
+        for claim in objects.observe(Role::Etcd).claims.values() {
             gone &= objects.delete(Some(claim)).await?;
         }
         Ok(if gone { Progress::Done } else { Progress::Pending })
+    }
+}
+
+#[async_impl]
+impl NodeRuntime for KubernetesRuntime {
+    async fn addresses(&self, plane: &ControlPlane, plan: &NetworkPlan) -> Result<Addresses, NodeProblem> {
+        let name = plane.workload_name(Role::ApiServer);
+        let service = self.objects(plane).await.get::<Service>(&name);
+        service.and_then(|service| plan.addresses_of(&service, self.exposure.node_address.as_deref())).ok_or_else(
+            || {
+                let message =
+                    format!("Service {name} has no IPv4 address for nodes; set spec.network.address in the NodePool");
+                NodeProblem::new(NodeReason::NoAddress, message)
+            },
+        )
+    }
+
+    async fn observe_scheduler(&self, plane: &ControlPlane) -> Result<WorkloadState, RuntimeError> {
+        Ok(self.objects(plane).await.observe(Role::Scheduler).state(plane, Role::Scheduler))
+    }
+
+    async fn remove_scheduler(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
+        self.remove_role(plane, Role::Scheduler).await
     }
 }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use allotment_api::controlplanes::{ComponentKind, EtcdAddress, Exit, Member};
+use allotment_api::controlplanes::{EtcdAddress, Exit, Member};
 use allotment_api::reasons::ControlPlaneReason::{DataLoss, ProbeFailed, Starting};
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetStatus};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PersistentVolumeClaim, Pod};
 
 use super::{SECRETS_REVISION, VERSION, has_empty_volume};
-use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, Readiness, WorkloadState};
+use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, Readiness, Role, WorkloadState};
 use crate::metadata::annotation;
 
 /// The existing objects of one component.
@@ -31,7 +31,8 @@ impl Observed {
     }
 
     /// Returns the state to report.
-    pub fn state(&self, plane: &ControlPlane, kind: ComponentKind) -> WorkloadState {
+    pub fn state(&self, plane: &ControlPlane, role: impl Into<Role>) -> WorkloadState {
+        let kind = role.into();
         let version = self.running_version();
         let mut state = WorkloadState {
             readiness: self.readiness(plane, kind),
@@ -41,7 +42,7 @@ impl Observed {
             secrets_revision: self.rolled_out(SECRETS_REVISION).map(str::to_owned),
             ..WorkloadState::default()
         };
-        if kind != ComponentKind::Etcd {
+        if kind != Role::Etcd {
             return state;
         }
         let mut ordinals = 0..self.replicas().unsigned_abs();
@@ -85,7 +86,7 @@ impl Observed {
         annotation(self.stateful_set.as_ref()?.spec.as_ref()?.template.metadata.as_ref()?, key)
     }
 
-    fn readiness(&self, plane: &ControlPlane, kind: ComponentKind) -> Readiness {
+    fn readiness(&self, plane: &ControlPlane, kind: Role) -> Readiness {
         if self.is_ready() {
             return Readiness::Ready;
         }
@@ -100,15 +101,16 @@ impl Observed {
     }
 }
 
-pub(super) fn container(pod: &Pod, kind: ComponentKind) -> Option<&ContainerStatus> {
-    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == kind.program())
+pub(super) fn container(pod: &Pod, role: impl Into<Role>) -> Option<&ContainerStatus> {
+    let program = role.into().program();
+    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == program)
 }
 
 pub(super) fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     container.state.iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref())
 }
 
-fn member(pod: &Pod, kind: ComponentKind) -> Member {
+fn member(pod: &Pod, kind: Role) -> Member {
     let container = container(pod, kind);
     let exit = container.and_then(last_exit);
     Member {
@@ -119,7 +121,7 @@ fn member(pod: &Pod, kind: ComponentKind) -> Member {
 }
 
 /// Explains why a Pod is stuck. The kubelet's messages are left out, because they change with every retry.
-fn pod_problem(pod: &Pod, kind: ComponentKind, namespace: &str) -> Option<Problem> {
+fn pod_problem(pod: &Pod, kind: Role, namespace: &str) -> Option<Problem> {
     let name = pod.metadata.name.as_deref().filter(|_| pod.metadata.deletion_timestamp.is_none())?;
     let problem = |reason, cause: &str, verb: &str| {
         Problem::new(reason, format!("Pod {name} {cause}; run `kubectl {verb} -n {namespace} pod/{name}` for details"))

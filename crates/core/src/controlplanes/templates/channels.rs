@@ -5,18 +5,19 @@
 //! | `<channel>` | `manifests: [{name, version}]` |
 //! | `packages/<name>/<version>/*.yaml` | The template of one version |
 //! | `packages/<name>/*.yaml` | The template of every listed version that has no directory |
+//!
+//! kube-scheduler is optional. By default it has the versions and channels of kube-apiserver, and the built-in template.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, OnceLock};
 
-use allotment_api::controlplanes::ComponentKind;
 use allotment_api::reasons::ControlPlaneReason;
 use allotment_machinery::version::Version;
 use allotment_machinery::yaml;
 use serde::Deserialize;
 
 use super::template::Template;
-use crate::controlplanes::Problem;
+use crate::controlplanes::{Problem, Role};
 
 macro_rules! embed {
     ($($path:literal),* $(,)?) => { &[$(($path, include_str!(concat!("../../../embedded/channels/", $path)))),*] };
@@ -29,6 +30,7 @@ const EMBEDDED: &[(&str, &str)] = embed![
     "packages/kube-apiserver/manifest.yaml",
     "packages/kube-controller-manager/manifest.yaml",
 ];
+const DEFAULT_SCHEDULER: &str = include_str!("../../../embedded/channels/packages/kube-scheduler/manifest.yaml");
 
 /// A validated channels directory.
 #[derive(Debug)]
@@ -49,7 +51,7 @@ pub struct ChannelsError {
 struct Index {
     /// The text of each channel's file.
     channels: BTreeMap<String, String>,
-    packages: BTreeMap<(ComponentKind, Version), Package>,
+    packages: BTreeMap<(Role, Version), Package>,
 }
 
 #[derive(Debug)]
@@ -96,7 +98,8 @@ impl Channels {
     }
 
     /// Returns the versions of a component, oldest first, each with the channels that list it.
-    pub fn versions(&self, kind: ComponentKind) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
+    pub fn versions(&self, kind: impl Into<Role>) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
+        let kind = kind.into();
         let packages = self.index().packages.iter().filter(move |((of, _), _)| *of == kind);
         packages.map(|((_, version), package)| (version, &package.channels))
     }
@@ -105,17 +108,18 @@ impl Channels {
     ///
     /// # Errors
     /// Returns `TemplateNotFound` if the channel does not exist or does not list the component.
-    pub fn head(&self, kind: ComponentKind, channel: &str) -> Result<String, Problem> {
+    pub fn head(&self, kind: impl Into<Role>, channel: &str) -> Result<String, Problem> {
+        let kind = kind.into();
         let head = self.versions(kind).rfind(|(_, channels)| channels.contains(channel));
         head.map(|(version, _)| version.to_string()).ok_or_else(|| self.not_found(kind, "channel", channel))
     }
 
-    pub(super) fn template(&self, kind: ComponentKind, version: &str) -> Result<&Template, Problem> {
+    pub(super) fn template(&self, kind: Role, version: &str) -> Result<&Template, Problem> {
         let package = parse_version(version).ok().and_then(|version| self.index().packages.get(&(kind, version)));
         package.map(|package| &*package.template).ok_or_else(|| self.not_found(kind, "version", version))
     }
 
-    fn not_found(&self, kind: ComponentKind, field: &str, value: &str) -> Problem {
+    fn not_found(&self, kind: Role, field: &str, value: &str) -> Problem {
         let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
         let channels: BTreeSet<_> = self.versions(kind).flat_map(|(_, channels)| channels).collect();
         let message = format!(
@@ -178,18 +182,31 @@ impl Index {
                 index.packages.insert((kind, version), Package { template, channels: BTreeSet::new() });
             }
         }
+        let scheduler = Arc::clone(shared.entry(Role::Scheduler).or_insert_with(|| {
+            let files = [("manifest.yaml".to_owned(), DEFAULT_SCHEDULER.to_owned())].into();
+            Arc::new(Template::parse(Role::Scheduler, files).expect("the embedded template is valid"))
+        }));
         for (name, text) in &channels {
             index.add_channel(name, text, &shared).map_err(|problem| ChannelsError { path: name.clone(), problem })?;
         }
+        index.add_schedulers(&scheduler);
         Ok(Index { channels, ..index })
     }
 
-    fn add_channel(
-        &mut self,
-        channel: &str,
-        text: &str,
-        shared: &BTreeMap<ComponentKind, Arc<Template>>,
-    ) -> Result<(), String> {
+    /// Gives each API server version a scheduler, in those of its channels that list no scheduler themselves.
+    fn add_schedulers(&mut self, template: &Arc<Template>) {
+        let of = |role| self.packages.iter().filter(move |((of, _), _)| *of == role);
+        let explicit: BTreeSet<_> = of(Role::Scheduler).flat_map(|(_, package)| package.channels.clone()).collect();
+        let implied: Vec<_> = of(Role::ApiServer)
+            .map(|((_, version), package)| (version.clone(), &package.channels - &explicit))
+            .collect();
+        for (version, channels) in implied {
+            let new = || Package { template: template.clone(), channels: BTreeSet::new() };
+            self.packages.entry((Role::Scheduler, version)).or_insert_with(new).channels.extend(channels);
+        }
+    }
+
+    fn add_channel(&mut self, channel: &str, text: &str, shared: &BTreeMap<Role, Arc<Template>>) -> Result<(), String> {
         let document = yaml::parse(text).map_err(|error| error.to_string())?;
         let file: ChannelFile = super::template::decode(&document)?;
         for ChannelEntry { name, version } in file.manifests {
@@ -207,9 +224,11 @@ impl Index {
     }
 }
 
-fn parse_kind(name: &str) -> Result<ComponentKind, String> {
-    let kind = ComponentKind::ALL.into_iter().find(|kind| kind.program() == name);
-    kind.ok_or_else(|| format!("unknown package {name:?}; use etcd, kube-apiserver or kube-controller-manager"))
+fn parse_kind(name: &str) -> Result<Role, String> {
+    let kind = Role::all().find(|kind| kind.program() == name);
+    kind.ok_or_else(|| {
+        format!("unknown package {name:?}; use etcd, kube-apiserver, kube-controller-manager or kube-scheduler")
+    })
 }
 
 fn parse_version(text: &str) -> Result<Version, String> {

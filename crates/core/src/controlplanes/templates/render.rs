@@ -5,12 +5,12 @@ use allotment_api::reasons::ControlPlaneReason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 
 use super::channels::Channels;
+use super::flags::flag_name;
 use super::patch::{self, PatchError};
 use super::template::{Variables, containers_mut};
-use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, SecretKind, Secrets, Workload};
+use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, Role, SecretKind, Secrets, Workload};
+use crate::nodes::images::DEFAULT_REGISTRY;
 
-/// The registry of the upstream images.
-const DEFAULT_REGISTRY: &str = "registry.k8s.io";
 const CSR_SIGNING_FLAGS: [&str; 2] = ["--cluster-signing-cert-file=", "--cluster-signing-key-file="];
 
 /// The inputs that determine a component's workload.
@@ -35,7 +35,15 @@ pub struct RenderInput<'a> {
 /// # Errors
 /// Returns `TemplateNotFound` or `PatchInvalid`.
 pub fn render(channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
-    let mut workload = render_unpatched(channels, input)?;
+    render_as(input.kind.into(), channels, input)
+}
+
+/// Works like [`render`] for any role.
+///
+/// # Errors
+/// Returns `TemplateNotFound` or `PatchInvalid`.
+pub fn render_as(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
+    let mut workload = render_unpatched(role, channels, input)?;
     patch::apply_all(&mut workload, &input.spec.patches)
         .map_err(|error| Problem::new(ControlPlaneReason::PatchInvalid, error.to_string()))?;
     Ok(workload)
@@ -46,13 +54,21 @@ pub fn render(channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, 
 /// # Errors
 /// Returns the first patch that cannot be applied.
 pub fn validate_patches(channels: &Channels, input: &RenderInput<'_>) -> Result<(), PatchError> {
-    match render_unpatched(channels, input) {
+    validate_patches_as(input.kind.into(), channels, input)
+}
+
+/// Works like [`validate_patches`] for any role.
+///
+/// # Errors
+/// Returns the first patch that cannot be applied.
+pub fn validate_patches_as(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Result<(), PatchError> {
+    match render_unpatched(role, channels, input) {
         Ok(mut workload) => patch::apply_all(&mut workload, &input.spec.patches),
         Err(_) => Ok(()),
     }
 }
 
-fn render_unpatched(channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
+fn render_unpatched(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
     let RenderInput { plane, kind, version, spec, .. } = *input;
     let etcd_servers = match input.etcd_servers {
         [] => {
@@ -69,11 +85,11 @@ fn render_unpatched(channels: &Channels, input: &RenderInput<'_>) -> Result<Work
         // A single replica would only wait for its predecessor's Lease to expire.
         leader_elect: spec.replicas() > 1 && plane.runtime == RuntimeKind::Kubernetes,
     };
-    let expanded = channels.template(kind, version)?.expand(&variables);
+    let expanded = channels.template(role, version)?.expand(&variables);
     let (mut stateful_set, mut service) =
         expanded.map_err(|problem| Problem::new(ControlPlaneReason::TemplateNotFound, problem))?;
 
-    let (name, labels) = (plane.workload_name(kind), plane.labels(kind));
+    let (name, labels) = (plane.workload_name(role), plane.labels(role));
     let identify = |metadata: &mut ObjectMeta| {
         metadata.name = Some(name.clone());
         metadata.namespace = Some(plane.namespace.clone());
@@ -96,6 +112,14 @@ fn render_unpatched(channels: &Channels, input: &RenderInput<'_>) -> Result<Work
 }
 
 impl Workload {
+    /// Returns the last value of one of the program's flags, which is named without dashes.
+    pub(crate) fn flag(&self, name: &str) -> Option<&str> {
+        let main = self.stateful_set.spec.as_ref()?.template.spec.as_ref()?.containers.first()?;
+        let word =
+            main.command.iter().chain(&main.args).flatten().rfind(|word| flag_name(word).as_deref() == Some(name))?;
+        Some(word.split_once('=').map_or("", |(_, value)| value))
+    }
+
     /// Turns off the signing of CertificateSigningRequests while the cluster CA has no key or is a bundle, as during
     /// its rotation. The controller manager would refuse to start.
     pub fn adapt_to_ca(&mut self, secrets: &Secrets) {

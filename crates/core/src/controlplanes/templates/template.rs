@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::controlplanes::ComponentKind;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::yaml;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, Service};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+use crate::controlplanes::Role;
 
 /// The manifests of one package.
 #[derive(Debug)]
@@ -33,7 +34,7 @@ pub(super) struct Variables<'a> {
 
 impl Template {
     /// Parses and validates a package's files, given by name.
-    pub(super) fn parse(kind: ComponentKind, files: BTreeMap<String, String>) -> Result<Template, String> {
+    pub(super) fn parse(role: Role, files: BTreeMap<String, String>) -> Result<Template, String> {
         let (mut stateful_set, mut service) = (None, None);
         for (name, text) in &files {
             for document in yaml::parse_stream(text).map_err(|error| format!("{name}: {error}"))? {
@@ -51,14 +52,14 @@ impl Template {
                 }
             }
         }
-        if service.is_none() && kind != ComponentKind::ControllerManager {
+        if service.is_none() && matches!(role, Role::Etcd | Role::ApiServer) {
             return Err("the package needs a Service".to_owned());
         }
         let template =
             Template { files, stateful_set: stateful_set.ok_or("the package needs a StatefulSet")?, service };
         let (mut expanded, _) = template.expand(&Variables::default())?;
-        if containers_mut(&mut expanded).first().is_none_or(|container| container.name != kind.program()) {
-            return Err(format!("the first container must be named {}", kind.program()));
+        if containers_mut(&mut expanded).first().is_none_or(|container| container.name != role.program()) {
+            return Err(format!("the first container must be named {}", role.program()));
         }
         Ok(template)
     }

@@ -1,0 +1,205 @@
+//! Makes a control plane joinable while it has NodePools.
+//!
+//! Workloads and certificates follow only the recorded [`NodeNetwork`]. A problem leaves the record as it is, so it
+//! changes the condition `Joinable` and restarts nothing.
+
+use std::sync::Arc;
+
+use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
+use allotment_api::nodes::{NodePool, names};
+use allotment_api::reasons::{ControlPlaneReason, NodeCondition, NodeReason};
+use allotment_core::controlplanes::joinable::{
+    NetworkPlan, SchedulerStep, check_components, decide_scheduler, joinable_condition,
+};
+use allotment_core::controlplanes::{Problem, Role, SecretId, SecretKind};
+use allotment_core::nodes::{NodeNetwork, NodeProblem};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+use serde_json::json;
+
+use super::deletion::REMOVAL_POLL_INTERVAL;
+use super::secrets::Revisions;
+use super::{POLL_INTERVAL, Pass, RUNTIME_TIMEOUT};
+use crate::contract::records::entry;
+use crate::controlplanes::{NodeRuntime, Progress};
+use crate::framework::with_timeout;
+
+/// What one pass knows about the control plane's nodes.
+pub(super) struct Nodes {
+    pools: Vec<Arc<NodePool>>,
+    plan: Option<NetworkPlan>,
+    /// The recorded network.
+    pub(super) network: Option<NodeNetwork>,
+    /// The first reason why nodes cannot join.
+    pub(super) problem: Option<NodeProblem>,
+}
+
+impl Nodes {
+    pub(super) fn new(ncp: &NestedControlPlane, pools: Vec<Arc<NodePool>>) -> Self {
+        Nodes { pools, plan: None, network: NodeNetwork::recorded(ncp), problem: None }
+    }
+
+    /// Returns whether the recorded or the planned network has a tunnel.
+    pub(super) fn has_tunnel(&self) -> bool {
+        self.plan.as_ref().is_some_and(|plan| plan.has_tunnel)
+            || self.network.as_ref().is_some_and(|network| network.tunnel.is_some())
+    }
+
+    pub(super) fn condition(&self, ncp: &NestedControlPlane, now: Timestamp) -> Option<Condition> {
+        (!self.pools.is_empty() || self.network.is_some()).then(|| joinable_condition(ncp, self.problem.as_ref(), now))
+    }
+}
+
+impl<'a> Pass<'a> {
+    pub(super) fn node_runtime(&self) -> Result<&'a dyn NodeRuntime, Problem> {
+        self.runtime()?.nodes().ok_or_else(|| {
+            let message = format!(
+                "the {} runtime cannot have a scheduler or nodes; recreate the control plane on the process or \
+                 kubernetes runtime",
+                self.plane.runtime
+            );
+            Problem::new(ControlPlaneReason::RuntimeMismatch, message)
+        })
+    }
+
+    pub(super) async fn plan_nodes(&mut self) {
+        if !self.nodes.pools.is_empty() {
+            let plan = bounded(self.decide_plan()).await;
+            self.nodes.plan = self.or_report(plan);
+        }
+    }
+
+    /// Records the planned network, or removes the record once the last pool is gone.
+    pub(super) async fn ensure_node_network(&mut self) -> Result<(), kube::Error> {
+        let network = if let Some(plan) = self.nodes.plan.clone() {
+            bounded(self.complete_plan(plan)).await.map(Some)
+        } else if self.has_lost_pools().await? {
+            self.withdraw().await.map(|()| None)
+        } else {
+            return Ok(());
+        };
+        let Some(network) = self.or_report(network) else { return Ok(()) };
+        let record = |ncp: &mut NestedControlPlane| {
+            match &network {
+                Some(network) => ncp.annotations_mut().insert(names::NODE_NETWORK.into(), json!(network).to_string()),
+                None => ncp.annotations_mut().remove(names::NODE_NETWORK),
+            };
+        };
+        self.controller.writes.edit(&mut self.ncp, record).await?;
+        self.nodes.network = network;
+        Ok(())
+    }
+
+    /// Creates or deletes the default scheduler. The next pass acts on the change.
+    pub(super) async fn ensure_scheduler(&self) -> Result<(), kube::Error> {
+        let step = self.controller.options.nodes.as_ref().and_then(|_| {
+            let (state, plane) = (self.controller.cache.read(), &self.plane);
+            let is_name_taken = state.schedulers.get(&plane.key()).is_some();
+            decide_scheduler(plane, &state.schedulers_of(plane), self.nodes.network.is_some(), is_name_taken)
+        });
+        match step {
+            Some(SchedulerStep::Create(scheduler)) => self.controller.writes.create(&scheduler).await.map(drop),
+            Some(SchedulerStep::Delete(scheduler)) => self.controller.writes.delete(&scheduler).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Serves the recorded addresses, and finds out whether nodes can join.
+    pub(super) async fn expose_to_nodes(&mut self, revisions: &Revisions) {
+        let Some(network) = &self.nodes.network else { return };
+        let revision = revisions.get(&Role::ApiServer);
+        let network = Some(network).filter(|_| revision.is_some() && !self.is_apiserver_asleep());
+        let tunnel = self.secrets.get(&SecretId::Tunnel).map(Arc::as_ref);
+        let exposed = bounded(async { self.node_runtime()?.expose(&self.plane, network, tunnel).await }).await;
+        // A change of a component causes a reconcile, so this problem needs no retry.
+        if let Err(problem) = check_components(&self.report, revision.and_then(|it| it.as_deref().ok())) {
+            self.nodes.problem.get_or_insert(problem);
+        }
+        self.or_report(exposed);
+    }
+
+    /// Removes the local machines and their network. It fails until they are gone.
+    pub(super) async fn purge_machines(&mut self) -> Result<(), NodeProblem> {
+        let machines = self.controller.options.nodes.as_ref().and_then(|nodes| nodes.machines.as_ref());
+        if let Some(machines) = machines.filter(|_| self.plane.runtime == RuntimeKind::Process)
+            && bounded(machines.purge(&self.plane)).await? == Progress::Pending
+        {
+            self.requeue_after(REMOVAL_POLL_INTERVAL);
+            return Err(waiting("waiting for the local nodes to be removed"));
+        }
+        Ok(())
+    }
+
+    async fn decide_plan(&self) -> Result<NetworkPlan, NodeProblem> {
+        let runtime = self.node_runtime()?;
+        let unsupported = |message: &str| Err(NodeProblem::new(NodeReason::RuntimeUnsupported, message));
+        if self.report.get(Role::ApiServer).is_some_and(|report| report.is_external) {
+            return unsupported("an external controller runs the API server; add nodes through that controller");
+        }
+        let ca = self.secrets.get(&SecretKind::Ca.into());
+        if let Some(ca) = ca.filter(|ca| entry(ca, "tls.key").is_none_or(str::is_empty)) {
+            return unsupported(&format!("Secret {} has no tls.key to sign for nodes; add it", ca.name_any()));
+        }
+        let [Some(apiserver), manager] = [Role::ApiServer, Role::ControllerManager].map(|it| self.report.workload(it))
+        else {
+            return Err(waiting("the control plane has no usable NestedAPIServer; see `allot explain ncp`"));
+        };
+        let plan = NetworkPlan::decide(&self.nodes.pools, self.nodes.network.as_ref(), apiserver, manager)?;
+        if plan.is_local && self.plane.runtime != RuntimeKind::Process {
+            return unsupported("local nodes need the process runtime; use manual nodes or Cluster API");
+        }
+        runtime.check_programs(&self.plane, &apiserver.version, plan.has_tunnel).await?;
+        Ok(plan)
+    }
+
+    async fn complete_plan(&self, mut plan: NetworkPlan) -> Result<NodeNetwork, NodeProblem> {
+        if let Some(options) = self.controller.options.nodes.as_ref().filter(|_| plan.is_local) {
+            let local = options.local()?.ensure_network(&self.plane, plan.pod_cidr.as_deref()).await?;
+            (plan.address, plan.pod_cidr) = (Some(local.address), Some(local.pod_cidr));
+        } else if self.plane.runtime == RuntimeKind::Process {
+            // The pool that named the address may be gone, and this runtime has no default.
+            plan.address = plan.address.or(self.nodes.network.as_ref().map(|network| *network.api_server.ip()));
+        }
+        plan.complete(self.node_runtime()?.addresses(&self.plane, &plan).await?)
+    }
+
+    /// Asks the API server, because the cache can see a restored or moved control plane before its pools.
+    async fn has_lost_pools(&self) -> Result<bool, kube::Error> {
+        let mut conditions = self.ncp.status.iter().flat_map(|status| &status.common.conditions);
+        let had_pools =
+            self.nodes.network.is_some() || conditions.any(|it| it.type_ == NodeCondition::Joinable.as_str());
+        if !had_pools || !self.nodes.pools.is_empty() || self.controller.options.nodes.is_none() {
+            return Ok(false);
+        }
+        let api = Api::<NodePool>::namespaced(self.controller.client.clone(), &self.plane.namespace);
+        let pools = with_timeout(api.list(&ListParams::default())).await?;
+        Ok(pools.iter().all(|pool| pool.spec.control_plane != self.plane.name))
+    }
+
+    async fn withdraw(&mut self) -> Result<(), NodeProblem> {
+        self.purge_machines().await?;
+        match self.node_runtime() {
+            Ok(runtime) => bounded(runtime.expose(&self.plane, None, None)).await,
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// Keeps a problem for the condition, and schedules a retry.
+    fn or_report<T>(&mut self, result: Result<T, NodeProblem>) -> Option<T> {
+        if let Err(problem) = &result {
+            self.nodes.problem.get_or_insert_with(|| problem.clone());
+            self.requeue_after(POLL_INTERVAL);
+        }
+        result.ok()
+    }
+}
+
+async fn bounded<T>(call: impl Future<Output = Result<T, NodeProblem>>) -> Result<T, NodeProblem> {
+    tokio::time::timeout(RUNTIME_TIMEOUT, call).await.map_err(|_| waiting("the runtime timed out"))?
+}
+
+fn waiting(message: &str) -> NodeProblem {
+    NodeProblem::new(NodeReason::WaitingForControlPlane, message)
+}

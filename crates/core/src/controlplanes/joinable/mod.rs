@@ -1,0 +1,12 @@
+//! Internal: the decisions that make a control plane joinable. The compatibility promises do not cover this module.
+
+mod condition;
+mod network;
+mod scheduler;
+pub mod tunnel;
+mod workload;
+
+pub use condition::{check_components, joinable_condition};
+pub use network::{Addresses, NetworkPlan, first_service_ips};
+pub use scheduler::{SchedulerStep, decide_scheduler, select_scheduler};
+pub use workload::adapt_to_nodes;

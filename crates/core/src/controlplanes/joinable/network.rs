@@ -1,0 +1,154 @@
+//! Decides a cluster's network from its NodePools. The oldest pool that sets a field wins.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::Arc;
+
+use allotment_api::nodes::{NodePool, SourceKind};
+use allotment_api::reasons::NodeReason;
+use ipnet::{IpNet, Ipv4Net};
+use k8s_openapi::api::core::v1::{Service, ServicePort};
+
+use super::tunnel;
+use crate::controlplanes::Workload;
+use crate::nodes::{NodeNetwork, NodeProblem};
+
+const DEFAULT_POD_CIDR: &str = "10.244.0.0/16";
+/// The range of a kube-apiserver without `--service-cluster-ip-range`.
+const UPSTREAM_SERVICE_CIDR: &str = "10.0.0.0/24";
+/// The DNS Service has the tenth address of the Service range, as with kubeadm.
+const DNS_INDEX: usize = 9;
+
+/// What the pools ask for. The runtime and the local machines supply the rest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NetworkPlan {
+    pub is_local: bool,
+    pub has_tunnel: bool,
+    pub address: Option<Ipv4Addr>,
+    pub pod_cidr: Option<String>,
+    services: Ipv4Net,
+}
+
+/// Where nodes reach a control plane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Addresses {
+    pub api_server: SocketAddrV4,
+    pub tunnel: Option<SocketAddrV4>,
+}
+
+impl NetworkPlan {
+    /// Combines the pools. The recorded Pod range and sort of nodes stay, because existing Nodes depend on them.
+    pub fn decide(
+        pools: &[Arc<NodePool>],
+        recorded: Option<&NodeNetwork>,
+        apiserver: &Workload,
+        controller_manager: Option<&Workload>,
+    ) -> Result<Self, NodeProblem> {
+        let mut pools: Vec<&NodePool> = pools.iter().map(Arc::as_ref).collect();
+        pools.sort_by_key(|&pool| (&pool.metadata.creation_timestamp, &pool.metadata.name));
+        let has_local_source = |pool: &&NodePool| pool.spec.template.source.kind() == Some(SourceKind::Local);
+        let is_local = recorded.map_or(pools.first().is_some_and(has_local_source), |network| network.is_local);
+        pools.retain(|pool| has_local_source(pool) == is_local);
+        let settings = || pools.iter().filter_map(|pool| pool.spec.template.network.as_ref());
+
+        let has_tunnel = settings().find_map(|network| network.tunnel).unwrap_or(!is_local);
+        if has_tunnel && apiserver.flag(tunnel::EGRESS_FLAG).is_some() {
+            return Err(invalid("tunnel", "the API server has its own egress selector; set the field to false"));
+        }
+        let patched = controller_manager.and_then(|workload| workload.flag("cluster-cidr"));
+        let requested = settings().find_map(|network| network.pod_cidr.as_deref());
+        let pod_cidr = recorded.map(|network| network.pod_cidr.as_str()).or(requested).or(patched);
+        if patched.is_some() && patched != pod_cidr {
+            return Err(invalid("podCIDR", "the controller manager has another --cluster-cidr; remove that flag"));
+        }
+        let Some(IpNet::V4(services)) = service_ranges(apiserver).next() else { return Err(unusable_services()) };
+        let address = settings().find_map(|network| network.address.as_deref()).map(parse_address).transpose()?;
+        let plan = NetworkPlan { is_local, has_tunnel, address, pod_cidr: pod_cidr.map(str::to_owned), services };
+        if pod_cidr.is_some() {
+            plan.pod_range()?;
+        }
+        Ok(plan)
+    }
+
+    /// Returns the addresses of an API server's Service. `node_address` is where its node ports are.
+    pub fn addresses_of(&self, service: &Service, node_address: Option<&str>) -> Option<Addresses> {
+        let spec = service.spec.as_ref()?;
+        let uses_node_ports = spec.type_.as_deref() == Some("NodePort");
+        let ip = self.address.or_else(|| match spec.type_.as_deref() {
+            Some("NodePort") => parse_address(node_address?).ok(),
+            Some("LoadBalancer") => {
+                let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?;
+                ingress.iter().find_map(|entry| parse_address(entry.ip.as_ref()?).ok())
+            }
+            _ => parse_address(spec.cluster_ip.as_ref()?).ok(),
+        })?;
+        let address = |port: &ServicePort| {
+            let number = if uses_node_ports { port.node_port? } else { port.port };
+            Some(SocketAddrV4::new(ip, number.try_into().ok()?))
+        };
+        let ports = spec.ports.as_ref()?;
+        let tunnel = ports.iter().find(|port| port.name.as_deref() == Some(tunnel::PORT_NAME)).and_then(address);
+        Some(Addresses {
+            api_server: address(ports.first()?)?,
+            tunnel: if self.has_tunnel { Some(tunnel?) } else { None },
+        })
+    }
+
+    /// Returns the network to publish.
+    pub fn complete(&self, Addresses { api_server, tunnel }: Addresses) -> Result<NodeNetwork, NodeProblem> {
+        let (pods, services, ip) = (self.pod_range()?, self.services, api_server.ip());
+        // Nodes would route the address into their own cluster.
+        if let Some(range) = [pods, services].into_iter().find(|range| range.contains(ip)) {
+            let message = format!(
+                "the control plane's address {ip} lies in the cluster's own range {range}; \
+                 set another spec.network.address in the NodePool, or change the range"
+            );
+            return Err(NodeProblem::new(NodeReason::NoAddress, message));
+        }
+        let dns = services.hosts().nth(DNS_INDEX).ok_or_else(unusable_services)?;
+        let (pod_cidr, service_cidr) = (pods.to_string(), services.to_string());
+        Ok(NodeNetwork { api_server, tunnel, pod_cidr, service_cidr, dns, is_local: self.is_local })
+    }
+
+    fn pod_range(&self) -> Result<Ipv4Net, NodeProblem> {
+        let (text, services) = (self.pod_cidr.as_deref().unwrap_or(DEFAULT_POD_CIDR), self.services);
+        // The controller manager exits unless it can divide the range into 1 to 65,536 ranges of /24.
+        let cause = match text.parse().ok().filter(|range: &Ipv4Net| (8..=24).contains(&range.prefix_len())) {
+            None => format!("{text:?} is not an IPv4 range from /8 to /24"),
+            Some(pods) if pods.contains(&services) || services.contains(&pods) => {
+                format!("{pods} overlaps the Service range {services}")
+            }
+            Some(pods) => return Ok(pods.trunc()),
+        };
+        Err(invalid("podCIDR", &format!("{cause}; recreate the pool with another range")))
+    }
+}
+
+/// Returns the first address of each of an API server's Service ranges.
+pub fn first_service_ips(apiserver: &Workload) -> Vec<String> {
+    let first = |range: IpNet| range.hosts().find(|ip| *ip != range.network());
+    service_ranges(apiserver).filter_map(first).map(|ip| ip.to_string()).collect()
+}
+
+fn service_ranges(apiserver: &Workload) -> impl Iterator<Item = IpNet> {
+    let list = apiserver.flag("service-cluster-ip-range").unwrap_or(UPSTREAM_SERVICE_CIDR);
+    list.split(',').filter_map(|range| Some(range.trim().parse::<IpNet>().ok()?.trunc()))
+}
+
+/// Accepts the addresses that an EndpointSlice can hold.
+fn parse_address(text: &str) -> Result<Ipv4Addr, NodeProblem> {
+    let is_special = |ip: &Ipv4Addr| {
+        ip.is_unspecified() || ip.is_loopback() || ip.is_link_local() || ip.is_multicast() || ip.is_broadcast()
+    };
+    let address = text.parse().ok().filter(|ip| !is_special(ip));
+    address.ok_or_else(|| invalid("address", &format!("nodes cannot reach {text:?}; use a routable IPv4 address")))
+}
+
+fn invalid(field: &str, problem: &str) -> NodeProblem {
+    NodeProblem::new(NodeReason::InvalidPool, format!("the NodePool's spec.network.{field}: {problem}"))
+}
+
+fn unusable_services() -> NodeProblem {
+    let message =
+        "nodes need an IPv4 Service range of /28 or larger; correct the API server's --service-cluster-ip-range";
+    NodeProblem::new(NodeReason::RuntimeUnsupported, message)
+}

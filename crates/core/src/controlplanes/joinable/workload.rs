@@ -1,0 +1,36 @@
+//! Adds the settings for nodes to rendered workloads. They are not in the templates, so custom templates get them too.
+
+use super::tunnel;
+use crate::controlplanes::{ControlPlane, Role, Workload};
+use crate::nodes::NodeNetwork;
+
+/// Adds flags and the tunnel. A flag that the template or a patch sets stays as it is.
+pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &NodeNetwork, registry: Option<&str>) {
+    match workload.role() {
+        Role::ApiServer => {
+            if let Some(ca) = workload.flag("client-ca-file").map(str::to_owned) {
+                default_flag(workload, "kubelet-certificate-authority", &ca);
+            }
+            if network.tunnel.is_none() {
+                // No kube-proxy translates Service addresses where the API server runs.
+                default_flag(workload, "enable-aggregator-routing", "true");
+            } else if workload.flag(tunnel::EGRESS_FLAG).is_none() {
+                tunnel::add_sidecar(workload, plane, registry);
+            }
+        }
+        Role::ControllerManager => {
+            default_flag(workload, "allocate-node-cidrs", "true");
+            default_flag(workload, "cluster-cidr", &network.pod_cidr);
+        }
+        Role::Etcd | Role::Scheduler => {}
+    }
+}
+
+fn default_flag(workload: &mut Workload, name: &str, value: &str) {
+    if workload.flag(name).is_none()
+        && let Some(pod) = workload.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut())
+        && let Some(main) = pod.containers.first_mut()
+    {
+        main.args.get_or_insert_default().push(format!("--{name}={value}"));
+    }
+}

@@ -1,0 +1,55 @@
+//! `allot relay`: an internal command that forwards the TCP connections of nodes to an API server's loopback port.
+//!
+//! It is a process of its own, so nodes keep their connections while the platform is down.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::io::{AsyncWriteExt as _, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Further connections wait in the listener's backlog.
+const MAX_CONNECTIONS: usize = 8192;
+/// The pause after a failed `accept`, for example when no file descriptor is left.
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Forwards connections until the process is stopped.
+pub async fn run(listen: SocketAddr, target: SocketAddr) -> Result<()> {
+    // Each connection takes two descriptors. If this fails, the relay serves fewer.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let listener = TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
+                Ok((client, _)) => drop(connections.spawn(forward(client, target))),
+                Err(_) => sleep(ACCEPT_RETRY_INTERVAL).await,
+            },
+        }
+    }
+}
+
+/// Ends when the server closes its side, so the server's timeouts also free the slots of silent clients.
+async fn forward(mut client: TcpStream, target: SocketAddr) -> io::Result<u64> {
+    let mut server = TcpStream::connect(target).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let ((mut from_client, mut to_client), (mut from_server, mut to_server)) = (client.split(), server.split());
+    let requests = async {
+        copy(&mut from_client, &mut to_server).await?;
+        to_server.shutdown().await
+    };
+    tokio::select! {
+        biased;
+        copied = copy(&mut from_server, &mut to_client) => copied,
+        Err(error) = requests => Err(error),
+    }
+}
