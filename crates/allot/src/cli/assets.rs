@@ -10,9 +10,9 @@ use super::Format;
 /// `allot assets`
 #[derive(Debug, Subcommand)]
 pub(crate) enum AssetsCommand {
-    /// Install etcd, kube-apiserver and kube-controller-manager
+    /// Install etcd, Kubernetes and the programs for nodes
     Install(AssetsInstall),
-    /// List the programs that control planes can use
+    /// List the programs that control planes and nodes can use
     List(AssetsList),
 }
 
@@ -27,7 +27,8 @@ Examples:
   allot assets install --build
 
 Downloads the upstream releases and verifies their checksums. If they are unreachable and Go is installed, builds \
-the programs instead. A running platform needs no restart.")]
+the programs instead. Tools that the system already has, such as containerd, are not installed again. A missing program \
+for nodes is only a warning. A running platform needs no restart.")]
 pub(crate) struct AssetsInstall {
     /// Kubernetes version, such as 1.35 or 1.35.4 [default: the newest with a template, or the newest in --from]
     #[arg(long, value_name = "VERSION")]

@@ -8,7 +8,7 @@ use allotment_client::connection::{self, Target};
 use allotment_controllers::framework::watch_object;
 use allotment_core::controlplanes::Channels;
 use allotment_machinery::version::{Version, VersionRequest};
-use allotment_processes::assets::{Assets, Installer, Project, Source, default_dir};
+use allotment_processes::assets::{Assets, Installer, Package, Project, Source, default_dir};
 use allotment_system::exit::Outcome;
 use anyhow::{Context, Result, bail};
 use futures::TryStreamExt;
@@ -25,9 +25,9 @@ const PROVIDER: &str = "nested";
 /// Time for a running platform to notice an installation. It checks every second.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Installs one release of etcd and one of Kubernetes.
+/// Installs one release of etcd and one of Kubernetes, and the programs for its nodes.
 pub(crate) async fn install(target: &Target, arguments: AssetsInstall) -> Outcome {
-    let version = tokio::task::spawn_blocking(|| install_releases(arguments)).await??;
+    let Some(version) = tokio::task::spawn_blocking(|| install_releases(arguments)).await?? else { return Ok(()) };
     if timeout(PUBLISH_TIMEOUT, wait_until_offered(target, &version.to_string())).await.is_err() {
         output::note(&format!(
             "warning: the running platform does not offer Kubernetes {version} yet; check that it uses the same \
@@ -50,13 +50,20 @@ pub(crate) fn list(arguments: AssetsList) -> Outcome {
             output::note(&format!("{program} is not installed; run `{}`", assets.install_command()));
         }
     }
+    for program in assets.node_programs() {
+        let version = program.version.map_or_else(|| "unknown".to_owned(), |version| version.to_string());
+        rows.push(vec![program.name.to_owned(), version, program.path.display().to_string()]);
+    }
+    if let Some((newest, _)) = assets.installed(ComponentKind::ApiServer.program()).max() {
+        assets.node_warnings(&newest).iter().for_each(|line| output::note(line));
+    }
     let items: Vec<_> = rows.iter().map(|row| json!({"program": row[0], "version": row[1], "path": row[2]})).collect();
     let paths = output::lines(rows.iter().map(|row| &row[2]));
     output::object(&items, arguments.output, &paths, || output::table(&["PROGRAM", "VERSION", "PATH"], &rows))
 }
 
-/// Returns the installed Kubernetes version.
-fn install_releases(arguments: AssetsInstall) -> Result<Version> {
+/// Returns the installed Kubernetes version, or `None` if the source has only etcd.
+fn install_releases(arguments: AssetsInstall) -> Result<Option<Version>> {
     let source = match (arguments.mirror, arguments.from) {
         (Some(url), _) => Source::Mirror(url),
         (_, Some(dir)) => Source::Directory(dir),
@@ -64,13 +71,29 @@ fn install_releases(arguments: AssetsInstall) -> Result<Version> {
         _ => Source::Upstream,
     };
     let etcd = resolve(Project::Etcd, &arguments.etcd_version.unwrap_or_default(), &source)?;
-    let kubernetes = resolve(Project::Kubernetes, &arguments.version.unwrap_or_default(), &source)?;
+    let assets = Assets::new(arguments.assets.clone());
     let dir = arguments.assets.or_else(default_dir).context("there is no home directory; pass --assets")?;
+    // The directories of setup-envtest lack kube-controller-manager. Their kube-apiserver would only disable the substitutes.
+    if let (Source::Directory(from), None) = (&source, &arguments.version)
+        && Assets::within(from).installed(ComponentKind::ControllerManager.program()).next().is_none()
+    {
+        Installer::open(&dir)?.install(Package::Etcd, &etcd, &source)?;
+        output::note(&format!(
+            "warning: {} has no kube-controller-manager, so only etcd was installed. Without Kubernetes, control planes \
+             use the built-in substitutes and cannot have nodes; run `{}` to get it",
+            from.display(),
+            assets.install_command()
+        ));
+        return Ok(None);
+    }
+    let kubernetes = resolve(Project::Kubernetes, &arguments.version.unwrap_or_default(), &source)?;
     let installer = Installer::open(&dir)?;
-    // Etcd is last. With etcd alone, a waiting control plane would start with the substitutes and keep them.
-    installer.install(Project::Kubernetes, &kubernetes, &source)?;
-    installer.install(Project::Etcd, &etcd, &source)?;
-    Ok(kubernetes)
+    // With etcd alone, a waiting control plane would start with the substitutes and keep them.
+    installer.install(Package::Kubernetes, &kubernetes, &source)?;
+    installer.install(Package::Etcd, &etcd, &source)?;
+    installer.install_for_nodes(&kubernetes, &source, &assets)?;
+    assets.node_warnings(&kubernetes).iter().for_each(|line| output::note(line));
+    Ok(Some(kubernetes))
 }
 
 /// Returns the newest matching version. A full version needs no built-in template, since `--channels` can add one.

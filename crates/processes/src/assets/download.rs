@@ -14,10 +14,10 @@ use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Response};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::Project;
+use super::Package;
 
 const KUBERNETES_SERVER: &str = "https://dl.k8s.io";
-const ETCD_SERVER: &str = "https://github.com";
+const GITHUB: &str = "https://github.com";
 const MAX_CHECKSUMS_BYTES: usize = 10 << 20;
 /// Size limit for a download or an unpacked program. The largest has about 100 MB.
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -27,25 +27,39 @@ const MAX_FILE_BYTES: u64 = 1 << 30;
 #[error("{0}")]
 pub(super) struct Unavailable(String);
 
-/// Downloads a release's programs into `staging`.
-pub(super) fn fetch(project: Project, version: &Version, mirror: Option<&str>, staging: &Path) -> Result<()> {
+/// A download that differs from its published checksum.
+#[derive(Debug, thiserror::Error)]
+#[error("checksum mismatch: {0}; retry, or use another source")]
+pub(super) struct ChecksumMismatch(String);
+
+/// Downloads a package's programs into `staging`.
+pub(super) fn fetch(package: Package, version: &Version, mirror: Option<&str>, staging: &Path) -> Result<()> {
     let arch = release_arch()?;
-    match project {
-        Project::Kubernetes => {
+    // In the name of a checksum file, `*` stands for the name of the download.
+    let (repository, file, checksums) = match package {
+        Package::Kubernetes | Package::Scheduler | Package::Kubelet => {
             let server = mirror.unwrap_or(KUBERNETES_SERVER);
             let release = Release::new(format!("{server}/release/v{version}/bin/linux/{arch}"))?;
             let download = |name: &&str| release.download(name, &format!("{name}.sha256"), staging);
-            project.programs().iter().try_for_each(download)
+            return package.programs().iter().try_for_each(download);
         }
-        Project::Etcd => {
-            let server = mirror.unwrap_or(ETCD_SERVER);
-            let release = Release::new(format!("{server}/etcd-io/etcd/releases/download/v{version}"))?;
-            let archive = format!("etcd-v{version}-linux-{arch}.tar.gz");
-            release.download(&archive, "SHA256SUMS", staging)?;
-            unpack(&staging.join(&archive), &project.programs(), staging)
-                .with_context(|| format!("cannot unpack {archive}"))
+        Package::Etcd => ("etcd-io/etcd", format!("etcd-v{version}-linux-{arch}.tar.gz"), "SHA256SUMS"),
+        Package::Containerd => {
+            ("containerd/containerd", format!("containerd-static-{version}-linux-{arch}.tar.gz"), "*.sha256sum")
         }
+        Package::Runc => ("opencontainers/runc", format!("runc.{arch}"), "runc.sha256sum"),
+        Package::CniPlugins => {
+            ("containernetworking/plugins", format!("cni-plugins-linux-{arch}-v{version}.tgz"), "*.sha256")
+        }
+        Package::CoreDns => ("coredns/coredns", format!("coredns_{version}_linux_{arch}.tgz"), "*.sha256"),
+        Package::Konnectivity => bail!(Unavailable("konnectivity publishes only images".to_owned())),
+    };
+    let release = Release::new(format!("{}/{repository}/releases/download/v{version}", mirror.unwrap_or(GITHUB)))?;
+    release.download(&file, &checksums.replace('*', &file), staging)?;
+    if package == Package::Runc {
+        return Ok(std::fs::rename(staging.join(file), staging.join("runc"))?);
     }
+    unpack(&staging.join(&file), package.programs(), staging).with_context(|| format!("cannot unpack {file}"))
 }
 
 /// Returns this machine's architecture as release files name it.
@@ -97,9 +111,7 @@ impl Release {
         let actual: String = hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
         ensure!(
             actual.eq_ignore_ascii_case(expected),
-            "checksum mismatch: {}/{name} has SHA-256 {actual}, but {checksums} lists {expected}; retry, or use \
-             another source",
-            self.url
+            ChecksumMismatch(format!("{}/{name} has SHA-256 {actual}, but {checksums} lists {expected}", self.url))
         );
         Ok(())
     }

@@ -10,56 +10,78 @@ use allotment_machinery::version::Version;
 use allotment_system::progress::Progress;
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Project;
+use super::{Package, Project};
 
 /// Number of lines of Go's output that an error quotes.
 const MAX_OUTPUT_LINES: usize = 20;
 
 struct Module {
-    project: Project,
-    go_mod: &'static str,
-    go_sum: &'static str,
+    packages: &'static [Package],
+    /// The requirement in `go.mod` that has the packages' version.
+    versioned: &'static str,
+    /// The names and contents of the files, starting with `go.mod`.
+    files: &'static [(&'static str, &'static str)],
 }
 
-macro_rules! module {
-    ($project:ident, $dir:literal) => {
-        Module {
-            project: Project::$project,
-            go_mod: include_str!(concat!("../../embedded/go-modules/", $dir, "/go.mod")),
-            go_sum: include_str!(concat!("../../embedded/go-modules/", $dir, "/go.sum")),
-        }
+macro_rules! files {
+    ($dir:literal: $($name:literal),*) => {
+        &[$(($name, include_str!(concat!("../../embedded/go-modules/", $dir, "/", $name)))),*]
     };
 }
 
-const MODULES: &[Module] = &[module!(Etcd, "etcd"), module!(Kubernetes, "kube-1.35"), module!(Kubernetes, "kube")];
+const KUBERNETES: &[Package] = &[Package::Kubernetes, Package::Scheduler, Package::Kubelet];
+/// The container runtime has no module, because runc needs C libraries and every distribution packages it.
+const MODULES: &[Module] = &[
+    Module {
+        packages: &[Package::Etcd],
+        versioned: "go.etcd.io/etcd/server/v3",
+        files: files!("etcd": "go.mod", "go.sum"),
+    },
+    Module { packages: KUBERNETES, versioned: "k8s.io/kubernetes", files: files!("kube-1.35": "go.mod", "go.sum") },
+    Module { packages: KUBERNETES, versioned: "k8s.io/kubernetes", files: files!("kube": "go.mod", "go.sum") },
+    Module {
+        packages: &[Package::CoreDns],
+        versioned: "github.com/coredns/coredns",
+        files: files!("coredns": "go.mod", "go.sum", "main.go"),
+    },
+    Module {
+        packages: &[Package::Konnectivity],
+        versioned: "sigs.k8s.io/apiserver-network-proxy",
+        files: files!("konnectivity": "go.mod", "go.sum"),
+    },
+];
 
 pub(super) fn is_installed() -> bool {
     Command::new("go").arg("version").output().is_ok_and(|output| output.status.success())
 }
 
-/// Returns the versions of a project that can be built.
-pub(super) fn versions(project: Project) -> Vec<&'static str> {
-    MODULES.iter().filter(|module| module.project == project).filter_map(Module::version).collect()
+/// Returns the versions of a package that can be built.
+pub(super) fn versions(package: Package) -> Vec<&'static str> {
+    modules(package).filter_map(Module::version).collect()
 }
 
-/// Builds a release's programs into `staging`.
-pub(super) fn build(project: Project, version: &Version, staging: &Path) -> Result<()> {
+fn modules(package: Package) -> impl Iterator<Item = &'static Module> {
+    MODULES.iter().filter(move |module| module.packages.contains(&package))
+}
+
+/// Builds a package's programs into `staging`.
+pub(super) fn build(package: Package, version: &Version, staging: &Path) -> Result<()> {
     let text = version.to_string();
-    let Some(module) = MODULES.iter().find(|module| module.project == project && module.version() == Some(&text))
-    else {
-        bail!("a Go build supports only {} {}", project.flag(), versions(project).join(" or "));
+    let Some(module) = modules(package).find(|module| module.version() == Some(&text)) else {
+        ensure!(!package.is_tool(), "a Go build does not include the container runtime");
+        let flag = Project::of(package.programs()[0]).flag();
+        bail!("a Go build supports only {flag} {}", versions(package).join(" or "));
     };
-    fs::write(staging.join("go.mod"), module.go_mod)?;
-    fs::write(staging.join("go.sum"), module.go_sum)?;
+    module.files.iter().try_for_each(|(name, content)| fs::write(staging.join(name), content))?;
     // Without these variables, the Kubernetes programs report version 0.
     let (at, Version { major, minor, .. }) = ("k8s.io/component-base/version", version);
     let linker =
         format!("-ldflags=-s -w -X {at}.gitVersion=v{version} -X {at}.gitMajor={major} -X {at}.gitMinor={minor}");
-    for program in project.programs() {
+    for &program in package.programs() {
         let mut progress = Progress::start();
         progress.set_status(&format!("building {program} {version} from Go modules; the first build takes minutes"));
         let output = Command::new("go")
-            .args(["build", "-trimpath", "-mod=readonly", &linker, "-o", program, &package(program)])
+            .args(["build", "-trimpath", "-mod=readonly", &linker, "-o", program, &import_path(program)])
             .current_dir(staging)
             // A workspace file or the user's flags could select other sources.
             .envs([("GOWORK", "off"), ("GOFLAGS", "")])
@@ -76,18 +98,17 @@ pub(super) fn build(project: Project, version: &Version, staging: &Path) -> Resu
 
 impl Module {
     fn version(&self) -> Option<&'static str> {
-        let requirement = match self.project {
-            Project::Etcd => "\tgo.etcd.io/etcd/server/v3 v",
-            Project::Kubernetes => "\tk8s.io/kubernetes v",
-        };
-        self.go_mod.split_once(requirement)?.1.split_whitespace().next()
+        let (_, go_mod) = self.files.first()?;
+        go_mod.split_once(&format!("{} v", self.versioned))?.1.split_whitespace().next()
     }
 }
 
-fn package(program: &str) -> String {
+fn import_path(program: &str) -> String {
     match program {
         "etcd" => "go.etcd.io/etcd/server/v3".to_owned(),
         "etcdutl" => "go.etcd.io/etcd/etcdutl/v3".to_owned(),
+        "coredns" => ".".to_owned(),
+        "proxy-server" => "sigs.k8s.io/apiserver-network-proxy/cmd/server".to_owned(),
         _ => format!("k8s.io/kubernetes/cmd/{program}"),
     }
 }

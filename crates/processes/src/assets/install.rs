@@ -1,26 +1,17 @@
-//! Installs a release of etcd or Kubernetes as `<assets directory>/<version>/<program>`.
+//! Installs a package as `<assets directory>/<version>/<program>`, or a tool as `<assets directory>/tools/<program>`.
 //!
 //! Programs are prepared in a hidden directory and then renamed, so a lookup never finds a partial or unverified file.
 
-use std::fmt;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use allotment_api::controlplanes::ComponentKind;
 use allotment_machinery::version::Version;
 use allotment_system::terminal;
 use anyhow::{Context, Result, anyhow};
 
 use super::download::{self, Unavailable};
-use super::{Assets, go};
-
-/// An upstream project, whose programs are released together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Project {
-    Etcd,
-    Kubernetes,
-}
+use super::{Assets, Package, go};
 
 /// The origin of the programs to install.
 #[derive(Clone, Debug)]
@@ -37,53 +28,6 @@ pub enum Source {
 pub struct Installer {
     dir: PathBuf,
     _lock: File,
-}
-
-impl Project {
-    pub fn of(program: &str) -> Project {
-        if program.starts_with("etcd") { Project::Etcd } else { Project::Kubernetes }
-    }
-
-    /// Returns the component whose templates determine the project's versions.
-    pub fn component(self) -> ComponentKind {
-        match self {
-            Project::Etcd => ComponentKind::Etcd,
-            Project::Kubernetes => ComponentKind::ApiServer,
-        }
-    }
-
-    /// Returns the flag of `allot assets install` that selects the project's version.
-    pub fn flag(self) -> &'static str {
-        match self {
-            Project::Etcd => "--etcd-version",
-            Project::Kubernetes => "--version",
-        }
-    }
-
-    /// Returns the programs in installation order. The server is last, so that finding it implies the others.
-    pub fn programs(self) -> [&'static str; 2] {
-        match self {
-            Project::Etcd => ["etcdutl", "etcd"],
-            Project::Kubernetes => ["kube-controller-manager", "kube-apiserver"],
-        }
-    }
-
-    /// Returns whether a version may run. Older etcd releases have bugs that lose data or watch events.
-    pub fn supports(self, version: &Version) -> bool {
-        match self {
-            Project::Etcd => *version >= Version::new(3, 5, 13),
-            Project::Kubernetes => version.major == 1,
-        }
-    }
-}
-
-impl fmt::Display for Project {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Project::Etcd => "etcd",
-            Project::Kubernetes => "Kubernetes",
-        })
-    }
 }
 
 impl Installer {
@@ -104,10 +48,14 @@ impl Installer {
     }
 
     /// Installs one release, unless it is already complete.
-    pub fn install(&self, project: Project, version: &Version, source: &Source) -> Result<()> {
-        let target = self.dir.join(version.to_string());
-        if project.programs().iter().all(|program| target.join(program).is_file()) {
-            terminal::note(&format!("{project} {version} is already installed in {}", target.display()));
+    pub fn install(&self, package: Package, version: &Version, source: &Source) -> Result<()> {
+        let (name, target) = if package.is_tool() {
+            (package.to_string(), self.dir.join("tools"))
+        } else {
+            (format!("{package} {version}"), self.dir.join(version.to_string()))
+        };
+        if package.programs().iter().all(|program| target.join(program).is_file()) {
+            terminal::note(&format!("{name} is already installed in {}", target.display()));
             return Ok(());
         }
         // The fixed name lets this run remove the files of an interrupted one.
@@ -115,17 +63,18 @@ impl Installer {
         let _ = fs::remove_dir_all(&staging);
         fs::create_dir(&staging).with_context(|| format!("cannot create {}", staging.display()))?;
         let staged = match source {
-            Source::Upstream => download::fetch(project, version, None, &staging).or_else(|error| {
-                fall_back(error, go::is_installed().then_some(|| go::build(project, version, &staging)))
+            Source::Upstream if go::versions(package).is_empty() => download::fetch(package, version, None, &staging),
+            Source::Upstream => download::fetch(package, version, None, &staging).or_else(|error| {
+                fall_back(error, go::is_installed().then_some(|| go::build(package, version, &staging)))
             }),
-            Source::Mirror(url) => download::fetch(project, version, Some(url), &staging),
-            Source::Directory(from) => copy(project, version, from, &staging),
-            Source::GoModules => go::build(project, version, &staging),
+            Source::Mirror(url) => download::fetch(package, version, Some(url), &staging),
+            Source::Directory(from) => copy(package, version, from, &staging),
+            Source::GoModules => go::build(package, version, &staging),
         };
-        let installed = staged.and_then(|()| publish(project, &staging, &target));
+        let installed = staged.and_then(|()| publish(package, &staging, &target));
         let _ = fs::remove_dir_all(&staging);
-        installed.with_context(|| format!("cannot install {project} {version}"))?;
-        terminal::note(&format!("installed {project} {version} in {}", target.display()));
+        installed.with_context(|| format!("cannot install {name}"))?;
+        terminal::note(&format!("installed {name} in {}", target.display()));
         Ok(())
     }
 }
@@ -142,13 +91,18 @@ pub(super) fn fall_back(error: anyhow::Error, build: Option<impl FnOnce() -> Res
     }
 }
 
-fn copy(project: Project, version: &Version, from: &Path, staging: &Path) -> Result<()> {
+fn copy(package: Package, version: &Version, from: &Path, staging: &Path) -> Result<()> {
     let assets = Assets::within(from);
     let find = |program: &str| {
+        if package.is_tool() {
+            return assets
+                .find_tool(program)
+                .with_context(|| format!("{} has no executable {program}", from.display()));
+        }
         let found = assets.installed(program).find(|(found, _)| found == version).map(|(_, path)| path);
         found.with_context(|| format!("{} has no executable {program} of this version", from.display()))
     };
-    for program in project.programs() {
+    for &program in package.programs() {
         // etcdutl has no `--version`, and envtest's directories do not include it.
         let path = if program == "etcdutl" { find("etcd")?.with_file_name(program) } else { find(program)? };
         if path.is_file() {
@@ -160,9 +114,9 @@ fn copy(project: Project, version: &Version, from: &Path, staging: &Path) -> Res
     Ok(())
 }
 
-fn publish(project: Project, staging: &Path, target: &Path) -> Result<()> {
+fn publish(package: Package, staging: &Path, target: &Path) -> Result<()> {
     fs::create_dir_all(target)?;
-    for program in project.programs().into_iter().filter(|program| staging.join(program).exists()) {
+    for program in package.programs().iter().filter(|program| staging.join(program).exists()) {
         let file = File::open(staging.join(program))?;
         file.set_permissions(Permissions::from_mode(0o755))?;
         file.sync_all()?;

@@ -1,14 +1,18 @@
-//! The files that nested control planes need on this machine: upstream programs, and a custom channels directory.
+//! The files that nested control planes and their nodes need on this machine: upstream programs, and a custom channels directory.
 
 mod channels;
 mod download;
 mod go;
 mod install;
 mod lookup;
+mod nodes;
+mod package;
 #[cfg(test)]
 mod tests;
 
 pub use channels::load_channels;
-pub use install::{Installer, Project, Source};
+pub use install::{Installer, Source};
 pub(crate) use lookup::Program;
 pub use lookup::{Assets, default_dir};
+pub use nodes::NodeProgram;
+pub use package::{Package, Project};

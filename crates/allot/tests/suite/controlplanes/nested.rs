@@ -9,6 +9,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::commands::allot;
+use super::process::fixture::shell;
 use super::process::substitutes::serve_a_requested_cluster;
 use crate::harness::{
     Server, TestEnv, client, client_from, create, embedded_only, external_in_soak, is_external, run, wait_for,
@@ -34,7 +35,8 @@ async fn substitutes_and_then_installed_programs_serve_a_cluster() {
     let nested = [&nested[..], &["--static", "--write-kubeconfig", "-"]].concat();
 
     // The developer's own PATH may already have the programs.
-    if succeed(&env, &["assets", "list", "-o", "name"]).trim().is_empty() {
+    let installed = succeed(&env, &["assets", "list", "-o", "name"]);
+    if !installed.lines().any(|path| path.ends_with("/etcd") || path.ends_with("/kube-apiserver")) {
         let denied = run(&env, &nested);
         assert_eq!(denied.status.code(), Some(2), "{denied:?}");
         assert!(String::from_utf8_lossy(&denied.stderr).contains("`allot assets install`"), "{denied:?}");
@@ -110,4 +112,21 @@ async fn exported_channels_drive_versions_and_admission() {
     set_flag("--log-level=warn").await.expect("the patch is valid");
     let error = set_flag("--data-dir=/tmp").await.expect_err("the patch moves the data").to_string();
     assert!(error.contains("spec.patches[0]: ") && error.contains("--data-dir"), "{error}");
+}
+
+#[test]
+fn directory_of_setup_envtest_supplies_only_etcd() {
+    embedded_only!("it starts no platform");
+    let env = TestEnv::new();
+    let script = r#"
+        mkdir 1.36.0-linux-amd64 && cd 1.36.0-linux-amd64
+        printf '#!/bin/sh\necho etcd Version: 3.6.16' > etcd
+        printf '#!/bin/sh\necho Kubernetes v1.36.0' > kube-apiserver
+        chmod +x * && pwd"#;
+    let (from, assets) = (shell(&env, script), env.path().join("assets"));
+    let output = run(&env, &["assets", "install", "--from", from.trim(), "--assets", assets.to_str().unwrap()]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("has no kube-controller-manager"), "{output:?}");
+    assert!(assets.join("3.6.16/etcd").exists());
+    assert!(!assets.join("1.36.0").exists(), "kube-apiserver alone would disable the substitutes");
 }
