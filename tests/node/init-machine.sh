@@ -29,6 +29,7 @@ create_network() {
 isolate_files
 cp -r "$HERE"/etc/{cni,containerd} /etc
 mkdir -p /etc/kubernetes/manifests
+echo KUBELET_EXTRA_ARGS= > /etc/default/kubelet
 isolate_kernel
 create_network
 start_containerd

@@ -41,7 +41,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
     }
     if parts.contains(&Part::Node) && node::check_machine().is_ok() {
-        step("cert-manager and kube-router", assets::build_for_node_soak)?;
+        step("cert-manager, Cluster API and kube-router", assets::build_for_node_soak)?;
     }
     let mut plan = Plan::default();
     if has_regular_tests {

@@ -46,22 +46,22 @@ const MODULES: &[Module] = &[
 ];
 
 /// The modules that only a soak run builds.
-const SOAK_MODULES: &[Module] = &[
-    CLUSTER_API,
-    Module {
-        dir: "kube-1.35",
-        versioned: "k8s.io/kubernetes",
-        programs: &[
-            ("1.35.4/kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
-            ("1.35.4/kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
-        ],
-    },
-];
+const SOAK_MODULES: &[Module] = &[Module {
+    dir: "kube-1.35",
+    versioned: "k8s.io/kubernetes",
+    programs: &[
+        ("1.35.4/kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
+        ("1.35.4/kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
+    ],
+}];
 
 const CLUSTER_API: Module = Module {
     dir: "cluster-api",
     versioned: "sigs.k8s.io/cluster-api",
-    programs: &[("cluster-api/manager", "sigs.k8s.io/cluster-api/core")],
+    programs: &[
+        ("cluster-api/manager", "sigs.k8s.io/cluster-api/core"),
+        ("cluster-api/bootstrap/manager", "sigs.k8s.io/cluster-api/bootstrap/kubeadm"),
+    ],
 };
 
 const CONFORMANCE: Module = Module {
@@ -90,19 +90,23 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     Ok(dir.to_owned())
 }
 
-/// Adds the previous Kubernetes release, and Cluster API's core controller with its manifests, to `dir`.
+/// Adds the previous Kubernetes release, and Cluster API, to `dir`.
 pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
     SOAK_MODULES.iter().try_for_each(|module| module.build(dir))?;
+    build_cluster_api(dir)
+}
+
+/// Adds Cluster API's core and kubeadm bootstrap controllers, with their CRDs and webhooks, to `dir`.
+fn build_cluster_api(dir: &Path) -> Result<()> {
+    CLUSTER_API.build(dir)?;
     let module = CLUSTER_API.source()?;
-    let crds = dir.join("cluster-api/crds");
-    std::fs::create_dir_all(&crds)?;
-    for file in module.join("core/config/crd/bases").read_dir().context("cannot find Cluster API's CRDs")? {
-        // A copy would be read-only, like everything in Go's module cache.
-        let file = file?;
-        std::fs::write(crds.join(file.file_name()), std::fs::read(file.path())?)?;
+    for (controller, target) in [("core", "cluster-api"), ("bootstrap/kubeadm", "cluster-api/bootstrap")] {
+        for (from, to) in [("config/crd/bases", "crds"), ("config/webhook/manifests.yaml", "webhooks.yaml")] {
+            let paths = [module.join(controller).join(from), dir.join(target).join(to)];
+            // Everything in Go's module cache is read-only.
+            run(Command::new("cp").args(["--recursive", "--no-preserve=mode", "--no-target-directory"]).args(paths))?;
+        }
     }
-    let webhooks = std::fs::read(module.join("core/config/webhook/manifests.yaml"))?;
-    std::fs::write(dir.join("cluster-api/webhooks.yaml"), webhooks)?;
     Ok(())
 }
 
@@ -122,9 +126,10 @@ const NETWORK_POLICIES: Module = Module {
     programs: &[("network-policies", ".")],
 };
 
-/// Adds a NetworkPolicy controller, and cert-manager with its chart, to `dir`.
+/// Adds a NetworkPolicy controller, Cluster API, and cert-manager with its chart, to `dir`.
 pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
     NETWORK_POLICIES.build(dir)?;
+    build_cluster_api(dir)?;
     CERT_MANAGER.build(dir)?;
     let mut go = CERT_MANAGER.go(&root().join("tests/kube").join(CERT_MANAGER.dir));
     let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", CERT_MANAGER.versioned]))?;
