@@ -66,7 +66,7 @@ create_network
     start_containerd
     start_node
     if [[ -n ${NODE_NETWORK_POLICIES:-} ]]; then enforce_network_policies; fi
-    create_volumes
+    if [[ -z ${NODE_WITHOUT_VOLUMES:-} ]]; then create_volumes; fi
     # This request needs both DNS and kube-proxy.
     wait_until kubectl --server=https://kubernetes.default.svc --request-timeout=3s get serviceaccount default
 } > /var/log/init.log

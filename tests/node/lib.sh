@@ -92,7 +92,7 @@ wait_until() {
             echo "timed out waiting for '$*' to succeed; see the logs in $NODE_LOGS" >&2
             exit 1
         fi
-        sleep 1
+        sleep "${NODE_POLL_SECONDS:-1}"
     done
 }
 

@@ -35,6 +35,7 @@ const END_TO_END: &[&str] = &[
     "pods",
     "virtual",
     "first-pod",
+    "nodes",
     "rollout",
     "pod-memory-100",
     "pod-memory-1000",
@@ -89,6 +90,9 @@ pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
         let line: [OsString; 3] = [bench.clone().into(), name.into(), binary.clone().into()];
         if ["pods", "virtual", "first-pod"].contains(&name) {
             return run(node::command()?.args(&line));
+        }
+        if name == "nodes" {
+            return run(node::empty_command()?.args(&line).current_dir(root()));
         }
         if name == "rollout" || name.starts_with("pod-memory-") {
             let limits = (name == "rollout").then_some(("NODE_DEFAULT_RATE_LIMITS", "1"));

@@ -1,6 +1,6 @@
-//! `cargo xtask conformance`: runs Kubernetes' conformance tests against a virtual cluster, and against its host.
+//! `cargo xtask conformance`: runs Kubernetes' conformance tests against a virtual cluster and a cluster with local nodes.
 //!
-//! For each target, the task starts a new test node and runs itself in it.
+//! The test node is the reference for both. For each target, the task starts a new sandbox and runs itself in it.
 
 mod images;
 mod results;
@@ -16,15 +16,13 @@ use serde_json::json;
 use self::results::{Results, Summary};
 use self::suite::Suite;
 use crate::checks::task;
-use crate::run::{executable, output, run, step, target_dir};
+use crate::run::{all, executable, output, run, step, target_dir};
 use crate::runner::{Plan, Weight};
 use crate::server::{self, Server};
 use crate::{artifacts, assets, node};
 
 /// The name of the job in `verify`.
 pub(crate) const JOB: &str = "conformance";
-/// The share of the tests that pass on the host which a full run must pass in the virtual cluster.
-const MIN_PERCENT: usize = 95;
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -37,24 +35,28 @@ pub(crate) struct Options {
     /// Keep the results in target/conformance, and run the tests that have none
     #[arg(long)]
     resume: bool,
-    /// Run against one target, and keep the results of the other
-    #[arg(long)]
-    only: Option<Target>,
+    /// Run against these targets, and keep the results of the others
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Target>,
     /// Test this allot binary instead of a debug build
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     /// The number of tests that run at a time
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: u8,
-    /// The target of the test node in which this process runs
+    /// The target of the sandbox in which this process runs
     #[arg(long, hide = true)]
     in_node: Option<Target>,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 enum Target {
+    /// The test node, which is the reference
     Host,
+    /// A virtual cluster on the test node
     Virtual,
+    /// A control plane with two local nodes
+    Nodes,
 }
 
 impl Target {
@@ -62,11 +64,21 @@ impl Target {
         match self {
             Target::Host => "host",
             Target::Virtual => "virtual",
+            Target::Nodes => "nodes",
+        }
+    }
+
+    /// Returns the share of the tests that pass on the host which a full run must pass.
+    fn min_percent(self) -> Option<usize> {
+        match self {
+            Target::Host => None,
+            Target::Virtual => Some(95),
+            Target::Nodes => Some(98),
         }
     }
 }
 
-/// Runs the selected tests, and fails if the virtual cluster passes too few.
+/// Runs the selected tests, and fails if a cluster passes too few.
 pub(crate) fn check(options: &Options) -> Result<()> {
     let suite = Suite::at(&install_dir()?);
     let dir = std::path::absolute(target_dir())?.join(if options.short { "conformance-short" } else { "conformance" });
@@ -75,34 +87,42 @@ pub(crate) fn check(options: &Options) -> Result<()> {
         step("conformance tests and their images", install_if_supported)?;
     }
     let filters = if options.short { suite::read_list("short.txt")? } else { options.filters.clone() };
-    let (tests, excluded) = suite.select(&filters)?;
+    let selection = suite.select(&filters)?;
     if let Some(target) = options.in_node {
-        return run_in_node(&suite, &tests, &Results::open(&dir, target)?, target, options);
+        return run_in_node(&suite, selection.tests(target), &Results::open(&dir, target)?, target, options);
     }
 
-    let only = if options.short { Some(Target::Virtual) } else { options.only };
-    for target in [Target::Virtual, Target::Host].into_iter().filter(|target| only.is_none_or(|only| only == *target)) {
-        let results = Results::open(&dir, target)?;
+    let targets: &[Target] = match &options.only[..] {
+        _ if options.short => &[Target::Virtual],
+        [] => &[Target::Virtual, Target::Nodes, Target::Host],
+        only => only,
+    };
+    for &target in targets {
+        let (results, tests) = (Results::open(&dir, target)?, selection.tests(target));
         if !options.resume {
-            results.forget(&tests)?;
+            results.forget(tests)?;
         }
-        if results.missing(&tests)?.is_empty() {
+        if results.missing(tests)?.is_empty() {
             continue;
         }
-        let mut command = node::command()?;
+        let mut command = if target == Target::Nodes { node::empty_command()? } else { node::command()? };
         command.arg(executable()?).args(std::env::args_os().skip(1)).args(["--in-node", target.name()]);
-        if options.binary.is_none() && target == Target::Virtual {
+        if options.binary.is_none() && target != Target::Host {
             command.arg("--binary").arg(server::build()?);
         }
-        step(&format!("conformance tests on the {} cluster", target.name()), || run(&mut command))?;
+        step(&format!("conformance tests: {}", target.name()), || run(&mut command))?;
     }
 
     let outcomes = |target| Results::open(&dir, target)?.read();
-    let summary = Summary::new(&tests, &outcomes(Target::Host)?, &outcomes(Target::Virtual)?);
-    summary.print(excluded, &dir);
-    let required = if filters.is_empty() { MIN_PERCENT } else { 100 };
-    ensure!(only == Some(Target::Host) || summary.reaches(required), "fewer than {required}% of the tests passed");
-    Ok(())
+    all(targets.iter().filter(|target| !selection.tests(**target).is_empty()).map(|&target| {
+        let Some(min_percent) = target.min_percent() else { return Ok(()) };
+        let tests = selection.tests(target);
+        let summary = Summary::new(tests, &outcomes(Target::Host)?, &outcomes(target)?);
+        summary.print(target.name(), selection.tests(Target::Host).len() - tests.len(), &dir);
+        let required = if filters.is_empty() { min_percent } else { 100 };
+        ensure!(summary.reaches(required), "{}: fewer than {required}% of the tests passed", target.name());
+        Ok(())
+    }))
 }
 
 /// Builds the tests and their images, if this machine can run them.
@@ -131,27 +151,51 @@ fn install_dir() -> Result<PathBuf> {
 
 fn run_in_node(suite: &Suite, tests: &[String], results: &Results, target: Target, options: &Options) -> Result<()> {
     ensure!(std::env::var_os("ALLOTMENT_NODE").is_some(), "--in-node works only in the test node");
-    let host = PathBuf::from(std::env::var_os("KUBECONFIG").context("KUBECONFIG is not set")?);
-    images::import(&install_dir()?)?;
     let tests = results.missing(tests)?;
+    let prepare_host = || {
+        images::import(&install_dir()?)?;
+        std::env::var_os("KUBECONFIG").map(PathBuf::from).context("KUBECONFIG is not set")
+    };
     if target == Target::Host {
-        return suite.run(&tests, &host, options.jobs, results);
+        return suite.run(&tests, &prepare_host()?, options.jobs, results);
     }
-    let binary = options.binary.as_deref().context("--in-node virtual needs --binary")?;
-    let platform = Server::start(binary, JOB)?;
-    let outcome = create_cluster(binary, &platform, &host).and_then(|it| suite.run(&tests, &it, options.jobs, results));
+    let binary = options.binary.as_deref().context("--in-node needs --binary")?;
+    let (platform, kubeconfig);
+    if target == Target::Nodes {
+        let channels = std::env::var("NODE_CHANNELS").context("NODE_CHANNELS is not set")?;
+        // The nodes outlive the server. The sandbox ends them, and then removes this directory.
+        let dir = tempfile::Builder::new().disable_cleanup(true).tempdir()?;
+        platform = Server::start_in(binary, dir, &["--local-nodes", "--channels", &channels])?;
+        kubeconfig = create_cluster_with_nodes(binary, &platform);
+    } else {
+        platform = Server::start(binary, JOB)?;
+        kubeconfig = create_virtual_cluster(binary, &platform, &prepare_host()?);
+    }
+    let outcome = kubeconfig.and_then(|it| suite.run(&tests, &it, options.jobs, results));
     fs::write(results.dir().join("platform.log"), platform.log())?;
     outcome
 }
 
+fn client(platform: &Server, program: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(program);
+    command.env("KUBECONFIG", &platform.kubeconfig).env("HOME", platform.dir.path()).args(arguments.split(' '));
+    command
+}
+
+/// Creates a cluster with two local nodes that have the tests' images, and returns its kubeconfig.
+fn create_cluster_with_nodes(binary: &Path, platform: &Server) -> Result<PathBuf> {
+    let [kubeconfig, data] = ["nodes", "data"].map(|name| platform.dir.path().join(name));
+    let create = "create cluster conformance --nodes=2 --static --ttl=12h --timeout=10m --write-kubeconfig";
+    output(client(platform, binary, create).arg(&kubeconfig))?;
+    let archive = install_dir()?.join(images::ARCHIVE);
+    output(client(platform, binary, "load image --cluster conformance --data-dir").arg(data).arg(archive))?;
+    Ok(kubeconfig)
+}
+
 /// Makes the test node a host, creates a virtual cluster and returns its kubeconfig.
-fn create_cluster(binary: &Path, platform: &Server, host: &Path) -> Result<PathBuf> {
+fn create_virtual_cluster(binary: &Path, platform: &Server, host: &Path) -> Result<PathBuf> {
     let kubeconfig = platform.dir.path().join("virtual");
-    let command = |program: &Path, arguments: &str| {
-        let mut command = Command::new(program);
-        command.env("KUBECONFIG", &platform.kubeconfig).env("HOME", platform.dir.path()).args(arguments.split(' '));
-        command
-    };
+    let command = |program: &Path, arguments: &str| client(platform, program, arguments);
     output(command(binary, "host add node --storage-class= --host-kubeconfig").arg(host))?;
     // Some tests fill the node with Pods, create hundreds of Services and ConfigMaps, or need opt-in resources.
     let quota = json!({

@@ -127,7 +127,7 @@ enum Task {
         #[arg(trailing_var_arg = true)]
         command: Vec<std::ffi::OsString>,
     },
-    /// Run the Kubernetes conformance tests against a virtual cluster, and against its host as the reference
+    /// Run the Kubernetes conformance tests against a virtual cluster, local nodes, and the test node as the reference
     Conformance(conformance::Options),
     /// Build an OCI image of `allot` without Docker
     Image(release::image::Options),

@@ -51,7 +51,11 @@ pub(crate) fn build() -> Result<PathBuf> {
 impl Server {
     /// Starts `allot up` in a temporary directory.
     pub(crate) fn start(binary: &Path, name: &str) -> Result<Server> {
-        let dir = server_dir(name)?;
+        Server::start_in(binary, server_dir(name)?, &[])
+    }
+
+    /// Starts `allot up` with additional flags.
+    pub(crate) fn start_in(binary: &Path, dir: TempDir, flags: &[&str]) -> Result<Server> {
         let kubeconfig = dir.path().join("kubeconfig");
         let log = std::fs::File::create(dir.path().join("log"))?;
         let child = Command::new(binary)
@@ -59,6 +63,7 @@ impl Server {
             .arg(dir.path().join("data"))
             .arg("--kubeconfig")
             .arg(&kubeconfig)
+            .args(flags)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)

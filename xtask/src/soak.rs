@@ -39,7 +39,7 @@ pub(crate) enum Part {
     Seeds4,
     /// All tests on a real kubelet, worker nodes in both modes, and the chart with Helm 3 and on etcd
     Node,
-    /// All conformance tests, in a virtual cluster and on its host
+    /// All conformance tests, in a virtual cluster, on local nodes and on the test node
     Conformance,
     /// Injects each fault 20 times into three replicas on etcd
     Faults,

@@ -15,7 +15,7 @@ use crate::assets;
 use crate::release::layout::Layout;
 use crate::run::{info, output, root, run};
 
-const ARCHIVE: &str = "images.tar";
+pub(super) const ARCHIVE: &str = "images.tar";
 const PACKAGES: &[&str] =
     &["bash", "bind9-dnsutils", "busybox", "coreutils", "curl", "libc-bin", "netcat-openbsd", "nginx"];
 /// The images that a host uses by default, and their programs among those of the test node.

@@ -1,4 +1,4 @@
-//! Stores the outcome of each conformance test, and compares the virtual cluster with its host.
+//! Stores the outcome of each conformance test, and compares a cluster with the host.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -114,15 +114,12 @@ impl<'a> Summary<'a> {
         !self.passed.is_empty() && self.passed.len() * 100 >= self.counted() * percent
     }
 
-    pub(super) fn print(&self, excluded: usize, logs: &Path) {
+    pub(super) fn print(&self, target: &str, excluded: usize, logs: &Path) {
         self.not_counted.iter().for_each(|test| info(&format!("did not pass on the host: {test}")));
-        self.failed.iter().for_each(|test| info(&format!("did not pass in the virtual cluster: {test}")));
+        self.failed.iter().for_each(|test| info(&format!("{target}: did not pass: {test}")));
         let (passed, counted, not_counted) = (self.passed.len(), self.counted(), self.not_counted.len());
-        info(&format!("{excluded} tests are excluded, and {not_counted} did not pass on the host"));
-        info(&format!(
-            "the virtual cluster passed {passed} of the other {counted}; the logs are in {}",
-            logs.display()
-        ));
+        info(&format!("{target}: {excluded} tests are excluded, and {not_counted} did not pass on the host"));
+        info(&format!("{target}: passed {passed} of the other {counted}; the logs are in {}", logs.display()));
     }
 
     fn counted(&self) -> usize {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
+use super::Target;
 use super::results::{Outcome, Results};
 use crate::run::{all, info, output, root};
 
@@ -19,6 +20,19 @@ const MIN_BATCH_SIZE: usize = 3;
 
 pub(super) struct Suite {
     program: PathBuf,
+}
+
+/// The names of the selected tests.
+pub(super) struct Selection {
+    all: Vec<String>,
+    /// Those that `exclusions.txt` does not list.
+    unprivileged: Vec<String>,
+}
+
+impl Selection {
+    pub(super) fn tests(&self, target: Target) -> &[String] {
+        if target == Target::Virtual { &self.unprivileged } else { &self.all }
+    }
 }
 
 impl Suite {
@@ -34,8 +48,8 @@ impl Suite {
         Ok(images)
     }
 
-    /// Returns the tests that match a filter, or all without filters, and the number of excluded tests among them.
-    pub(super) fn select(&self, filters: &[String]) -> Result<(Vec<String>, usize)> {
+    /// Returns the tests that match a filter, or all without filters.
+    pub(super) fn select(&self, filters: &[String]) -> Result<Selection> {
         let listing = output(Command::new(&self.program).arg("--list-tests"))?;
         let names = listing.lines().filter_map(|line| Some(line.split_once(": ")?.1));
         let mut tests: Vec<String> = names.filter(|name| name.contains("[Conformance]")).map(str::to_owned).collect();
@@ -45,10 +59,8 @@ impl Suite {
         }
         let matches = |test: &str, parts: &[String]| parts.iter().any(|part| test.contains(part));
         tests.retain(|test| filters.is_empty() || matches(test, filters));
-        let selected = tests.len();
-        tests.retain(|test| !matches(test, &exclusions));
-        let excluded = selected - tests.len();
-        Ok((tests, excluded))
+        let unprivileged = tests.iter().filter(|test| !matches(test, &exclusions)).cloned().collect();
+        Ok(Selection { all: tests, unprivileged })
     }
 
     /// Runs the tests in batches, and records the outcomes of each at once, so that an interrupted run can resume.

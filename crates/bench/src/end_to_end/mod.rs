@@ -15,6 +15,7 @@ mod fleet;
 mod groups;
 mod logical;
 mod neighbor;
+mod nodes;
 mod operators;
 mod payload;
 mod placement;
@@ -79,6 +80,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "fleet" => fleet::run(binary).await,
         "many" => many(binary).await,
         "neighbor" => neighbor::run(binary).await,
+        "nodes" => nodes::run(binary).await,
         "request" => request(binary).await,
         "spare" => spare::run(binary).await,
         "tenants" => tenants(binary).await,
