@@ -17,6 +17,7 @@ mod hosts;
 mod inspect;
 mod limits;
 mod local;
+mod nodes;
 mod oidc;
 mod orphans;
 mod placement;
@@ -55,6 +56,7 @@ pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
 pub(crate) use local::{Down, Logs, Status};
+pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
 pub(crate) use release::{
@@ -119,6 +121,9 @@ pub(crate) enum Command {
     /// Give a colleague access to a cluster
     #[command(subcommand)]
     Share(Share),
+    /// Join, list and remove the nodes of a cluster
+    #[command(subcommand)]
+    Node(NodeCommand),
     /// Manage the hosts that run the Pods of virtual clusters
     #[command(subcommand)]
     Host(Host),

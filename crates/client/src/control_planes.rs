@@ -1,6 +1,8 @@
 //! Reads a control plane and the objects that belong to it.
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane};
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::NodeCondition;
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::component_api;
 use allotment_core::controlplanes::ownership::owning_control_plane;
@@ -12,6 +14,7 @@ use kube::ResourceExt;
 use kube::api::Api;
 
 use crate::errors;
+use crate::listing::PAGE_SIZE;
 use crate::reader::Reader;
 
 pub fn get_control_plane<'a>(
@@ -57,6 +60,17 @@ pub fn explain_transfer(error: RuntimeError) -> anyhow::Error {
         RuntimeError::Api(error) => explain(error),
         error => error.into(),
     }
+}
+
+/// Returns the control plane's pools. It notes a failure, because the user may not be allowed to read them.
+pub async fn read_pools(reader: &impl Reader, ncp: &NestedControlPlane) -> Vec<NodePool> {
+    let mut conditions = ncp.status.iter().flat_map(|status| &status.common.conditions);
+    if !conditions.any(|condition| condition.type_ == NodeCondition::Joinable.as_str()) {
+        return Vec::new();
+    }
+    let pools = reader.list::<NodePool>(ncp.metadata.namespace.as_deref(), PAGE_SIZE).await;
+    let pools = pools.inspect_err(|error| reader.note(&format!("not shown: {error}"))).unwrap_or_default();
+    pools.into_iter().filter(|pool| pool.spec.control_plane == ncp.name_any()).collect()
 }
 
 /// Omits components that are missing or belong to another control plane. The `Ready` condition reports both.

@@ -47,21 +47,32 @@ impl DesiredCondition {
 
     /// Builds the API condition. Keeps `lastTransitionTime` from `old` if the status has not changed.
     pub fn to_condition(&self, old: &[Condition], generation: Option<i64>, now: Timestamp) -> Condition {
-        let status = match self.status {
-            Some(true) => "True",
-            Some(false) => "False",
-            None => "Unknown",
-        };
-        let since = find(old, self.kind)
-            .filter(|existing| existing.status == status)
-            .map(|existing| existing.last_transition_time.clone());
-        Condition {
-            type_: self.kind.as_str().to_owned(),
-            status: status.to_owned(),
-            reason: self.reason.to_owned(),
-            message: self.message.clone(),
-            observed_generation: generation,
-            last_transition_time: since.unwrap_or_else(|| Time(whole_seconds(now))),
-        }
+        build(self.kind.as_str(), self.status, self.reason, &self.message, old, generation, now)
+    }
+}
+
+/// Builds a condition of any type, like [`DesiredCondition::to_condition`].
+pub(crate) fn build(
+    type_: &str,
+    status: Option<bool>,
+    reason: &str,
+    message: &str,
+    old: &[Condition],
+    generation: Option<i64>,
+    now: Timestamp,
+) -> Condition {
+    let status = match status {
+        Some(true) => "True",
+        Some(false) => "False",
+        None => "Unknown",
+    };
+    let unchanged = old.iter().find(|existing| existing.type_ == type_).filter(|existing| existing.status == status);
+    Condition {
+        type_: type_.to_owned(),
+        status: status.to_owned(),
+        reason: reason.to_owned(),
+        message: message.to_owned(),
+        observed_generation: generation,
+        last_transition_time: unchanged.map_or(Time(whole_seconds(now)), |it| it.last_transition_time.clone()),
     }
 }

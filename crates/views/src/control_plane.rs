@@ -1,6 +1,7 @@
 //! The state of a control plane and its components.
 
 use allotment_api::controlplanes::{CommonStatus, Component, Member, NestedControlPlane, names};
+use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ConditionType;
 use allotment_core::conditions;
 use allotment_core::controlplanes::Role;
@@ -24,7 +25,7 @@ pub fn not_ready(ncp: &NestedControlPlane) -> Option<String> {
     (!ncp.is_ready()).then(|| cause.map_or("no controller has reconciled it yet", |cause| &cause.message).to_owned())
 }
 
-pub fn as_value(ncp: &NestedControlPlane, components: &[Component]) -> Value {
+pub fn as_value(ncp: &NestedControlPlane, components: &[Component], pools: &[NodePool]) -> Value {
     let component = |component: &Component| {
         json!({
             "kind": Role::of(component).kind(),
@@ -35,6 +36,7 @@ pub fn as_value(ncp: &NestedControlPlane, components: &[Component]) -> Value {
             "status": component.status,
         })
     };
+    let pool = |pool: &NodePool| json!({"name": pool.name_any(), "spec": pool.spec, "status": pool.status});
     json!({
         "namespace": ncp.namespace(),
         "name": ncp.name_any(),
@@ -45,17 +47,34 @@ pub fn as_value(ncp: &NestedControlPlane, components: &[Component]) -> Value {
         "rotating": ncp.annotations().get(names::ROTATE),
         "status": ncp.status,
         "components": components.iter().map(component).collect::<Vec<_>>(),
+        "pools": pools.iter().map(pool).collect::<Vec<_>>(),
     })
 }
 
-pub fn as_text(ncp: &NestedControlPlane, components: &[Component]) -> String {
+pub fn as_text(ncp: &NestedControlPlane, components: &[Component], pools: &[NodePool]) -> String {
     let mut lines = vec![format!("NestedControlPlane {}/{}", ncp.namespace().unwrap_or_default(), ncp.name_any())];
     lines.extend(ncp.annotations().get(names::RUNTIME).map(|runtime| field("runtime", runtime)));
     lines.extend(ncp.spec.control_plane_endpoint.as_ref().map(|endpoint| field("endpoint", &endpoint.url())));
     lines.extend(ncp.annotations().get(names::ROTATE).map(|target| field("rotating", target)));
     lines.extend(status_lines(&ncp.metadata, &ncp.status.clone().unwrap_or_default().common));
     lines.extend(components.iter().flat_map(component_lines));
+    lines.extend(pools.iter().flat_map(pool_lines));
     format::lines(&lines)
+}
+
+fn pool_lines(pool: &NodePool) -> Vec<String> {
+    let (template, status) = (&pool.spec.template, pool.status.clone().unwrap_or_default());
+    let mut lines = vec![String::new(), format!("NodePool {}", pool.name_any())];
+    lines.extend(template.source.kind().map(|source| field("source", source.as_str())));
+    lines.extend(status.version.map(|version| field("version", &version)));
+    let (joined, ready) = (status.replicas, status.ready_replicas);
+    lines.push(field("nodes", &format!("{} requested, {joined} joined, {ready} ready", template.replicas())));
+    lines.extend(status.conditions.iter().map(condition_line));
+    lines
+}
+
+fn condition_line(Condition { type_, status, reason, message, .. }: &Condition) -> String {
+    field("condition", &format!("{type_}={status} ({reason}) {message}"))
 }
 
 fn component_lines(component: &Component) -> Vec<String> {
@@ -76,12 +95,7 @@ fn status_lines(metadata: &ObjectMeta, status: &CommonStatus) -> Vec<String> {
     if is_outdated(metadata, status) {
         lines.push(field("", "this status is outdated; the latest spec has not been reconciled yet"));
     }
-    lines.extend(status.conditions.iter().map(|condition| {
-        field(
-            "condition",
-            &format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message),
-        )
-    }));
+    lines.extend(status.conditions.iter().map(condition_line));
     if metadata.deletion_timestamp.is_some() {
         lines.extend(metadata.finalizers.iter().flatten().map(|finalizer| field("finalizer", finalizer)));
     }

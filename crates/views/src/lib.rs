@@ -8,6 +8,7 @@ pub mod control_plane;
 pub mod fleet;
 pub mod format;
 pub mod host;
+pub mod node;
 pub mod overview;
 pub mod placement;
 pub mod preview;

@@ -73,6 +73,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Share(Share::Cluster(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::share::run(target, arguments))))
         }
+        Command::Node(command) => Box::pin(clusters::nodes::run(target, command)),
         Command::Host(Host::Add(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::add(target, *arguments))))
         }

@@ -5,3 +5,4 @@
 
 mod cluster_api;
 mod fixture;
+mod pools;

@@ -11,6 +11,8 @@ pub const NODE_NETWORK: &str = "controlplane.allotment.dev/node-network";
 pub const POOL_LABEL: &str = "node-restriction.kubernetes.io/pool";
 /// Node annotation that asks the platform to drain and remove the node. Any value counts.
 pub const REMOVE: &str = "controlplane.allotment.dev/remove";
+/// Node annotation with the progress of a drain. It marks a node that the platform has cordoned.
+pub const DRAINING: &str = "controlplane.allotment.dev/draining";
 /// Node annotation with the keys of the labels and taints that came from its NodePool, as JSON.
 pub const APPLIED: &str = "controlplane.allotment.dev/applied";
 /// The ConfigMap in a cluster's `kube-system` that describes each of its NodePools.

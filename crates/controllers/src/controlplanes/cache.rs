@@ -20,15 +20,15 @@ use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue
 const ADOPTION_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
-pub(super) struct State {
-    pub(super) control_planes: ObjectCache<NestedControlPlane>,
+pub(crate) struct State {
+    pub(crate) control_planes: ObjectCache<NestedControlPlane>,
     etcds: ObjectCache<NestedEtcd>,
     apiservers: ObjectCache<NestedAPIServer>,
     controller_managers: ObjectCache<NestedControllerManager>,
     pub(super) schedulers: ObjectCache<NestedScheduler>,
     pools: ObjectCache<NodePool>,
     /// The Secrets with a cluster name label. A supplied Secret may have none.
-    pub(super) secrets: ObjectCache<Secret>,
+    pub(crate) secrets: ObjectCache<Secret>,
     pub(super) services: ObjectCache<Service>,
     pub(super) endpoint_slices: ObjectCache<EndpointSlice>,
     /// Control planes by namespace and cluster name.
@@ -43,8 +43,10 @@ pub(super) struct State {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Queues {
+pub(crate) struct Queues {
     pub(super) control_planes: Arc<Queue<ObjectKey>>,
+    /// The control planes whose NodePools need a reconcile.
+    pub(crate) pools: Arc<Queue<ObjectKey>>,
     /// Components of any kind that may have no control plane.
     pub(super) orphans: Arc<Queue<ObjectKey>>,
 }
@@ -73,8 +75,11 @@ impl State {
         self.schedulers_by_plane.get(&plane.key()).filter_map(|key| self.schedulers.get(key).cloned()).collect()
     }
 
-    pub(super) fn pools_of(&self, plane: &ControlPlane) -> Vec<Arc<NodePool>> {
-        self.pools_by_plane.get(&plane.key()).filter_map(|key| self.pools.get(key).cloned()).collect()
+    /// Returns the pools of the control plane with this key, oldest first.
+    pub(crate) fn pools_of(&self, plane: &ObjectKey) -> Vec<Arc<NodePool>> {
+        let mut pools: Vec<_> = self.pools_by_plane.get(plane).filter_map(|key| self.pools.get(key).cloned()).collect();
+        pools.sort_by_key(|pool| pool.metadata.creation_timestamp.clone());
+        pools
     }
 
     /// Returns the control planes with the same namespace and cluster name.
@@ -94,6 +99,13 @@ impl State {
     fn enqueue_cluster(&self, queues: &Queues, namespace: &str, cluster_name: &str) {
         for key in self.by_cluster_name.get(&ObjectKey::new(namespace, cluster_name)) {
             queues.control_planes.add(key.clone());
+            self.enqueue_pools(queues, key);
+        }
+    }
+
+    fn enqueue_pools(&self, queues: &Queues, plane: &ObjectKey) {
+        if self.pools_by_plane.get(plane).next().is_some() {
+            queues.pools.add(plane.clone());
         }
     }
 }
@@ -117,6 +129,7 @@ impl Cached<State> for NestedControlPlane {
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        state.enqueue_pools(queues, &change.key);
         let Some(before) = &change.before else { return };
         state.enqueue_cluster(queues, &change.key.namespace, cluster_name(before));
         if let Some(uid) = before.metadata.uid.as_ref().filter(|_| change.after.is_none()) {
@@ -188,7 +201,9 @@ impl Cached<State> for NodePool {
 
     fn enqueue(_: &State, queues: &Queues, change: &Change<Self>) {
         for pool in change.before.iter().chain(&change.after) {
-            queues.control_planes.add(ObjectKey::new(&change.key.namespace, &pool.spec.control_plane));
+            let plane = ObjectKey::new(&change.key.namespace, &pool.spec.control_plane);
+            queues.control_planes.add(plane.clone());
+            queues.pools.add(plane);
         }
     }
 }

@@ -16,3 +16,4 @@ pub(crate) use objects::PlaneObjects;
 pub use options::ControlPlaneOptions;
 pub use runtime::{DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError};
 pub(crate) use setup::register;
+pub(crate) use {cache::State, writes::Writes};

@@ -44,6 +44,7 @@ pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, k
         registry.task(async move { runtime.run(notifier).await });
     }
 
+    crate::nodes::register(registry, &cache, &options);
     let client = registry.client.clone();
     let writes = || Writes(Executor::new(client.clone(), FIELD_MANAGER, cache.clone()));
     let disabled = options.disabled.clone();

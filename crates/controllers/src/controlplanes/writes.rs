@@ -10,7 +10,7 @@ use super::cache::State;
 use crate::framework::{Cached, Executor, ObjectKey, Operation, is_not_found};
 
 /// A kind that this area writes.
-pub(super) trait Object:
+pub(crate) trait Object:
     Cached<State> + Resource<DynamicType = ()> + Clone + PartialEq + Serialize + DeserializeOwned
 {
 }
@@ -20,7 +20,7 @@ impl<K> Object for K where
 {
 }
 
-pub(super) struct Writes(pub(super) Executor<State>);
+pub(crate) struct Writes(pub(crate) Executor<State>);
 
 impl Writes {
     pub(super) async fn create<K: Object>(&self, object: &K) -> Result<K, kube::Error> {
@@ -38,7 +38,7 @@ impl Writes {
     }
 
     /// Edits either the status or the rest of an object, and replaces the object with the server's response.
-    pub(super) async fn edit<K: Object>(&self, object: &mut K, edit: impl FnOnce(&mut K)) -> Result<(), kube::Error> {
+    pub(crate) async fn edit<K: Object>(&self, object: &mut K, edit: impl FnOnce(&mut K)) -> Result<(), kube::Error> {
         let mut after = object.clone();
         edit(&mut after);
         if after != *object {
@@ -74,7 +74,7 @@ impl Writes {
     }
 
     /// Deletes an object, unless it has changed, is terminating or is gone.
-    pub(super) async fn delete<K: Object>(&self, object: &K) -> Result<(), kube::Error> {
+    pub(crate) async fn delete<K: Object>(&self, object: &K) -> Result<(), kube::Error> {
         let metadata = object.meta();
         let (uid, resource_version) =
             (metadata.uid.as_deref().unwrap_or_default(), metadata.resource_version.as_deref());

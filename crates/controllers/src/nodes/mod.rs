@@ -1,5 +1,15 @@
 //! Internal: the controller for NodePools. The compatibility promises do not cover this module.
 
+mod add_ons;
+mod certificates;
+mod cluster_api;
+mod connection;
+mod controller;
 mod machines;
+mod pools;
+mod rest;
+mod rollout;
 
+pub(crate) use controller::register;
 pub use machines::{DesiredMachine, LocalMachines, LocalNetwork, NodeOptions};
+pub use rest::Rest;

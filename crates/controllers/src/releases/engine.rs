@@ -84,6 +84,20 @@ pub async fn apply(
     Box::pin(engine.apply(Recorder::observe(client).await?, payload, None)).await
 }
 
+/// Applies and prunes a payload beside the cluster's release, without waiting for its workloads.
+///
+/// It records its objects in the ConfigMap `inventory` in `kube-system`, and leaves the ClusterVersion alone.
+pub(crate) async fn apply_separately(
+    client: &Client,
+    env: &Env,
+    payload: &Payload,
+    inventory: &'static str,
+) -> Result<Report, ApplyError> {
+    let options = ApplyOptions { no_wait: true, prune: true, ..ApplyOptions::default() };
+    let engine = Engine::one_shot(client, env, &options, &|_| {});
+    Box::pin(engine.apply(Recorder::observe_separate(client, inventory).await?, payload, None)).await
+}
+
 pub(super) struct Engine<'a> {
     pub(super) client: &'a Client,
     pub(super) env: &'a Env,

@@ -16,6 +16,7 @@ mod updater;
 mod version_crd;
 
 pub use allotment_core::releases::apply::{ApplyError, Progress};
+pub(crate) use engine::apply_separately;
 pub use engine::{ApplyOptions, Report, apply};
 pub use exclusive::apply_exclusively;
 pub use record::observe_record;

@@ -19,6 +19,7 @@ use crate::framework::{ObjectKey, Operation, Writer, is_conflict, with_timeout};
 const WRITER: Writer = Writer::new(FIELD_MANAGER);
 /// The owner of `spec.clusterID`. Under the updater's manager, a payload's ClusterVersion would remove the field.
 const CLUSTER_ID_MANAGER: &str = "allot-cluster-id";
+const SEPARATE_NAMESPACE: &str = "kube-system";
 const MAX_CONFLICTS: usize = 5;
 
 /// Reads the record of a cluster's release.
@@ -33,6 +34,8 @@ pub async fn observe_record(client: &Client) -> Result<ClusterRecord, ApplyError
 #[derive(Clone)]
 pub(super) struct Recorder<'a> {
     pub(super) client: &'a Client,
+    /// The name of the inventory, for a payload that is not the cluster's release and so has no ClusterVersion.
+    separate: Option<&'static str>,
     config_map: Option<ConfigMap>,
     pub(super) record: ClusterRecord,
 }
@@ -41,10 +44,29 @@ impl<'a> Recorder<'a> {
     pub(super) async fn observe(client: &'a Client) -> Result<Self, ApplyError> {
         // The inventory is written first and read last, so that a new status is never seen without it.
         let cluster_version = observe_cluster_version(client).await?;
-        let config_map = with_timeout(Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE).get(INVENTORY)).await;
-        let config_map = optional(config_map).map_err(cannot("read the inventory"))?;
+        let config_map = observe_inventory(client, NAMESPACE, INVENTORY).await?;
         let inventory = config_map.as_ref().map(Inventory::decode).transpose()?;
-        Ok(Recorder { client, config_map, record: ClusterRecord { cluster_version, inventory } })
+        Ok(Recorder { client, separate: None, config_map, record: ClusterRecord { cluster_version, inventory } })
+    }
+
+    /// Reads the inventory of a separate payload. It holds no choice of the user's, so a damaged one is replaced.
+    pub(super) async fn observe_separate(client: &'a Client, name: &'static str) -> Result<Self, ApplyError> {
+        let config_map = observe_inventory(client, SEPARATE_NAMESPACE, name).await?;
+        let inventory = config_map.as_ref().and_then(|map| Inventory::decode(map).ok());
+        Ok(Recorder {
+            client,
+            separate: Some(name),
+            config_map,
+            record: ClusterRecord { cluster_version: None, inventory },
+        })
+    }
+
+    async fn refresh(&mut self) -> Result<(), ApplyError> {
+        *self = match self.separate {
+            Some(name) => Recorder::observe_separate(self.client, name).await?,
+            None => Recorder::observe(self.client).await?,
+        };
+        Ok(())
     }
 
     /// Stores the inventory. Of several updaters that create it at once, only one succeeds and sets the profile.
@@ -56,7 +78,7 @@ impl<'a> Recorder<'a> {
             if self.record.inventory.as_ref() == Some(inventory) || self.write_inventory(inventory).await? {
                 return Ok(());
             }
-            *self = Recorder::observe(self.client).await?;
+            self.refresh().await?;
             match self.record.inventory.as_ref().map(|stored| &stored.release) {
                 Some(other) if other.is_same(own) && own.complete => {}
                 Some(other) if other.is_same(own) => return Ok(()),
@@ -79,17 +101,19 @@ impl<'a> Recorder<'a> {
             if self.record.inventory.as_ref() == Some(&inventory) || self.write_inventory(&inventory).await? {
                 return Ok(());
             }
-            *self = Recorder::observe(self.client).await?;
+            self.refresh().await?;
         }
         Err(lost_race(self.record.profile(), &release.profile))
     }
 
     /// Writes the inventory once. Returns `false` if another writer came first.
     async fn write_inventory(&mut self, inventory: &Inventory) -> Result<bool, ApplyError> {
-        let api = Api::namespaced(self.client.clone(), NAMESPACE);
-        let desired = inventory.encode(self.config_map.clone().unwrap_or_default());
+        let api = Api::namespaced(self.client.clone(), self.separate.map_or(NAMESPACE, |_| SEPARATE_NAMESPACE));
+        let mut desired = inventory.encode(self.config_map.clone().unwrap_or_default());
+        desired.metadata.name = Some(self.separate.unwrap_or(INVENTORY).to_owned());
         let written = match &self.config_map {
             Some(stored) => WRITER.update(&api, stored, &desired).await.map(|written| written.unwrap_or(desired)),
+            None if self.separate.is_some() => WRITER.create(&api, &desired).await,
             None => {
                 ensure_namespace(self.client).await?;
                 WRITER.create(&api, &desired).await
@@ -105,7 +129,7 @@ impl<'a> Recorder<'a> {
 
     /// Creates the ClusterVersion and its CRD if they are missing. Returns the object's generation.
     pub(super) async fn ensure_cluster_version(&mut self) -> Result<i64, ApplyError> {
-        if self.record.cluster_version.is_none() {
+        if self.record.cluster_version.is_none() && self.separate.is_none() {
             version_crd::ensure(self.client).await?;
             // The inventory's UID is the same for every updater, and outlives a deleted ClusterVersion.
             let cluster_id = self.config_map.as_ref().and_then(|map| map.metadata.uid.clone()).unwrap_or_default();
@@ -163,6 +187,11 @@ pub(super) async fn ensure_namespace(client: &Client) -> Result<(), ApplyError> 
         Err(error) if !is_conflict(&error) => Err(cannot("create the updater's namespace")(error)),
         _ => Ok(()),
     }
+}
+
+async fn observe_inventory(client: &Client, namespace: &str, name: &str) -> Result<Option<ConfigMap>, ApplyError> {
+    optional(with_timeout(Api::namespaced(client.clone(), namespace).get(name)).await)
+        .map_err(cannot("read the inventory"))
 }
 
 async fn observe_cluster_version(client: &Client) -> Result<Option<ClusterVersion>, ApplyError> {

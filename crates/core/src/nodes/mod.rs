@@ -1,10 +1,24 @@
 //! Internal: the decisions about worker nodes. The compatibility promises do not cover this module.
 
+mod add_ons;
+pub mod certificates;
+pub mod cluster_api;
 pub mod images;
 mod machine;
 mod network;
+mod node;
+mod pool;
+mod pool_status;
 mod problem;
+pub mod rollout;
+#[cfg(test)]
+mod tests;
+pub mod validation;
 
+pub use add_ons::{AddOnInput, AddOns};
 pub use machine::{MAX_LOCAL_NODES, Machine};
 pub use network::{NodeNetwork, TUNNEL_AUDIENCE, TUNNEL_SERVICE_ACCOUNT};
-pub use problem::NodeProblem;
+pub use node::{Node, items, text};
+pub use pool::{PoolSummary, check_pools, target_version};
+pub use pool_status::PoolReport;
+pub use problem::{NodeProblem, condition};

@@ -4,4 +4,5 @@ pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod get;
 mod kubeconfig_file;
+pub(crate) mod nodes;
 pub(crate) mod share;

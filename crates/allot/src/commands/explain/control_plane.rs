@@ -1,7 +1,7 @@
 //! `allot explain ncp`: shows the state of a control plane and its components in one report.
 
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::{get_control_plane, read_components};
+use allotment_client::control_planes::{get_control_plane, read_components, read_pools};
 use allotment_system::exit::Outcome;
 use allotment_views::control_plane::{as_text, as_value};
 
@@ -14,9 +14,10 @@ pub(crate) async fn run(target: &Target, arguments: ExplainNcp) -> Outcome {
     let namespace = arguments.namespace.as_deref().unwrap_or(&platform.namespace);
     let ncp = get_control_plane(&platform.client, namespace, &arguments.name).await?;
     let components = read_components(&platform, &ncp).await?;
+    let pools = read_pools(&platform, &ncp).await;
     output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&as_value(&ncp, &components))?,
-        ExplainFormat::Yaml => output::yaml(&as_value(&ncp, &components))?,
-        ExplainFormat::Text => as_text(&ncp, &components),
+        ExplainFormat::Json => output::json(&as_value(&ncp, &components, &pools))?,
+        ExplainFormat::Yaml => output::yaml(&as_value(&ncp, &components, &pools))?,
+        ExplainFormat::Text => as_text(&ncp, &components, &pools),
     })
 }

@@ -1,0 +1,79 @@
+//! `allot node`: joins, lists and removes the nodes of a cluster.
+
+use allotment_api::nodes::SourceKind;
+use allotment_client::connection::{self, Target};
+use allotment_client::nodes::{self, JoinCommand, Pools};
+use allotment_client::scope::Scope;
+use allotment_client::wait::STARTUP_TIMEOUT;
+use allotment_system::exit::Outcome;
+use allotment_views::node::{self, NodeSummary};
+use anyhow::ensure;
+use jiff::Timestamp;
+
+use super::kubeconfig_file;
+use crate::cli::{Format, NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
+use crate::output::{self, note, sanitize};
+
+pub(crate) async fn run(target: &Target, command: NodeCommand) -> Outcome {
+    match command {
+        NodeCommand::JoinCommand(arguments) => join_command(target, arguments).await,
+        NodeCommand::List(arguments) => list(target, arguments).await,
+        NodeCommand::Remove(arguments) => remove(target, arguments).await,
+    }
+}
+
+async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
+    let client = connect(target, &arguments.selection).await?;
+    let JoinCommand { command, pool, version, secret, expires } =
+        Pools::read(&client).await?.join_command(arguments.pool.as_deref(), arguments.ttl).await?;
+    note(&format!(
+        "To join pool {pool}, run this as root on a machine with kubeadm and kubelet {}.",
+        sanitize(&version)
+    ));
+    note(&format!(
+        "The token expires at {expires}. To revoke it, run `kubectl delete secret -n kube-system {secret}`."
+    ));
+    output::data(&command)
+}
+
+async fn list(target: &Target, arguments: NodeList) -> Outcome {
+    let nodes = nodes::list(&connect(target, &arguments.selection).await?).await?;
+    let nodes: Vec<NodeSummary> = nodes.iter().map(NodeSummary::of).collect();
+    match arguments.output {
+        Some(Format::Json) => output::data(&output::json(&nodes)?),
+        Some(Format::Yaml) => output::data(&output::yaml(&nodes)?),
+        _ if nodes.is_empty() => {
+            note("No nodes found in this cluster. To select another one, pass --cluster NAME.");
+            Ok(())
+        }
+        Some(Format::Name) => output::data(&output::lines(nodes.iter().map(|node| &node.name))),
+        Some(Format::Wide) | None => {
+            output::data(&node::table(&nodes, Timestamp::now()))?;
+            nodes.iter().filter_map(NodeSummary::problem).for_each(|problem| note(&sanitize(&problem)));
+            Ok(())
+        }
+    }
+}
+
+async fn remove(target: &Target, arguments: NodeRemove) -> Outcome {
+    let (client, name) = (connect(target, &arguments.selection).await?, arguments.name);
+    let next = match Pools::read(&client).await?.remove(&name, arguments.timeout).await? {
+        SourceKind::Manual => "Run `kubeadm reset` on its machine, which keeps a valid certificate until then.",
+        _ => "Its pool replaces it with a new machine.",
+    };
+    note(&format!("Removed node {name}. {next}"));
+    Ok(())
+}
+
+async fn connect(target: &Target, selection: &NodeCluster) -> anyhow::Result<kube::Client> {
+    let Some(name) = &selection.cluster else { return connection::connect_cluster(target).await };
+    let platform = connection::discover(target).await?.connect().await?;
+    let path =
+        kubeconfig_file::default_path(&Scope::new(platform, selection.namespace.as_deref(), STARTUP_TIMEOUT), name)?;
+    ensure!(
+        path.is_file(),
+        "cluster {name} has no kubeconfig at {}; check the name with `allot get clusters`, or pass --kubeconfig instead of --cluster",
+        path.display()
+    );
+    connection::connect_cluster(&Target { kubeconfig: Some(path), context: None }).await
+}

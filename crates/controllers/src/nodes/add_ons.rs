@@ -1,0 +1,86 @@
+//! Applies a cluster's add-ons with the release engine, and checks that they run.
+
+use std::time::Duration;
+
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::NodeReason;
+use allotment_core::nodes::{AddOnInput, AddOns, NodeProblem, items, text};
+use allotment_core::releases::apply::{Readiness, ReadinessCheck};
+use allotment_machinery::sync::IgnorePoison as _;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use kube::Client;
+use kube::api::{ListParams, ObjectMeta};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::controller::{Cluster, Pass, cannot};
+use super::rest::Rest;
+use crate::contract::records;
+use crate::releases;
+
+/// The ConfigMap in `kube-system` that lists the applied objects.
+const INVENTORY: &str = "allotment-add-ons";
+/// Interval for reverting edits of the applied objects.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
+
+impl Pass<'_> {
+    pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> Result<(), NodeProblem> {
+        if pools.is_empty() {
+            return Err(unavailable("the control plane has no valid pool".to_owned()));
+        }
+        let Cluster { settings, connection, client, .. } = cluster;
+        let ca = records::entry(&settings.ca, "tls.crt").unwrap_or_default();
+        let add_ons = AddOns::render(&AddOnInput {
+            network: &settings.network,
+            version: &settings.version,
+            pools,
+            registry: self.controller.registry(),
+            ca,
+            ca_base64: &STANDARD.encode(ca),
+            ca_digest: &STANDARD.encode(&allotment_pki::sha256(ca.as_bytes())[..12]),
+        });
+        let result = async {
+            let is_current = |(applied, at): &(AddOns, Instant)| *applied == add_ons && at.elapsed() < REPAIR_INTERVAL;
+            if !connection.applied.lock().ignore_poison().as_ref().is_some_and(is_current) {
+                let payload = add_ons.payload().map_err(|error| unavailable(error.to_string()))?;
+                let applied = releases::apply_separately(client, &self.controller.env, &payload, INVENTORY).await;
+                applied.map_err(|error| unavailable(error.to_string()))?;
+                *connection.applied.lock().ignore_poison() = Some((add_ons.clone(), Instant::now()));
+            }
+            for (name, resource) in add_ons.workloads() {
+                check(client, name, resource).await?;
+            }
+            Ok(())
+        };
+        result.await.inspect_err(|_| self.poll())
+    }
+}
+
+async fn check(client: &Client, name: &str, resource: &str) -> Result<(), NodeProblem> {
+    let live = Rest::new(client, format!("/apis/apps/v1/namespaces/kube-system/{resource}")).get(name).await;
+    let live = live.map_err(cannot("read an add-on"))?;
+    let live =
+        live.ok_or_else(|| unavailable(format!("{name} was deleted and will be restored; see spec.addOns.disabled")))?;
+    let check = if live["kind"] == "Deployment" { ReadinessCheck::Deployment } else { ReadinessCheck::DaemonSet };
+    let metadata = ObjectMeta { generation: live["metadata"]["generation"].as_i64(), ..ObjectMeta::default() };
+    let (Readiness::Waiting(state) | Readiness::Failed(state)) = check.evaluate(&metadata, &live) else {
+        return Ok(());
+    };
+    let selector = format!("k8s-app={}", text(&live["spec"]["selector"]["matchLabels"]["k8s-app"]));
+    let pods =
+        Rest::new(client, "/api/v1/namespaces/kube-system/pods").list(ListParams::default().labels(&selector)).await;
+    Err(unavailable(match pods.unwrap_or_default().iter().find_map(missing_image) {
+        Some(image) => format!("{name}: a node cannot pull {image}; load the image, or set spec.addOns.images"),
+        None => format!("{name}: {state}; see `kubectl describe pods -n kube-system -l {selector}`"),
+    }))
+}
+
+fn missing_image(pod: &Value) -> Option<&str> {
+    let fails = |it: &&Value| matches!(text(&it["state"]["waiting"]["reason"]), "ErrImagePull" | "ImagePullBackOff");
+    items(&pod["status"]["containerStatuses"]).iter().find(fails)?["image"].as_str()
+}
+
+fn unavailable(message: String) -> NodeProblem {
+    NodeProblem::new(NodeReason::AddOnUnavailable, message)
+}

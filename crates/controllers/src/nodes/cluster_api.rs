@@ -1,0 +1,118 @@
+//! Maintains the MachineDeployment of a pool whose machines come from Cluster API.
+//!
+//! The objects are polled instead of watched, because Cluster API can be absent.
+
+use allotment_api::controlplanes::names::CLUSTER_API_GROUP;
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::NodeReason;
+use allotment_core::controlplanes::owning_cluster;
+use allotment_core::nodes::cluster_api::{
+    BOOTSTRAP_API, CORE_API, contains, decide_replicas, render_bootstrap_template, render_machine_deployment,
+};
+use allotment_core::nodes::rollout::ObservedPool;
+use allotment_core::nodes::{NodeProblem, items, text};
+use kube::ResourceExt as _;
+use kube::api::ListParams;
+use serde_json::{Value, json};
+
+use super::controller::{Pass, PoolController};
+use super::rest::Rest;
+use crate::controlplanes::Progress;
+use crate::framework::{Operation, error_chain, is_not_found};
+
+impl Pass<'_> {
+    pub(super) async fn ensure_machine_deployment(&mut self, observed: &ObservedPool<'_>) -> Result<(), NodeProblem> {
+        let (controller, pool) = (self.controller, observed.pool);
+        let Some(source) = &pool.spec.template.source.cluster_api else { return Ok(()) };
+        let Some(cluster) = owning_cluster(self.ncp) else {
+            let message =
+                format!("no Cluster API Cluster owns {}; name it in a Cluster's spec.controlPlaneRef", self.plane.name);
+            return Err(NodeProblem::new(NodeReason::ClusterApiUnavailable, message));
+        };
+        if source.bootstrap_template.is_none() {
+            let api = controller.collection(pool, BOOTSTRAP_API, "kubeadmconfigtemplates");
+            apply(&api, &get_owned(&api, pool).await?, &render_bootstrap_template(pool, &cluster.name)).await?;
+        }
+        let api = controller.collection(pool, CORE_API, "machinedeployments");
+        let live = get_owned(&api, pool).await?;
+        let current = live["spec"]["template"]["spec"]["version"].as_str().map(str::to_owned);
+        let Some(version) = observed.version.map(|version| format!("v{version}")).or(current) else { return Ok(()) };
+        let (machines, wanted) =
+            (self.remove_machines(observed).await?, pool.spec.template.replicas().unsigned_abs().into());
+        let mut desired = render_machine_deployment(pool, source, &cluster.name, &version);
+        desired["spec"]["replicas"] = json!(decide_replicas(wanted, live["spec"]["replicas"].as_u64(), machines));
+        if machines != wanted || desired["spec"]["replicas"] != wanted {
+            self.poll();
+        }
+        apply(&api, &live, &desired).await
+    }
+
+    /// Deletes the next Machine whose Node a user has asked to remove. Returns the number of Machines.
+    async fn remove_machines(&mut self, observed: &ObservedPool<'_>) -> Result<u64, NodeProblem> {
+        let api = self.controller.collection(observed.pool, CORE_API, "machines");
+        let selector = format!("{CLUSTER_API_GROUP}/deployment-name={}", observed.pool.name_any());
+        let machines = api.list(ListParams::default().labels(&selector)).await.map_err(failed)?;
+        let is_requested = |machine: &&Value| {
+            observed.node(text(&machine["status"]["nodeRef"]["name"])).is_some_and(|node| node.is_removal_requested())
+        };
+        if machines.iter().any(|machine| machine["metadata"]["deletionTimestamp"].is_string()) {
+            self.poll();
+        } else if let Some(machine) = machines.iter().find(is_requested) {
+            api.delete(&machine["metadata"]).await.map_err(failed)?;
+        }
+        Ok(machines.len() as u64)
+    }
+}
+
+impl PoolController {
+    /// Deletes the pool's MachineDeployment, if it has one. Cluster API keeps that until its Machines are gone.
+    pub(super) async fn delete_machine_deployment(&self, pool: &NodePool) -> Result<Progress, NodeProblem> {
+        if pool.spec.template.source.cluster_api.is_none() {
+            return Ok(Progress::Done);
+        }
+        let api = self.collection(pool, CORE_API, "machinedeployments");
+        let live = api.get(&pool.name_any()).await.map_err(failed)?;
+        let Some(live) = live.filter(|live| is_owned(live, pool)) else { return Ok(Progress::Done) };
+        api.delete(&live["metadata"]).await.map(|()| Progress::Pending).map_err(failed)
+    }
+
+    fn collection(&self, pool: &NodePool, api: &str, resource: &str) -> Rest<'_> {
+        Rest::new(&self.client, format!("/apis/{api}/namespaces/{}/{resource}", pool.namespace().unwrap_or_default()))
+    }
+}
+
+/// Returns the object with the pool's name, or null.
+async fn get_owned(api: &Rest<'_>, pool: &NodePool) -> Result<Value, NodeProblem> {
+    match api.get(&pool.name_any()).await.map_err(failed)? {
+        Some(live) if !is_owned(&live, pool) => {
+            let (kind, name) = (text(&live["kind"]), pool.name_any());
+            let message = format!("{kind} {name} does not belong to this pool; give the pool another name");
+            Err(NodeProblem::new(NodeReason::InvalidPool, message))
+        }
+        live => Ok(live.unwrap_or_default()),
+    }
+}
+
+async fn apply(api: &Rest<'_>, live: &Value, desired: &Value) -> Result<(), NodeProblem> {
+    if contains(&live["spec"], &desired["spec"]) {
+        return Ok(());
+    }
+    api.write(text(&desired["metadata"]["name"]), &Operation::Apply(&desired.to_string())).await.map_err(failed)
+}
+
+fn is_owned(object: &Value, pool: &NodePool) -> bool {
+    items(&object["metadata"]["ownerReferences"])
+        .iter()
+        .any(|owner| owner["uid"].as_str() == pool.metadata.uid.as_deref())
+}
+
+fn failed(error: kube::Error) -> NodeProblem {
+    let message = if is_not_found(&error) {
+        format!(
+            "{CORE_API} or {BOOTSTRAP_API} is not served; install Cluster API 1.11 or later with its kubeadm bootstrap provider"
+        )
+    } else {
+        format!("a request to Cluster API failed: {}", error_chain(&error))
+    };
+    NodeProblem::new(NodeReason::ClusterApiUnavailable, message)
+}

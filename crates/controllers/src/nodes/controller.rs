@@ -1,0 +1,269 @@
+//! The controller that reconciles all NodePools of one control plane.
+//!
+//! # Flow
+//! A [`Pass`] adopts the pools. Once the control plane is joinable, it decides on the kubelets' certificates, changes
+//! each pool's machines and Nodes, applies the add-ons and writes the statuses. No step waits for a node.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::NodeReason;
+use allotment_core::controlplanes::ownership::is_paused;
+use allotment_core::controlplanes::{ControlPlane, SecretKind};
+use allotment_core::nodes::certificates::SigningRequest;
+use allotment_core::nodes::images::DEFAULT_REGISTRY;
+use allotment_core::nodes::{Machine, Node, NodeNetwork, NodeProblem, PoolReport, check_pools};
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_machinery::version::Version;
+use allotment_macros::async_impl;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::ListParams;
+use kube::{Api, Client, Resource as _};
+use tracing::debug;
+
+use super::NodeOptions;
+use super::connection::Connection;
+use super::rest::{FIELD_MANAGER, Rest};
+use crate::contract::records;
+use crate::controlplanes::{ControlPlaneOptions, State, Writes};
+use crate::framework::{
+    Cache, ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Registry, Tasks, emit,
+    error_chain, new_event, with_timeout,
+};
+use crate::providers::RemoteClient;
+
+/// Interval while a drain or a removal is in progress. No watch covers those.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval for checking local machines, and for retrying after a problem.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// Timeout for the work in one cluster, whose administrator can make every request slow.
+const PASS_TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) struct PoolController {
+    cache: Arc<Cache<State>>,
+    pub(super) client: Client,
+    pub(super) writes: Writes,
+    pub(super) nodes: NodeOptions,
+    pub(super) options: ControlPlaneOptions,
+    pub(super) env: Env,
+    tasks: Tasks,
+    connections: Mutex<BTreeMap<ObjectKey, Arc<Connection>>>,
+}
+
+/// The state of one reconcile of an existing control plane.
+pub(super) struct Pass<'a> {
+    pub(super) controller: &'a PoolController,
+    pub(super) ncp: &'a NestedControlPlane,
+    pub(super) plane: ControlPlane,
+    /// All pools, oldest first.
+    pub(super) pools: &'a [NodePool],
+    pub(super) machines: Vec<Machine>,
+    requeue: Duration,
+}
+
+/// What a control plane provides to its nodes. It holds a key, so it does not implement `Debug`.
+pub(super) struct JoinSettings {
+    pub(super) network: NodeNetwork,
+    pub(super) version: Version,
+    pub(super) ca: Arc<Secret>,
+}
+
+/// A cluster whose API server responds.
+pub(super) struct Cluster {
+    pub(super) settings: JoinSettings,
+    pub(super) connection: Arc<Connection>,
+    pub(super) client: Client,
+    pub(super) nodes: Vec<Node>,
+    pub(super) requests: Vec<SigningRequest>,
+}
+
+/// The result of a reconcile for one pool.
+pub(super) enum Outcome {
+    Report(Box<PoolReport>),
+    /// Nothing is left of a terminating pool.
+    Finalize,
+}
+
+/// Adds the controller to the control plane area, whose cache it shares.
+pub(crate) fn register(registry: &mut Registry, cache: &Arc<Cache<State>>, options: &ControlPlaneOptions) {
+    let Some((env, nodes)) = registry.env.clone().zip(options.nodes.clone()) else { return };
+    let controller = PoolController {
+        cache: cache.clone(),
+        client: registry.client.clone(),
+        writes: Writes(Executor::new(registry.client.clone(), FIELD_MANAGER, cache.clone())),
+        nodes,
+        options: options.clone(),
+        env,
+        tasks: registry.tasks.clone(),
+        connections: Mutex::default(),
+    };
+    registry.controller(cache, &cache.queues.pools, controller);
+}
+
+#[async_impl]
+impl Reconcile for PoolController {
+    fn name(&self) -> &'static str {
+        "node-pools"
+    }
+
+    fn lane(&self, key: &ObjectKey) -> Option<ConcurrencyKey> {
+        // As its own owner, each cluster gets a worker however slow the others are.
+        Some(ConcurrencyKey::new(key.to_string(), ""))
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let ncp = self.cache.read().control_planes.get(key).cloned();
+        let mut pools: Vec<NodePool> = self.cache.read().pools_of(key).into_iter().map(Arc::unwrap_or_clone).collect();
+        let Some(ncp) = ncp.filter(|_| !pools.is_empty()) else {
+            self.disconnect(key);
+            let is_done = self.reconcile_orphans(key, pools).await?;
+            return Ok(if is_done { Next::Change } else { Next::After(BUSY_INTERVAL) });
+        };
+        let plane = ControlPlane::of(&ncp, self.options.default_runtime);
+        if !self.adopt(&ncp, &plane, &mut pools).await? {
+            return Ok(Next::After(BUSY_INTERVAL));
+        }
+        let mut pass =
+            Pass { controller: self, ncp: &ncp, plane, pools: &pools, machines: Vec::new(), requeue: RESYNC_INTERVAL };
+        let result = tokio::time::timeout(PASS_TIMEOUT, Box::pin(pass.converge())).await;
+        let slow = |_| Err(NodeProblem::new(NodeReason::ClusterUnreachable, "the cluster responds too slowly"));
+        let (outcomes, add_ons) = match result.unwrap_or_else(slow) {
+            Ok(result) => result,
+            Err(problem) => {
+                self.disconnect(key);
+                pass.poll();
+                (pass.reconcile_offline(&problem).await, Err(problem))
+            }
+        };
+        for (pool, outcome) in pools.iter().zip(outcomes) {
+            self.finish(pool.clone(), outcome, &add_ons).await?;
+        }
+        Ok(Next::After(pass.requeue))
+    }
+}
+
+impl PoolController {
+    pub(super) fn registry(&self) -> &str {
+        self.options.image_registry.as_deref().unwrap_or(DEFAULT_REGISTRY).trim_end_matches('/')
+    }
+
+    pub(super) async fn emit(&self, pool: &NodePool, reason: NodeReason, message: &str) {
+        let type_ = if reason == NodeReason::CertificateDenied { "Warning" } else { "Normal" };
+        let event = new_event(self.env.now(), pool.object_ref(&()), type_, reason, message);
+        if let Err(error) = with_timeout(emit(&self.client, &event)).await {
+            debug!(%error, "failed to create an Event");
+        }
+    }
+
+    fn connect(&self, key: ObjectKey, kubeconfig: &Secret) -> Result<Arc<Connection>, NodeProblem> {
+        let cached = self.connections.lock().ignore_poison().get(&key).cloned();
+        let text = records::entry(kubeconfig, "value").unwrap_or_default();
+        let remote = RemoteClient::new(text, cached.as_ref().map(|it| it.remote.clone())).map_err(|fault| {
+            NodeProblem::new(NodeReason::ClusterUnreachable, format!("the admin kubeconfig is unusable: {fault}"))
+        })?;
+        if let Some(cached) = cached.filter(|cached| cached.remote.kubeconfig_hash == remote.kubeconfig_hash) {
+            return Ok(cached);
+        }
+        let connection = Arc::new(Connection::open(remote, &self.tasks, &self.cache.queues.pools, &key));
+        self.connections.lock().ignore_poison().insert(key, connection.clone());
+        Ok(connection)
+    }
+
+    fn disconnect(&self, key: &ObjectKey) {
+        self.connections.lock().ignore_poison().remove(key);
+    }
+}
+
+impl Pass<'_> {
+    /// Returns an outcome for each pool, and the state of the add-ons.
+    async fn converge(&mut self) -> Result<(Vec<Outcome>, Result<(), NodeProblem>), NodeProblem> {
+        let mut cluster = self.observe().await?;
+        let checks = check_pools(self.pools, &cluster.settings.network);
+        let valid: Vec<_> = self.pools.iter().zip(&checks).filter(|(_, check)| check.is_ok()).map(|it| it.0).collect();
+        if !cluster.settings.network.is_local {
+            self.admit_nodes(&mut cluster, &valid).await?;
+        }
+        let mut outcomes = Vec::new();
+        for (pool, check) in self.pools.iter().zip(checks) {
+            outcomes.push(match check {
+                Err(problem) if pool.metadata.deletion_timestamp.is_none() => Outcome::blocked(pool, &problem),
+                _ => self.reconcile_pool(&cluster, pool).await,
+            });
+        }
+        self.remove_orphaned_machines().await?;
+        Ok((outcomes, self.ensure_add_ons(&cluster, &valid).await))
+    }
+
+    async fn observe(&mut self) -> Result<Cluster, NodeProblem> {
+        if is_paused(&self.ncp.metadata) {
+            return Err(waiting("the control plane is paused; see its condition Paused"));
+        }
+        if self.ncp.metadata.deletion_timestamp.is_some() {
+            return Err(waiting("the control plane is being deleted"));
+        }
+        let settings = self.join_settings(NodeNetwork::of(self.ncp)?).await?;
+        let connection = self.controller.connect(self.plane.key(), &*self.secret(SecretKind::Kubeconfig).await?)?;
+        let client = connection.remote.client.clone();
+        self.observe_machines().await?;
+        let nodes = observe_nodes(&client).await?;
+        Ok(Cluster { settings, connection, client, nodes, requests: Vec::new() })
+    }
+
+    pub(super) async fn observe_machines(&mut self) -> Result<(), NodeProblem> {
+        let has_local_pool = self.pools.iter().any(|pool| pool.spec.template.source.local.is_some());
+        if let Some(machines) = self.controller.nodes.machines.as_ref().filter(|_| has_local_pool) {
+            self.machines = machines.list(&self.plane).await?;
+            self.poll();
+        }
+        Ok(())
+    }
+
+    pub(super) async fn join_settings(&self, network: NodeNetwork) -> Result<JoinSettings, NodeProblem> {
+        let version = self.ncp.status.as_ref().and_then(|status| status.common.version.as_ref()?.parse().ok());
+        let version = version.ok_or_else(|| waiting("the API server has not reported its version"))?;
+        Ok(JoinSettings { network, version, ca: self.secret(SecretKind::Ca).await? })
+    }
+
+    pub(super) async fn secret(&self, kind: SecretKind) -> Result<Arc<Secret>, NodeProblem> {
+        let key = ObjectKey::new(&self.plane.namespace, self.plane.secret_name(kind));
+        if let Some(secret) = self.controller.cache.read().secrets.get(&key) {
+            return Ok(secret.clone());
+        }
+        // A supplied Secret can lack the label that the watch selects.
+        let secret = with_timeout(Api::namespaced(self.controller.client.clone(), &key.namespace).get(&key.name)).await;
+        secret.map(Arc::new).map_err(|error| waiting(format!("cannot read Secret {key}: {}", error_chain(&error))))
+    }
+
+    /// Schedules the next reconcile for work in progress.
+    pub(super) fn hurry(&mut self) {
+        self.requeue = BUSY_INTERVAL;
+    }
+
+    pub(super) fn poll(&mut self) {
+        self.requeue = self.requeue.min(POLL_INTERVAL);
+    }
+}
+
+impl Outcome {
+    pub(super) fn blocked(pool: &NodePool, problem: &NodeProblem) -> Self {
+        Outcome::Report(PoolReport::blocked(pool, problem).into())
+    }
+}
+
+pub(super) async fn observe_nodes(client: &Client) -> Result<Vec<Node>, NodeProblem> {
+    let nodes = Rest::nodes(client).list(ListParams::default()).await.map_err(cannot("list the Nodes"))?;
+    Ok(nodes.iter().map(Node::parse).collect())
+}
+
+pub(super) fn waiting(message: impl Into<String>) -> NodeProblem {
+    NodeProblem::new(NodeReason::WaitingForControlPlane, message)
+}
+
+/// Returns a function that describes a failed request to the cluster.
+pub(super) fn cannot(action: &'static str) -> impl Fn(kube::Error) -> NodeProblem {
+    move |error| NodeProblem::new(NodeReason::ClusterUnreachable, format!("cannot {action}: {}", error_chain(&error)))
+}

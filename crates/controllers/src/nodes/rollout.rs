@@ -1,0 +1,196 @@
+//! Applies the planned changes to one pool's machines and Nodes.
+
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::NodeReason;
+use allotment_core::nodes::rollout::{Action, ObservedPool, delays_drain};
+use allotment_core::nodes::{Node, NodeProblem, PoolReport, target_version, text};
+use allotment_machinery::version::Version;
+use kube::api::ListParams;
+use kube::{Client, ResourceExt as _};
+use serde_json::{Value, json};
+
+use super::DesiredMachine;
+use super::certificates::forget_node;
+use super::controller::{Cluster, JoinSettings, Outcome, Pass, cannot};
+use super::rest::Rest;
+use crate::controlplanes::Progress;
+use crate::framework::{error_chain, is_conflict, is_not_found};
+
+const EVICTING: &str = "evicting its Pods";
+
+impl Pass<'_> {
+    pub(super) async fn reconcile_pool(&mut self, cluster: &Cluster, pool: &NodePool) -> Outcome {
+        let (name, machines) = (pool.name_any(), self.machines.clone());
+        let version = self.select_version(pool, &cluster.settings.version);
+        let observed = ObservedPool {
+            pool,
+            version: version.as_ref().ok(),
+            machines: machines.iter().filter(|machine| machine.pool == name).collect(),
+            nodes: cluster.nodes.iter().filter(|node| node.pool() == Some(&name)).collect(),
+            is_last: self.is_last(),
+        };
+        let mut result = Ok(());
+        // One failing node must not hold up the others.
+        for action in observed.decide() {
+            result = result.and(self.apply(cluster, &observed, action).await);
+        }
+        if pool.metadata.deletion_timestamp.is_none() {
+            result = result.and(self.ensure_machine_deployment(&observed).await);
+        } else {
+            self.hurry();
+            let is_empty = observed.nodes.is_empty() && observed.machines.is_empty();
+            match self.controller.delete_machine_deployment(pool).await {
+                Ok(Progress::Done) if is_empty || pool.spec.template.source.cluster_api.is_some() => {
+                    return Outcome::Finalize;
+                }
+                deletion => result = result.and(deletion.map(drop)),
+            }
+        }
+        if result.is_err() {
+            self.poll();
+        }
+        let problem = version.as_ref().err().cloned().or(result.err());
+        Outcome::Report(PoolReport::new(&observed, &cluster.settings.version, problem).into())
+    }
+
+    fn select_version(&self, pool: &NodePool, api_version: &Version) -> Result<Version, NodeProblem> {
+        let target = target_version(pool, api_version)?;
+        if pool.spec.template.source.local.is_none() {
+            return Ok(target);
+        }
+        Ok(self.controller.nodes.local()?.check(&target.to_string())?.parse().unwrap_or(target))
+    }
+
+    async fn apply(
+        &mut self,
+        cluster: &Cluster,
+        observed: &ObservedPool<'_>,
+        mut action: Action<'_>,
+    ) -> Result<(), NodeProblem> {
+        let (nodes, pool) = (Rest::nodes(&cluster.client), observed.pool);
+        loop {
+            return match action {
+                Action::CreateNode(node) => match nodes.create(&node).await {
+                    // The kubelet has registered again, or the Node has lost its label.
+                    Err(error) if is_conflict(&error) => {
+                        nodes.patch(text(&node["metadata"]["name"]), &json!({"metadata": node["metadata"]})).await
+                    }
+                    result => result,
+                }
+                .map_err(cannot("create a Node")),
+                Action::PatchNode(node, patch) => patch_node(&cluster.client, node, patch).await,
+                Action::Run { name, version } => {
+                    let pod_cidr = observed.node(&name).and_then(|node| node.pod_cidr.as_deref());
+                    self.run_machine(&cluster.settings, pool, (&name, &version), pod_cidr).await
+                }
+                Action::Remove(name) => self.remove_node(cluster, observed, name).await,
+                Action::Drain(node, next) => {
+                    self.hurry();
+                    if drain(&cluster.client, node).await? == Progress::Done {
+                        action = *next;
+                        continue;
+                    }
+                    Ok(())
+                }
+            };
+        }
+    }
+
+    pub(super) async fn run_machine(
+        &self,
+        settings: &JoinSettings,
+        pool: &NodePool,
+        (name, version): (&str, &str),
+        pod_cidr: Option<&str>,
+    ) -> Result<(), NodeProblem> {
+        let desired = DesiredMachine {
+            name,
+            pool: &pool.name_any(),
+            version,
+            network: &settings.network,
+            pod_cidr,
+            has_pod_network: pool.spec.template.source.local.as_ref().is_some_and(|it| !it.disable_pod_network),
+            ca: &settings.ca,
+            registry: self.controller.registry(),
+            proxy_version: &settings.version.to_string(),
+        };
+        self.controller.nodes.local()?.ensure(&self.plane, &desired).await?;
+        if !self.machines.iter().any(|machine| machine.name == name) {
+            self.controller.emit(pool, NodeReason::NodeAdded, &format!("created node {name}")).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove_machine(&mut self, name: &str) -> Result<Progress, NodeProblem> {
+        self.hurry();
+        self.controller.nodes.local()?.remove(&self.plane, name).await
+    }
+
+    async fn remove_node(
+        &mut self,
+        cluster: &Cluster,
+        observed: &ObservedPool<'_>,
+        name: &str,
+    ) -> Result<(), NodeProblem> {
+        let has_machine = observed.machines.iter().any(|machine| machine.name == name);
+        if has_machine && self.remove_machine(name).await? == Progress::Pending {
+            return Ok(());
+        }
+        let Some(node) = observed.node(name) else { return Ok(()) };
+        forget_node(cluster, name).await?;
+        Rest::nodes(&cluster.client).delete(&json!(node.metadata)).await.map_err(cannot("delete a Node"))?;
+        self.controller.emit(observed.pool, NodeReason::NodeRemoved, &format!("removed node {name}")).await;
+        Ok(())
+    }
+}
+
+/// Patches a Node. A conflict is no error, because the other write triggers a reconcile.
+pub(super) async fn patch_node(client: &Client, node: &Node, mut patch: Value) -> Result<(), NodeProblem> {
+    patch["metadata"]["resourceVersion"] = json!(node.metadata.resource_version);
+    match Rest::nodes(client).patch(node.name(), &patch).await {
+        Err(error) if is_conflict(&error) || is_not_found(&error) => Ok(()),
+        result => result.map_err(cannot("update a Node")),
+    }
+}
+
+/// Takes one step of a drain, and records on the Node what it waits for.
+async fn drain(client: &Client, node: &Node) -> Result<Progress, NodeProblem> {
+    let is_cordoned = node.is_unschedulable && node.draining().is_some();
+    let mut refusal = None;
+    if is_cordoned {
+        let selector = ListParams::default().fields(&format!("spec.nodeName={}", node.name()));
+        let mut pods = Rest::new(client, "/api/v1/pods").list(selector).await.map_err(cannot("list Pods"))?;
+        pods.retain(|pod| delays_drain(pod, node));
+        if pods.is_empty() {
+            return Ok(Progress::Done);
+        }
+        for pod in pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()) {
+            refusal = refusal.or(evict(client, &pod["metadata"]).await.err());
+        }
+    }
+    let progress = refusal.as_deref().unwrap_or(EVICTING);
+    if !is_cordoned || node.draining() != Some(progress) {
+        patch_node(client, node, Node::drain_patch(Some(progress))).await?;
+    }
+    Ok(Progress::Pending)
+}
+
+/// Evicts a Pod, or returns why the cluster refuses.
+async fn evict(client: &Client, metadata: &Value) -> Result<(), String> {
+    let (namespace, name) = (text(&metadata["namespace"]), text(&metadata["name"]));
+    let eviction = json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": name},
+        "deleteOptions": {"preconditions": {"uid": metadata["uid"]}},
+    });
+    match Rest::new(client, format!("/api/v1/namespaces/{namespace}/pods/{name}/eviction")).create(&eviction).await {
+        Err(kube::Error::Api(status)) if status.code == 429 => Err(format!(
+            "a disruption budget protects Pod {namespace}/{name}; if this lasts, add nodes or replicas, or relax the budget"
+        )),
+        Err(error) if !is_not_found(&error) && !is_conflict(&error) => {
+            Err(format!("cannot evict Pod {namespace}/{name}: {}", error_chain(&error)))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,73 @@
+//! Renders the Cluster API objects of a pool. Both have the pool's name.
+
+use allotment_api::controlplanes::names::{API_VERSION, CLUSTER_NAME_LABEL};
+use allotment_api::nodes::names::POOL_LABEL;
+use allotment_api::nodes::{ClusterApiSource, NodePool};
+use serde_json::{Value, json};
+
+use super::pool::name;
+
+pub const CORE_API: &str = "cluster.x-k8s.io/v1beta2";
+pub const BOOTSTRAP_API: &str = "bootstrap.cluster.x-k8s.io/v1beta2";
+
+/// Returns the MachineDeployment. Cluster API copies the pool's label from each Machine to its Node.
+pub fn render_machine_deployment(pool: &NodePool, source: &ClusterApiSource, cluster: &str, version: &str) -> Value {
+    let labels = json!({CLUSTER_NAME_LABEL: cluster, POOL_LABEL: name(pool)});
+    let template = source.bootstrap_template.as_deref().unwrap_or(name(pool));
+    let bootstrap =
+        json!({"apiGroup": "bootstrap.cluster.x-k8s.io", "kind": "KubeadmConfigTemplate", "name": template});
+    json!({
+        "apiVersion": CORE_API,
+        "kind": "MachineDeployment",
+        "metadata": metadata(pool, cluster),
+        "spec": {
+            "clusterName": cluster,
+            "selector": {"matchLabels": labels},
+            "rollout": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}},
+            "template": {
+                "metadata": {"labels": labels},
+                "spec": {
+                    "clusterName": cluster,
+                    "version": version,
+                    "bootstrap": {"configRef": bootstrap},
+                    "infrastructureRef": source.infrastructure_ref,
+                },
+            },
+        },
+    })
+}
+
+/// Returns the next `spec.replicas` of the MachineDeployment, given its value and the number of Machines.
+///
+/// Cluster API would drain all surplus Machines at once, so the number falls by one after each has gone.
+pub fn decide_replicas(desired: u64, current: Option<u64>, machines: u64) -> u64 {
+    match current {
+        Some(current) if current > desired && machines > current => current,
+        Some(current) if current > desired => current - 1,
+        _ => desired,
+    }
+}
+
+/// Returns the default KubeadmConfigTemplate, with which a Node has the pool's taints from the start.
+pub fn render_bootstrap_template(pool: &NodePool, cluster: &str) -> Value {
+    let join = json!({"nodeRegistration": {"taints": pool.spec.template.taints}});
+    json!({
+        "apiVersion": BOOTSTRAP_API,
+        "kind": "KubeadmConfigTemplate",
+        "metadata": metadata(pool, cluster),
+        "spec": {"template": {"spec": {"joinConfiguration": join}}},
+    })
+}
+
+/// Returns whether `live` has every field of `desired`, so that applying it would change nothing.
+pub fn contains(live: &Value, desired: &Value) -> bool {
+    match desired {
+        Value::Object(fields) => fields.iter().all(|(key, value)| contains(&live[key], value)),
+        _ => live == desired,
+    }
+}
+
+fn metadata(pool: &NodePool, cluster: &str) -> Value {
+    let owner = json!({"apiVersion": API_VERSION, "kind": "NodePool", "name": name(pool), "uid": pool.metadata.uid});
+    json!({"name": name(pool), "labels": {CLUSTER_NAME_LABEL: cluster}, "ownerReferences": [owner]})
+}

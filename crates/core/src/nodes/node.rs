@@ -1,0 +1,122 @@
+//! The fields of a Node that the platform uses, and the labels and taints that a pool gives it.
+
+use std::collections::BTreeMap;
+
+use allotment_api::nodes::{NodePool, names};
+use allotment_machinery::version::Version;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::pool;
+use crate::metadata::annotation;
+
+/// An observed Node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Node {
+    pub metadata: ObjectMeta,
+    pub pod_cidr: Option<String>,
+    pub taints: Vec<Value>,
+    pub is_unschedulable: bool,
+    pub is_ready: bool,
+    /// The message of the condition `Ready`.
+    pub message: String,
+    /// The kubelet's version, once it has joined.
+    pub version: Option<Version>,
+    /// The IPs and host names that the kubelet reports.
+    pub addresses: Vec<String>,
+}
+
+/// The content of the annotation [`names::APPLIED`].
+#[derive(Default, Serialize, Deserialize)]
+struct Applied {
+    labels: Vec<String>,
+    /// Each as `KEY:EFFECT`.
+    taints: Vec<String>,
+}
+
+impl Node {
+    pub fn parse(object: &Value) -> Self {
+        let (spec, status) = (&object["spec"], &object["status"]);
+        let ready = items(&status["conditions"]).iter().find(|it| it["type"] == "Ready").unwrap_or(&Value::Null);
+        let version = text(&status["nodeInfo"]["kubeletVersion"]).parse().ok();
+        Node {
+            metadata: serde_json::from_value(object["metadata"].clone()).unwrap_or_default(),
+            pod_cidr: spec["podCIDR"].as_str().map(str::to_owned),
+            taints: items(&spec["taints"]).to_vec(),
+            is_unschedulable: spec["unschedulable"] == true,
+            is_ready: ready["status"] == "True",
+            message: text(&ready["message"]).to_owned(),
+            // Distributions add suffixes.
+            version: version.map(|it: Version| Version::new(it.major, it.minor, it.patch)),
+            addresses: items(&status["addresses"]).iter().map(|it| text(&it["address"]).to_owned()).collect(),
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    pub fn pool(&self) -> Option<&str> {
+        self.label(names::POOL_LABEL)
+    }
+
+    pub fn is_removal_requested(&self) -> bool {
+        annotation(&self.metadata, names::REMOVE).is_some()
+    }
+
+    /// Returns the progress of the drain, if the platform has cordoned the node.
+    pub fn draining(&self) -> Option<&str> {
+        annotation(&self.metadata, names::DRAINING)
+    }
+
+    /// Returns whether the kubelet has the release `version`.
+    pub(super) fn runs(&self, version: &Version) -> bool {
+        self.version == Some(Version::new(version.major, version.minor, version.patch))
+    }
+
+    /// Returns the merge patch that cordons the node and reports `progress`, or that ends the drain.
+    pub fn drain_patch(progress: Option<&str>) -> Value {
+        json!({"metadata": {"annotations": {names::DRAINING: progress}}, "spec": {"unschedulable": progress.is_some()}})
+    }
+
+    /// Returns the merge patch that gives the node the pool's labels and taints, and keeps those of other writers.
+    pub fn membership_patch(&self, pool: &NodePool) -> Option<Value> {
+        let (template, recorded) = (&pool.spec.template, annotation(&self.metadata, names::APPLIED));
+        let old: Applied = recorded.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
+        let mut labels: BTreeMap<&str, Option<&str>> = old.labels.iter().map(|key| (key.as_str(), None)).collect();
+        labels.extend(template.labels.iter().map(|(key, value)| (key.as_str(), Some(value.as_str()))));
+        labels.insert(names::POOL_LABEL, Some(pool::name(pool)));
+        labels.retain(|key, value| self.label(key) != *value);
+
+        let id = |taint: &Value| format!("{}:{}", text(&taint["key"]), text(&taint["effect"]));
+        let contains = |all: &[Value], taint: &Value| {
+            all.iter().any(|other| id(other) == id(taint) && text(&other["value"]) == text(&taint["value"]))
+        };
+        let desired: Vec<Value> = template.taints.iter().map(|taint| json!(taint)).collect();
+        let new =
+            Applied { labels: template.labels.keys().cloned().collect(), taints: desired.iter().map(id).collect() };
+        let is_managed = |taint: &Value| old.taints.contains(&id(taint)) || new.taints.contains(&id(taint));
+        let kept = self.taints.iter().filter(|taint| contains(&desired, taint) || !is_managed(taint));
+        let taints: Vec<Value> = kept.chain(desired.iter().filter(|it| !contains(&self.taints, it))).cloned().collect();
+
+        let record = json!(new).to_string();
+        (!labels.is_empty() || taints != self.taints || recorded != Some(&record)).then(|| {
+            json!({"metadata": {"labels": labels, "annotations": {names::APPLIED: record}}, "spec": {"taints": taints}})
+        })
+    }
+
+    fn label(&self, key: &str) -> Option<&str> {
+        self.metadata.labels.as_ref()?.get(key).map(String::as_str)
+    }
+}
+
+/// Returns a JSON string, or the empty one.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Returns a JSON array, or the empty one.
+pub fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}

@@ -1,0 +1,102 @@
+//! Computes the status of a NodePool.
+
+use allotment_api::nodes::{NodePool, NodePoolStatus, SourceKind};
+use allotment_api::reasons::{NodeCondition, NodeReason};
+use allotment_machinery::version::Version;
+use k8s_openapi::jiff::Timestamp;
+
+use super::pool::{check_skew, name};
+use super::rollout::ObservedPool;
+use super::{NodeProblem, condition};
+
+/// What a reconcile found out about a pool.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PoolReport {
+    joined: usize,
+    ready_nodes: usize,
+    version: Option<String>,
+    ready: Result<(), NodeProblem>,
+    up_to_date: Result<(), NodeProblem>,
+}
+
+impl PoolReport {
+    /// Reports a pool whose nodes cannot be observed. It keeps the last known size and version.
+    pub fn blocked(pool: &NodePool, problem: &NodeProblem) -> Self {
+        let NodePoolStatus { replicas, version, .. } = pool.status.clone().unwrap_or_default();
+        let (ready, up_to_date) = (Err(problem.clone()), Err(problem.clone()));
+        PoolReport { joined: replicas.try_into().unwrap_or_default(), ready_nodes: 0, version, ready, up_to_date }
+    }
+
+    /// Reports the nodes. `problem` is what keeps the pool from changing them.
+    pub fn new(observed: &ObservedPool<'_>, api_version: &Version, problem: Option<NodeProblem>) -> Self {
+        let versions = || observed.nodes.iter().filter_map(|node| node.version.as_ref());
+        let ready_nodes = observed.nodes.iter().filter(|node| observed.is_ready(node.name())).count();
+        let problem = problem.or_else(|| observed.machines.iter().find_map(|machine| machine.problem.clone()));
+        let has_enough = ready_nodes >= observed.pool.spec.template.replicas().try_into().unwrap_or_default();
+        let ready =
+            if has_enough { Ok(()) } else { Err(problem.clone().unwrap_or_else(|| waiting(observed, ready_nodes))) };
+        let up_to_date = problem.map_or_else(|| check_nodes(observed, api_version), Err).and(ready.clone());
+        let version = versions().min().map(Version::to_string);
+        PoolReport { joined: versions().count(), ready_nodes, version, ready, up_to_date }
+    }
+
+    pub fn status(&self, pool: &NodePool, add_ons: &Result<(), NodeProblem>, now: Timestamp) -> NodePoolStatus {
+        let (mut status, generation) = (pool.status.clone().unwrap_or_default(), pool.metadata.generation);
+        status.replicas = self.joined.try_into().unwrap_or(i32::MAX);
+        status.ready_replicas = self.ready_nodes.try_into().unwrap_or(i32::MAX);
+        status.version.clone_from(&self.version);
+        status.observed_generation = generation;
+        let outcomes = [
+            (NodeCondition::Ready, &self.ready, count(pool, self.ready_nodes)),
+            (NodeCondition::UpToDate, &self.up_to_date, "the nodes match the spec".to_owned()),
+            (NodeCondition::AddOnsReady, add_ons, "the add-ons are available".to_owned()),
+        ];
+        let conditions = outcomes.map(|(kind, outcome, success)| {
+            condition(kind, outcome.as_ref().map(|()| success.as_str()), &status.conditions, generation, now)
+        });
+        status.conditions = conditions.into();
+        status
+    }
+}
+
+fn count(pool: &NodePool, ready: usize) -> String {
+    format!("{ready} of {} nodes are ready", pool.spec.template.replicas())
+}
+
+fn waiting(observed: &ObservedPool<'_>, ready: usize) -> NodeProblem {
+    let pool = observed.pool;
+    let unready = observed.nodes.iter().find(|node| node.version.is_some() && !node.is_ready);
+    let detail = match (unready, pool.spec.template.source.kind()) {
+        (Some(node), _) => format!("node {} reports: {}", node.name(), node.message),
+        (None, Some(SourceKind::Manual)) => "to add one, run `allot node join-command`".to_owned(),
+        (None, Some(SourceKind::ClusterApi)) => format!("see the conditions of MachineDeployment {}", name(pool)),
+        (None, _) => "the machines are starting".to_owned(),
+    };
+    NodeProblem::new(NodeReason::WaitingForNodes, format!("{}; {detail}", count(pool, ready)))
+}
+
+fn check_nodes(observed: &ObservedPool<'_>, api_version: &Version) -> Result<(), NodeProblem> {
+    let spec = &observed.pool.spec;
+    let is_manual = spec.template.source.manual.is_some();
+    if let Some((node, progress)) = observed.nodes.iter().find_map(|node| Some((node.name(), node.draining()?))) {
+        return Err(NodeProblem::new(NodeReason::Draining, format!("node {node}: {progress}")));
+    }
+    let requested = spec.version.as_ref().and_then(|text| text.parse::<Version>().ok());
+    for node in &observed.nodes {
+        let (name, Some(version)) = (node.name(), &node.version) else { continue };
+        check_skew(&format!("the kubelet of node {name}"), version, api_version)?;
+        let Some(target) = requested.as_ref().or(observed.version).filter(|target| !node.runs(target)) else {
+            continue;
+        };
+        let fix = match observed.version {
+            _ if is_manual => "drain it and change its kubelet, or set spec.version".to_owned(),
+            Some(installed) if installed != target => format!("run `allot assets install --version {target}`"),
+            _ => "the pool upgrades one node at a time".to_owned(),
+        };
+        return Err(NodeProblem::new(NodeReason::Outdated, format!("node {name} runs {version}, not {target}; {fix}")));
+    }
+    if !is_manual && observed.nodes.len() > spec.template.replicas().try_into().unwrap_or_default() {
+        return Err(NodeProblem::new(NodeReason::Draining, "the pool is removing its extra nodes"));
+    }
+    Ok(())
+}

@@ -1,0 +1,168 @@
+//! Plans the changes to a pool's machines and Nodes.
+//!
+//! Local machines are named `POOL-1` to `POOL-N`. An upgrade adds one more, so that disruption budgets can be met, and
+//! then drains and upgrades the others in place.
+//!
+//! # Guarantees
+//! - A pool drains one node at a time. An annotation on the Node records which.
+//! - A machine is removed before its Node, because a running kubelet could register again.
+
+use allotment_api::nodes::NodePool;
+use allotment_machinery::version::Version;
+use serde_json::{Value, json};
+
+use super::node::{items, text};
+use super::{MAX_LOCAL_NODES, Machine, Node, pool};
+
+/// The observed state of one pool.
+#[derive(Clone, Debug)]
+pub struct ObservedPool<'a> {
+    pub pool: &'a NodePool,
+    /// The version for new and upgraded machines. Without one, machines keep theirs.
+    pub version: Option<&'a Version>,
+    pub machines: Vec<&'a Machine>,
+    pub nodes: Vec<&'a Node>,
+    /// Whether the cluster is losing all its pools, so that evicted Pods would have nowhere to go.
+    pub is_last: bool,
+}
+
+/// One change.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action<'a> {
+    /// Creates a local machine's Node, so that it has its taints and its Pod range from the start.
+    CreateNode(Value),
+    /// Applies a merge patch.
+    PatchNode(&'a Node, Value),
+    /// Keeps a local machine running.
+    Run { name: String, version: String },
+    /// Removes the machine with this name, if there is one, and then its Node.
+    Remove(&'a str),
+    /// Cordons a node and evicts its Pods. The second action follows once they are gone.
+    Drain(&'a Node, Box<Action<'a>>),
+}
+
+impl<'a> ObservedPool<'a> {
+    /// Returns the next actions. A Node occurs in at most one of those that write it.
+    pub fn decide(&self) -> Vec<Action<'a>> {
+        let desired = self.desired_machines();
+        let mut actions = self.decide_disruptions(&desired);
+        let is_disrupted = |name: &str| actions.iter().any(|action| action.disrupts() == Some(name));
+        let undisturbed = self.nodes.iter().filter(|node| !is_disrupted(node.name()));
+        let mut upkeep: Vec<_> =
+            undisturbed.filter_map(|node| Some(Action::PatchNode(node, node.membership_patch(self.pool)?))).collect();
+        for machine in self.machines.iter().filter(|machine| !actions.contains(&Action::Remove(&machine.name))) {
+            upkeep.extend(self.ensure_node(&machine.name));
+            // A node that is not ready serves nothing, so its upgrade needs no drain.
+            let version = self.version.filter(|_| !self.is_ready(&machine.name)).map(Version::to_string);
+            let version = version.unwrap_or_else(|| machine.version.clone());
+            upkeep.push(Action::Run { name: machine.name.clone(), version });
+        }
+        let version = self.version.map(Version::to_string).or_else(|| Some(self.machines.first()?.version.clone()));
+        for name in desired.into_iter().filter(|name| self.machine(name).is_none() && !is_disrupted(name)) {
+            let Some(version) = version.clone() else { break };
+            upkeep.extend(self.ensure_node(&name));
+            upkeep.push(Action::Run { name, version });
+        }
+        upkeep.append(&mut actions);
+        upkeep
+    }
+
+    /// Returns the names of the local machines that should exist.
+    pub fn desired_machines(&self) -> Vec<String> {
+        if self.pool.spec.template.source.local.is_none() || self.pool.metadata.deletion_timestamp.is_some() {
+            return Vec::new();
+        }
+        let replicas = self.pool.spec.template.replicas();
+        let name = |index| format!("{}-{index}", pool::name(self.pool));
+        let is_changing = |name: String| self.is_outdated(&name) || self.is_restarting(&name);
+        let surge = (1..=replicas).map(name).any(is_changing);
+        (1..=replicas + i32::from(surge)).take(MAX_LOCAL_NODES).map(name).collect()
+    }
+
+    pub fn node(&self, name: &str) -> Option<&'a Node> {
+        self.nodes.iter().find(|node| node.name() == name).copied()
+    }
+
+    /// Returns whether the node is ready. Its Node says so for a while after its machine has stopped.
+    pub(super) fn is_ready(&self, name: &str) -> bool {
+        let runs = self.pool.spec.template.source.local.is_none()
+            || self.machine(name).is_some_and(|machine| machine.problem.is_none());
+        runs && self.node(name).is_some_and(|node| node.is_ready)
+    }
+
+    fn decide_disruptions(&self, desired: &[String]) -> Vec<Action<'a>> {
+        let source = &self.pool.spec.template.source;
+        if source.cluster_api.is_some() {
+            return Vec::new();
+        }
+        let is_deleting = self.pool.metadata.deletion_timestamp.is_some();
+        let is_surplus = |name: &str| is_deleting || (source.local.is_some() && !desired.iter().any(|it| it == name));
+        let is_leaving = |node: &Node| is_surplus(node.name()) || node.is_removal_requested();
+        let needs_drain = |node: &Node| {
+            !self.is_last && node.version.is_some() && (source.local.is_none() || self.machine(node.name()).is_some())
+        };
+        let unregistered = self.machines.iter().map(|it| it.name.as_str()).filter(|name| self.node(name).is_none());
+        let mut actions: Vec<_> = unregistered.filter(|name| is_surplus(name)).map(Action::Remove).collect();
+        let (idle, others): (Vec<&Node>, Vec<&Node>) =
+            self.nodes.iter().partition(|it| is_leaving(it) && !needs_drain(it));
+        actions.extend(idle.into_iter().map(|node| Action::Remove(node.name())));
+
+        let has_room = desired.iter().all(|name| self.is_ready(name));
+        let current = others.iter().find(|node| node.draining().is_some());
+        let leaving = || others.iter().rfind(|node| is_leaving(node));
+        let outdated = || others.iter().find(|node| has_room && self.is_outdated(node.name()));
+        let Some(&node) = current.or_else(leaving).or_else(outdated) else { return actions };
+        let name = node.name();
+        if is_leaving(node) {
+            actions.push(Action::Drain(node, Box::new(Action::Remove(name))));
+        } else if let Some(version) = self.version.filter(|_| self.is_outdated(name)) {
+            let upgrade = Action::Run { name: name.to_owned(), version: version.to_string() };
+            actions.push(Action::Drain(node, Box::new(upgrade)));
+        } else if !self.is_restarting(name) {
+            actions.push(Action::PatchNode(node, Node::drain_patch(None)));
+        }
+        actions
+    }
+
+    fn ensure_node(&self, name: &str) -> Option<Action<'a>> {
+        let mut node = Node::default().membership_patch(self.pool).filter(|_| self.node(name).is_none())?;
+        node["metadata"]["name"] = json!(name);
+        Some(Action::CreateNode(node))
+    }
+
+    fn machine(&self, name: &str) -> Option<&'a Machine> {
+        self.machines.iter().find(|machine| machine.name == name).copied()
+    }
+
+    fn is_outdated(&self, name: &str) -> bool {
+        self.machine(name).zip(self.version).is_some_and(|(machine, version)| machine.version != version.to_string())
+    }
+
+    /// Returns whether a drained machine has not yet returned with its new version.
+    fn is_restarting(&self, name: &str) -> bool {
+        self.machine(name).zip(self.node(name)).is_some_and(|(machine, node)| {
+            let is_back = node.is_ready && machine.version.parse().is_ok_and(|version| node.runs(&version));
+            node.draining().is_some() && !node.is_removal_requested() && !is_back
+        })
+    }
+}
+
+impl Action<'_> {
+    fn disrupts(&self) -> Option<&str> {
+        match self {
+            Action::PatchNode(node, _) | Action::Drain(node, _) => Some(node.name()),
+            Action::Remove(name) => Some(name),
+            Action::CreateNode(_) | Action::Run { .. } => None,
+        }
+    }
+}
+
+/// Returns whether a drain waits for this Pod. Like `kubectl drain`, it leaves the Pods that belong to the node.
+pub fn delays_drain(pod: &Value, node: &Node) -> bool {
+    let metadata = &pod["metadata"];
+    let is_bound = |owner: &Value| owner["controller"] == true && matches!(text(&owner["kind"]), "DaemonSet" | "Node");
+    // A dead kubelet never confirms a deletion.
+    let is_abandoned = !node.is_ready && metadata["deletionTimestamp"].is_string();
+    let has_ended = matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed");
+    !(is_abandoned || has_ended || items(&metadata["ownerReferences"]).iter().any(is_bound))
+}

@@ -1,0 +1,70 @@
+//! The payload of a cluster with nodes.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{network, pool};
+use crate::nodes::{AddOnInput, AddOns, NodeNetwork, PoolSummary, text};
+use crate::releases::Selector;
+
+/// Returns the manifests by kind and name.
+fn render(network: &NodeNetwork, version: &str, spec: Value) -> BTreeMap<String, Value> {
+    let (version, pools) = (&version.parse().unwrap(), &[&pool("a", "manual", spec)]);
+    let input = AddOnInput {
+        network,
+        version,
+        pools,
+        registry: "mirror.example",
+        ca: "A\n",
+        ca_base64: "QQo=",
+        ca_digest: "1",
+    };
+    let manifests = AddOns::render(&input).payload().unwrap().select(&Selector::default()).unwrap().manifests;
+    manifests
+        .iter()
+        .map(|it| (format!("{} {}", it.id.kind, it.id.name), serde_json::from_slice(it.json()).unwrap()))
+        .collect()
+}
+
+fn pod(workload: &Value) -> &Value {
+    &workload["spec"]["template"]["spec"]
+}
+
+#[test]
+fn publishes_the_address_and_the_pools() {
+    let all = render(&network(), "1.36.3", json!({"version": "1.35.4"}));
+    assert_eq!(all["EndpointSlice kubernetes"]["ports"][0]["port"], 6443);
+    assert!(text(&all["ConfigMap cluster-info"]["data"]["kubeconfig"]).contains("https://192.0.2.1:6443\n"));
+    assert_eq!(pod(&all["DaemonSet kube-proxy"])["containers"][0]["image"], "mirror.example/kube-proxy:v1.36.3");
+    let pool: PoolSummary = serde_json::from_str(text(&all["ConfigMap allotment-node-pools"]["data"]["a"])).unwrap();
+    assert_eq!([pool.version, pool.ca, pool.token_group], ["1.35.4", "A\n", "system:bootstrappers:pool:uid-a"]);
+}
+
+#[test]
+fn local_nodes_get_no_tunnel_and_no_anonymous_access() {
+    let all =
+        json!(render(&NodeNetwork { is_local: true, tunnel: None, ..network() }, "1.36.3", json!({}))).to_string();
+    assert!(all.contains("coredns") && !all.contains("konnectivity") && !all.contains("system:anonymous"));
+}
+
+#[test]
+fn an_old_version_gets_settings_that_it_knows() {
+    let all = json!(render(&network(), "1.30.14", json!({}))).to_string();
+    assert!(all.contains("--proxy-mode=iptables") && all.contains("kubeadm.k8s.io/v1beta3"));
+}
+
+#[test]
+fn an_operator_replaces_add_ons_and_the_text_stays_text() {
+    let image = "dns:1\"\nprivileged: ${CA}";
+    let all =
+        render(&network(), "1.36.3", json!({"addOns": {"disabled": ["kube-proxy"], "images": {"coredns": image}}}));
+    assert!(!all.keys().any(|name| name.contains("kube-proxy")));
+    assert_eq!(pod(&all["Deployment coredns"])["containers"][0]["image"], image);
+}
+
+#[test]
+fn dns_tolerates_the_taints_of_the_only_pool() {
+    let all = render(&network(), "1.36.3", json!({"taints": [{"key": "gpu", "effect": "NoSchedule"}]}));
+    assert_eq!(pod(&all["Deployment coredns"])["tolerations"], json!([{"key": "gpu", "operator": "Exists"}]));
+}

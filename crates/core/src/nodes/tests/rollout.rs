@@ -1,0 +1,145 @@
+//! Runs the rollout of a local pool against a model of its machines and Nodes.
+
+use std::collections::BTreeMap;
+
+use allotment_api::nodes::{NodePool, names};
+use allotment_machinery::version::Version;
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::{merge, pool};
+use crate::nodes::rollout::{Action, ObservedPool, delays_drain};
+use crate::nodes::{Machine, Node, text};
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Model {
+    machines: BTreeMap<String, Machine>,
+    nodes: BTreeMap<String, Value>,
+    /// Whether a disruption budget blocks every drain.
+    is_blocked: bool,
+}
+
+impl Model {
+    fn nodes(&self) -> Vec<Node> {
+        self.nodes.values().map(Node::parse).collect()
+    }
+
+    /// Reconciles once, and crashes after `writes` writes.
+    fn reconcile(&mut self, pool: &NodePool, minor: u64, mut writes: usize) {
+        let (nodes, machines, version) = (self.nodes(), self.machines.clone(), Version::new(1, minor, 0));
+        let (nodes, machines) = (nodes.iter().collect(), machines.values().collect());
+        for action in (ObservedPool { pool, version: Some(&version), machines, nodes, is_last: false }).decide() {
+            if writes > 0 {
+                let before = self.clone();
+                self.apply(action, false);
+                writes -= usize::from(*self != before);
+            }
+        }
+        assert!(self.nodes().iter().filter(|node| node.is_unschedulable).count() <= 1, "two drains at once");
+    }
+
+    fn apply(&mut self, action: Action<'_>, is_drained: bool) {
+        let serves = |name: &str| self.nodes().iter().any(|node| node.name() == name && node.is_ready && !is_drained);
+        match action {
+            Action::CreateNode(node) => drop(self.nodes.insert(text(&node["metadata"]["name"]).to_owned(), node)),
+            Action::PatchNode(node, patch) => merge(self.nodes.get_mut(node.name()).unwrap(), &patch),
+            Action::Run { name, version } => {
+                let restarts = self.machines.get(&name).is_some_and(|old| old.version != version);
+                assert!(!(restarts && serves(&name)), "{name} was upgraded without a drain");
+                self.machines.insert(name.clone(), Machine { name, pool: "a".to_owned(), version, problem: None });
+            }
+            Action::Remove(name) if self.machines.contains_key(name) => {
+                assert!(!serves(name), "{name} was removed without a drain");
+                self.machines.remove(name);
+            }
+            Action::Remove(name) => drop(self.nodes.remove(name)),
+            Action::Drain(node, _) if !node.is_unschedulable => {
+                self.apply(Action::PatchNode(node, Node::drain_patch(Some(""))), false)
+            }
+            Action::Drain(..) if self.is_blocked => {}
+            Action::Drain(_, next) => self.apply(*next, true),
+        }
+    }
+
+    fn run_kubelets(&mut self) {
+        for (name, node) in &mut self.nodes {
+            if let Some(machine) = self.machines.get(name) {
+                let ready = json!([{"type": "Ready", "status": "True"}]);
+                node["status"] = json!({"conditions": ready, "nodeInfo": {"kubeletVersion": machine.version}});
+            }
+        }
+    }
+
+    /// Converges one write at a time. Returns the lowest number of nodes that could take Pods meanwhile.
+    fn settle(&mut self, replicas: usize, minor: u64) -> usize {
+        let mut lowest = usize::MAX;
+        for _ in 0..200 {
+            let before = self.clone();
+            self.reconcile(&local(replicas), minor, 1);
+            lowest = lowest.min(self.nodes().iter().filter(|node| node.is_ready && !node.is_unschedulable).count());
+            self.run_kubelets();
+            if *self == before {
+                return lowest;
+            }
+        }
+        panic!("the pool does not settle: {self:?}");
+    }
+
+    fn assert_has(&self, replicas: usize, minor: u64) {
+        let names: Vec<_> = (1..=replicas).map(|index| format!("a-{index}")).collect();
+        assert!(self.machines.keys().eq(&names) && self.nodes.keys().eq(&names), "{self:?}");
+        let is_done =
+            |it: &Node| it.runs(&Version::new(1, minor, 0)) && !it.is_unschedulable && !it.is_removal_requested();
+        assert!(self.nodes().iter().all(is_done), "{self:?}");
+    }
+}
+
+fn local(replicas: usize) -> NodePool {
+    pool("a", "local", json!({"replicas": replicas}))
+}
+
+#[test]
+fn an_upgrade_keeps_the_pools_capacity() {
+    for replicas in [1, 3] {
+        let mut model = Model::default();
+        model.settle(replicas, 35);
+        assert_eq!(model.settle(replicas, 36), replicas);
+        model.assert_has(replicas, 36);
+    }
+}
+
+#[test]
+fn a_blocked_drain_removes_nothing_and_can_be_cancelled() {
+    let mut model = Model { is_blocked: true, ..Model::default() };
+    model.settle(3, 36);
+    assert_eq!((model.settle(1, 36), model.machines.len()), (2, 3));
+    model.settle(3, 36);
+    model.assert_has(3, 36);
+}
+
+#[test]
+fn a_drain_waits_only_for_pods_that_can_leave() {
+    let terminating = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    let owned = |kind| json!({"metadata": {"ownerReferences": [{"kind": kind, "controller": true}]}});
+    let pods = [owned("ReplicaSet"), owned("DaemonSet"), json!({"status": {"phase": "Failed"}}), terminating];
+    let check = |is_ready| pods.each_ref().map(|pod| delays_drain(pod, &Node { is_ready, ..Node::default() }));
+    assert_eq!((check(true), check(false)), ([true, false, false, true], [true, false, false, false]));
+}
+
+proptest! {
+    #[test]
+    fn converges_after_any_edits_and_crashes(steps in prop::collection::vec((0..4usize, 35..37u64, 1..6usize, 0..8u8), 1..25)) {
+        let mut model = Model::default();
+        for (replicas, minor, writes, event) in steps {
+            model.reconcile(&local(replicas), minor, writes);
+            match (event, model.nodes.first_entry()) {
+                (0, Some(node)) => drop(node.remove()),
+                (1, Some(node)) => node.into_mut()["metadata"]["annotations"][names::REMOVE] = json!("true"),
+                (2, _) => {}
+                _ => model.run_kubelets(),
+            }
+        }
+        model.settle(2, 36);
+        model.assert_has(2, 36);
+    }
+}
