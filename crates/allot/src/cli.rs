@@ -16,6 +16,7 @@ mod etcd;
 mod hosts;
 mod inspect;
 mod limits;
+mod load;
 mod local;
 mod nodes;
 mod oidc;
@@ -55,6 +56,7 @@ pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
+pub(crate) use load::{Load, LoadImage};
 pub(crate) use local::{Down, Logs, Status};
 pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
@@ -124,6 +126,9 @@ pub(crate) enum Command {
     /// Join, list and remove the nodes of a cluster
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Load an image into the local nodes of a cluster
+    #[command(subcommand)]
+    Load(Load),
     /// Manage the hosts that run the Pods of virtual clusters
     #[command(subcommand)]
     Host(Host),
@@ -201,6 +206,10 @@ pub(crate) enum Command {
     /// Run the placeholder for etcd that envtest starts; it stores nothing
     #[command(hide = true)]
     EtcdStandIn(EtcdStandIn),
+    /// Run the machine of a local node
+    #[cfg(target_os = "linux")]
+    #[command(hide = true)]
+    LocalNode,
     /// Print the CustomResourceDefinitions
     Crds(Crds),
     /// List the well-known traits

@@ -1,9 +1,10 @@
 //! Internal to Allotment: installs and supervises local programs.
 //!
-//! This crate has the process runtime of nested control planes, the supervisor of provider executables, and the
-//! installer of etcd and Kubernetes. The compatibility promise does not cover it.
+//! This crate has the process runtime of nested control planes, local nodes, the supervisor of provider executables,
+//! and the installer of etcd and Kubernetes. The compatibility promise does not cover it.
 
 pub mod assets;
 pub mod control_planes;
+pub mod nodes;
 pub mod programs;
 pub mod providers;

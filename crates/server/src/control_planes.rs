@@ -13,7 +13,9 @@ use allotment_core::placement::Strategy;
 use allotment_processes::assets::{self, Assets};
 use allotment_processes::control_planes::ProcessRuntime;
 use allotment_processes::control_planes::substitute::FlagCheck;
+use allotment_processes::nodes::{NamespaceMachines, check_machine};
 use allotment_system::exit::{Code, Failure};
+use tracing::warn;
 
 /// How a server runs nested control planes.
 #[derive(Clone, Debug)]
@@ -30,6 +32,8 @@ pub struct ControlPlaneSettings {
     pub image_registry: Option<String>,
     pub service_type: ServiceType,
     pub node_address: Option<String>,
+    /// Whether NodePools may run nodes on this machine.
+    pub local_nodes: bool,
     pub check_flags: FlagCheck,
 }
 
@@ -45,6 +49,7 @@ impl ControlPlaneSettings {
             image_registry: None,
             service_type: ServiceType::default(),
             node_address: None,
+            local_nodes: false,
             check_flags,
         }
     }
@@ -72,7 +77,19 @@ pub(crate) fn options(
     options.nodes = Some(NodeOptions::default());
     if !uses_etcd {
         let assets = Arc::new(Assets::new(settings.assets.clone()));
+        // The programs can be installed later, and clusters without nodes must keep working.
+        if settings.local_nodes
+            && let Err(problem) = check_machine(&assets)
+        {
+            warn!("--local-nodes: {problem}");
+        }
+        let machines = NamespaceMachines::new(data_dir, assets.clone(), settings.local_nodes);
+        options.nodes.get_or_insert_default().machines = Some(Arc::new(machines));
         options.runtimes.push(Arc::new(ProcessRuntime::new(data_dir, assets, settings.check_flags)));
+    } else if settings.local_nodes {
+        let message = "--local-nodes cannot be used with --etcd-servers, because local nodes need the process runtime; \
+                       use manual nodes or Cluster API";
+        return Err(Failure::new(Code::Usage, message));
     } else if options.default_runtime == RuntimeKind::Process {
         let message = "--controlplane-runtime process cannot be used with --etcd-servers, because its control planes \
                        keep their data on one machine; use the logical or kubernetes runtime";

@@ -34,6 +34,9 @@ pub(crate) struct ControlPlaneFlags {
     #[arg(long = "controllers", value_name = "LIST", default_value = "*", value_parser = disabled_kinds)]
     #[arg(allow_hyphen_values = true, help_heading = HEADING)]
     pub(crate) disabled: BTreeSet<ComponentKind>,
+    /// Let NodePools run nodes on this machine. It needs root, and makes the administrators of those clusters root here
+    #[arg(long, help_heading = HEADING)]
+    pub(crate) local_nodes: bool,
     /// Registry that replaces registry.k8s.io in the images of control planes
     #[arg(long, value_name = "REGISTRY", help_heading = HEADING)]
     pub(crate) image_registry: Option<String>,
@@ -57,6 +60,7 @@ impl From<ControlPlaneFlags> for ControlPlaneSettings {
             image_registry: flags.image_registry,
             service_type: flags.controlplane_service_type,
             node_address: flags.controlplane_node_address,
+            local_nodes: flags.local_nodes,
             check_flags: super::check_substitute_flags,
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use allotment_client::connection::{self, Discovered, PlatformClient, Target};
 use allotment_client::errors;
-use allotment_processes::control_planes;
+use allotment_processes::{control_planes, nodes};
 use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::paths;
@@ -124,8 +124,11 @@ async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failu
 /// Stops the platform.
 pub(super) async fn down(target: &Target, arguments: Down) -> Outcome {
     let daemon = select(target, arguments.data_dir)?;
-    let stopped =
-        daemon.stop(arguments.timeout, async { Ok(control_planes::stop_all(daemon.data_dir()).await?) }).await?;
+    let stop_processes = async {
+        let machines = nodes::stop_all(daemon.data_dir()).await;
+        Ok(control_planes::stop_all(daemon.data_dir()).await? + machines?)
+    };
+    let stopped = daemon.stop(arguments.timeout, stop_processes).await?;
     let (dir, command) = (daemon.data_dir().display(), start_command(&daemon));
     note(&match stopped {
         true => format!("Stopped the platform and kept its data. To start it again, run `{command}`."),

@@ -18,6 +18,7 @@ mod envtest;
 mod explain;
 mod help;
 mod hosts;
+mod load;
 mod local;
 mod manifests;
 mod merge;
@@ -90,6 +91,9 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Orphan(Orphan::Delete(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::delete(target, arguments))))
         }
+        Command::Load(command) => Box::pin(load::run(target, command)),
+        #[cfg(target_os = "linux")]
+        Command::LocalNode => Box::pin(async { Ok(allotment_processes::nodes::run_machine().await?) }),
         Command::Up(arguments) => Box::pin(up::run(target, arguments)),
         Command::Status(arguments) => Box::pin(local::status(target, arguments)),
         Command::Logs(arguments) => Box::pin(local::logs(target, arguments)),

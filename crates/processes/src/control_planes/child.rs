@@ -3,6 +3,8 @@
 //! The process inherits its locked PID file as stdin, so the kernel holds the lock exactly as long as the process
 //! lives. A reused PID, a reboot or a copied data directory can therefore never pass for a running process.
 
+use std::ffi::OsStr;
+use std::fmt::Display;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
@@ -28,7 +30,7 @@ const UNKNOWN_EXIT_CODE: i32 = -1;
 const MAX_LOG_BYTES: u64 = 10 * 1024 * 1024;
 
 /// A running process, which leads its own process group. Dropping it leaves the process running.
-pub(super) enum Child {
+pub(crate) enum Child {
     Started(tokio::process::Child),
     /// A process of an earlier server, with its PID file.
     Adopted(File),
@@ -37,25 +39,36 @@ pub(super) enum Child {
 impl Child {
     /// Starts a member. Fails if it is already running.
     pub(super) fn start(dir: &Path, member: MemberId, launch: &Launch) -> io::Result<Self> {
-        let open =
-            |extension| OpenOptions::new().create(true).append(true).mode(0o600).open(member.file(dir, extension));
-        let (pid_file, log) = (open("pid")?, open("log")?);
+        let mut command = Child::command(&launch.spec.program);
+        command.args(&launch.spec.args).args(&launch.peer_args).envs(&launch.spec.env);
+        Child::spawn(dir, member, command)
+    }
+
+    /// Returns a command for [`Child::spawn`].
+    pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new("/bin/sh");
+        // Inherited variables such as ETCD_* and HTTPS_PROXY would reconfigure the program.
+        command.args(["-c", WRAPPER, "sh"]).arg(program).env_clear();
+        command
+    }
+
+    /// Starts a process in `dir`, with the files `<name>.pid` and `<name>.log`. Fails if it is already running.
+    pub(crate) fn spawn(dir: &Path, name: impl Display, mut command: Command) -> io::Result<Self> {
+        let open = |file| OpenOptions::new().create(true).append(true).mode(0o600).open(dir.join(file));
+        let (pid_file, log) = (open(format!("{name}.pid"))?, open(format!("{name}.log"))?);
         pid_file.try_lock()?;
         pid_file.set_len(0)?;
-        let mut command = Command::new("/bin/sh");
-        command.args(["-c", WRAPPER, "sh"]).arg(&launch.spec.program).args(&launch.spec.args).args(&launch.peer_args);
-        // Inherited variables such as ETCD_* and HTTPS_PROXY would reconfigure the program.
-        command.env_clear().envs(&launch.spec.env).current_dir(dir).process_group(0);
+        command.current_dir(dir).process_group(0);
         command.stdin(pid_file).stdout(log.try_clone()?).stderr(log).spawn().map(Child::Started)
     }
 
-    /// Returns the member's process if it is running.
-    pub(super) fn adopt(dir: &Path, member: MemberId) -> io::Result<Option<Self>> {
-        Ok(if_exists(File::open(member.file(dir, "pid")))?.filter(is_locked).map(Child::Adopted))
+    /// Returns the process if it is running.
+    pub(crate) fn adopt(dir: &Path, name: impl Display) -> io::Result<Option<Self>> {
+        Ok(if_exists(File::open(dir.join(format!("{name}.pid"))))?.filter(is_locked).map(Child::Adopted))
     }
 
     /// Returns the PID, unless the process has exited.
-    pub(super) fn pid(&self) -> Option<u32> {
+    pub(crate) fn pid(&self) -> Option<u32> {
         match self {
             Child::Started(child) => child.id(),
             Child::Adopted(file) => {
@@ -84,7 +97,7 @@ impl Child {
     }
 
     /// Stops the process gracefully, or kills it after the grace period. Returns the exit code.
-    pub(super) async fn stop(&mut self) -> i32 {
+    pub(crate) async fn stop(&mut self) -> i32 {
         self.signal(Signal::TERM);
         // A suspended process handles SIGTERM only once it continues.
         self.signal(Signal::CONT);
@@ -103,11 +116,11 @@ impl Child {
     }
 }
 
-/// Moves the content of a large log to `<member>.log.1`. The process keeps the file open, so it cannot be renamed.
-pub(super) fn rotate_log(dir: &Path, member: MemberId) -> io::Result<()> {
-    let log = member.file(dir, "log");
+/// Moves the content of a large log to `<name>.log.1`. The process keeps the file open, so it cannot be renamed.
+pub(crate) fn rotate_log(dir: &Path, name: impl Display) -> io::Result<()> {
+    let log = dir.join(format!("{name}.log"));
     if fs::metadata(&log)?.len() > MAX_LOG_BYTES {
-        fs::copy(&log, member.file(dir, "log.1"))?;
+        fs::copy(&log, dir.join(format!("{name}.log.1")))?;
         File::create(log)?;
     }
     Ok(())

@@ -7,6 +7,7 @@
 //! - `volumes/<component>/<volume>/`: Secrets and scratch directories.
 //! - `<member>.pid`, `<member>.json` and `<member>.log`: a process's identity, its supervisor's record, and its output.
 //! - `konnectivity.sock`: the API server's end of the tunnel to its nodes.
+//! - `nodes/`: the network, machines and images of local nodes.
 //! - `original-uid`: the control plane's first UID, if `allot bootstrap` has moved it.
 //! - `restore/` and `data.replaced/`: data that waits to replace `data/`, and the data that it replaced.
 
@@ -89,29 +90,29 @@ impl fmt::Display for MemberId {
 }
 
 /// Returns the directory that holds all control planes.
-pub(super) fn root(data_dir: &Path) -> PathBuf {
+pub(crate) fn root(data_dir: &Path) -> PathBuf {
     data_dir.join("control-planes")
 }
 
 /// Joins a name that comes from the API, and rejects one that would leave `dir`.
-pub(super) fn join(dir: &Path, name: &str) -> Result<PathBuf> {
+pub(crate) fn join(dir: &Path, name: &str) -> Result<PathBuf> {
     ensure!(Path::new(name).file_name().is_some_and(|file| file == name), "{name:?} is not a valid file name");
     Ok(dir.join(name))
 }
 
 /// Lists a directory. A missing one is empty.
-pub(super) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     Ok(if_exists(entries).with_context(|| format!("cannot read {}", dir.display()))?.unwrap_or_default())
 }
 
 /// Deletes a directory if it exists.
-pub(super) fn remove(dir: &Path) -> Result<()> {
+pub(crate) fn remove(dir: &Path) -> Result<()> {
     if_exists(fs::remove_dir_all(dir)).map(drop).with_context(|| format!("cannot delete {}", dir.display()))
 }
 
 /// Turns "not found" into `None`.
-pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         other => other.map(Some),

@@ -12,12 +12,12 @@ const MAX_CAUSE_CHARS: usize = 300;
 /// The length from which a run of base64 characters may be part of a key or token.
 const MIN_SECRET_CHARS: usize = 32;
 
-pub(super) fn length(log: &Path) -> u64 {
+pub(crate) fn length(log: &Path) -> u64 {
     fs::metadata(log).map_or(0, |metadata| metadata.len())
 }
 
 /// Returns the last error after `offset`, in a form that a status may show.
-pub(super) fn last_error(log: &Path, offset: u64) -> Option<String> {
+pub(crate) fn last_error(log: &Path, offset: u64) -> Option<String> {
     let (mut file, mut tail) = (File::open(log).ok()?, Vec::new());
     file.seek(SeekFrom::Start(offset.max(length(log).saturating_sub(MAX_TAIL_BYTES)))).ok()?;
     file.take(MAX_TAIL_BYTES).read_to_end(&mut tail).ok()?;

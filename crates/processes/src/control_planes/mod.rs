@@ -10,12 +10,12 @@
 //! - A member's data is deleted only after etcd has removed the member, or with the control plane.
 
 mod cgroup;
-mod child;
-mod directory;
+pub(crate) mod child;
+pub(crate) mod directory;
 mod etcd;
 pub mod handover;
 mod launch;
-mod log;
+pub(crate) mod log;
 mod members;
 mod ports;
 mod probe;

@@ -1,0 +1,74 @@
+//! `allot load image`: loads an image archive into a cluster's local nodes.
+
+use std::path::Path;
+
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
+use allotment_api::requests::ClusterRequest;
+use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::control_planes::explain;
+use allotment_client::request_status;
+use allotment_client::wait::with_timeout;
+use allotment_controllers::MOVED_FROM;
+use allotment_core::nodes::NodeNetwork;
+use allotment_processes::nodes::{Loaded, load_image};
+use allotment_system::daemon::Daemon;
+use allotment_system::exit::Outcome;
+use anyhow::{Context as _, Result};
+use kube::ResourceExt as _;
+use kube::api::{Api, ListParams};
+
+use crate::cli::{Load, LoadImage};
+use crate::output::note;
+
+pub(super) async fn run(target: &Target, Load::Image(arguments): Load) -> Outcome {
+    with_timeout(arguments.timeout, Box::pin(async { Ok(load(target, arguments).await?) })).await
+}
+
+async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
+    let LoadImage { file, cluster, namespace, name, data_dir, .. } = arguments;
+    let platform = PlatformClient::connect(target).await?;
+    let namespace = namespace.as_ref().unwrap_or(&platform.namespace);
+    let ncp = find_control_plane(&platform, namespace, &cluster).await?;
+    let ncp = ncp.filter(|ncp| NodeNetwork::recorded(ncp).is_some_and(|network| network.is_local)).with_context(|| {
+        format!(
+            "cluster {namespace}/{cluster} has no local nodes; push the image to a registry, or create a cluster with \
+             --nodes. For a virtual cluster, name the cluster of its host"
+        )
+    })?;
+    let selected = Daemon::of_kubeconfig(&platform.kubeconfig).filter(|_| data_dir.is_none());
+    let daemon = selected.map_or_else(|| Daemon::new(data_dir.as_deref()), Ok)?;
+    let file = if file == Path::new("-") { Path::new("/dev/stdin") } else { &file };
+    let uid = ncp.uid().unwrap_or_default();
+    let Loaded { images, nodes } = load_image(daemon.data_dir(), &uid, file, name.as_deref()).await?;
+    for image in images {
+        note(&match nodes {
+            0 => format!("Saved {image}. The nodes import it when they start."),
+            1 => format!("Loaded {image} into 1 node."),
+            _ => format!("Loaded {image} into {nodes} nodes."),
+        });
+        if image.ends_with(":latest") {
+            note("warning: Pods pull the tag latest anyway; set imagePullPolicy: IfNotPresent, or use another tag");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the control plane of the request `name`, if it has one. Without such a request, `name` is a control plane.
+async fn find_control_plane(
+    platform: &PlatformClient,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<NestedControlPlane>> {
+    let planes = |namespace| Api::<NestedControlPlane>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let Some(request) = requests.get_opt(name).await.map_err(explain)? else {
+        return planes(namespace).get_opt(name).await.map_err(explain)?.map(Some).with_context(|| {
+            format!("there is no cluster or NestedControlPlane {namespace}/{name}; `allot tree` lists those that exist")
+        });
+    };
+    let Some(cluster) = request_status::cluster(platform, &request).await else { return Ok(None) };
+    let uid = cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default();
+    let selector = ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"));
+    Ok(planes(PLANES_NAMESPACE).list(&selector).await.map_err(explain)?.items.pop())
+}

@@ -1,0 +1,46 @@
+//! Renders the configuration of a machine's kubelet and Pod network.
+
+use std::net::Ipv4Addr;
+
+use ipnet::Ipv4Net;
+use serde_json::{Value, json};
+
+use super::layout::{CA_BUNDLE, SERVING_PAIR};
+
+pub(super) fn render_kubelet(cluster_dns: Ipv4Addr) -> Value {
+    json!({
+        "apiVersion": "kubelet.config.k8s.io/v1beta1",
+        "kind": "KubeletConfiguration",
+        "authentication": {"x509": {"clientCAFile": format!("/{CA_BUNDLE}")}},
+        "tlsCertFile": format!("/{SERVING_PAIR}"),
+        "tlsPrivateKeyFile": format!("/{SERVING_PAIR}"),
+        "clusterDomain": "cluster.local",
+        "clusterDNS": [cluster_dns],
+        "serializeImagePulls": false,
+        "volumePluginDir": "/var/lib/kubelet/volume-plugins",
+        // Accept the host as it is, and claim no priority over its other processes.
+        "failSwapOn": false,
+        "failCgroupV1": false,
+        "makeIPTablesUtilChains": false,
+        "oomScoreAdj": 0,
+        // A nearly full disk must neither evict Pods nor remove loaded images, which cannot be pulled again.
+        "evictionHard": {"memory.available": "50Mi"},
+        "imageGCHighThresholdPercent": 100,
+    })
+}
+
+/// Uses `ptp`, because Services behind a bridge would need the kernel module `br_netfilter`, which affects the whole host.
+pub(super) fn render_pod_network(range: Ipv4Net) -> Value {
+    let ipam = json!({
+        "type": "host-local",
+        "ranges": [[{"subnet": range.to_string()}]],
+        "routes": [{"dst": "0.0.0.0/0"}],
+        // A restart of the machine releases all addresses.
+        "dataDir": "/run/cni-ipam",
+    });
+    json!({
+        "cniVersion": "0.4.0",
+        "name": "allot",
+        "plugins": [{"type": "ptp", "ipam": ipam}, {"type": "portmap", "capabilities": {"portMappings": true}}],
+    })
+}

@@ -1,0 +1,87 @@
+//! Enters a machine's namespaces, sets them up, and runs its programs.
+
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{self, Command};
+use std::{env, fs};
+
+use anyhow::{Context as _, Result};
+use rustix::fs::Mode;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+
+use super::containerd::Containerd;
+use super::{cgroup, root, service};
+use crate::control_planes::directory;
+use crate::nodes::layout::{self, BOOT, BOOTING, Boot, FAILURES, KUBECONFIG, KUBELET_CONFIG};
+use crate::nodes::network::{self, Router};
+
+/// The shell stays the first process, and reaps orphans. When it exits, the kernel kills the whole machine.
+const INIT_SCRIPT: &str = r#""$0" local-node; exit"#;
+/// Some programs allocate memory for every possible file descriptor.
+const MAX_OPEN_FILES: u64 = 1024 * 1024;
+const MAX_HOSTNAME_BYTES: usize = 64;
+
+/// Runs the machine of the working directory until a signal ends this process.
+///
+/// # Errors
+/// Fails if the machine cannot be set up.
+pub async fn run_machine() -> Result<()> {
+    let boot: Boot = layout::load(Path::new(BOOT))?.context("this command is internal; create a NodePool instead")?;
+    // In the new PID namespace, the host's /proc shows another PID for this process.
+    if fs::read_link("/proc/self")? == Path::new(&process::id().to_string()) {
+        return enter_namespaces();
+    }
+    umask(Mode::from_raw_mode(0o022));
+    let limit = getrlimit(Resource::Nofile).maximum.map(|limit| limit.min(MAX_OPEN_FILES));
+    setrlimit(Resource::Nofile, Rlimit { current: limit, maximum: limit })?;
+    rustix::system::sethostname(&boot.name.as_bytes()[..boot.name.len().min(MAX_HOSTNAME_BYTES)])?;
+    connect(&boot).await?;
+    root::enter(&boot)?;
+    fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("cannot enable forwarding")?;
+    let containerd = Containerd::configure().await?;
+    directory::remove(Path::new(FAILURES))?;
+    layout::delete(Path::new(BOOTING))?;
+
+    let node = async {
+        // A Pod whose image is still missing would wait for the kubelet's backoff.
+        containerd.import_images().await;
+        tokio::join!(containerd.watch_images(), run_kubelet(&boot));
+    };
+    tokio::join!(containerd.run(), node);
+    Ok(())
+}
+
+/// Replaces this process with one that runs the same command in new namespaces.
+fn enter_namespaces() -> Result<()> {
+    cgroup::enter()?;
+    let mut command = Command::new("unshare");
+    command.args(["--kill-child", "--pid", "--mount", "--net", "--uts", "--ipc", "sh", "-c", INIT_SCRIPT]);
+    Err(command.arg(env::current_exe()?).exec()).context("cannot run unshare")
+}
+
+async fn connect(boot: &Boot) -> Result<()> {
+    let router = Router { namespace: boot.router.clone(), ranges: boot.ranges };
+    let (port, address) = (format!("node{}", boot.slot), boot.ranges.machine(boot.slot));
+    // The kernel may not have removed the previous machine's link yet.
+    let _ = router.ip(&format!("link delete {port}")).await;
+    let (mac, gateway, namespace) = (network::mac(address), boot.ranges.bridge().addr(), &router.namespace);
+    let lines = format!(
+        "link set lo up
+         link add eth0 address {mac} up type veth peer name {port} netns {namespace}
+         address add {address} dev eth0
+         route add default via {gateway}"
+    );
+    network::ip(&lines).await?;
+    router.ip(&format!("link set {port} master nodes up")).await
+}
+
+async fn run_kubelet(boot: &Boot) {
+    let mut command = service::command("kubelet");
+    command.args([
+        format!("--config=/{KUBELET_CONFIG}"),
+        format!("--kubeconfig=/{KUBECONFIG}"),
+        format!("--hostname-override={}", boot.name),
+        format!("--node-ip={}", boot.ranges.machine(boot.slot).addr()),
+    ]);
+    service::supervise("kubelet", command, KUBECONFIG).await;
+}

@@ -1,0 +1,125 @@
+//! Configures and runs a machine's containerd, and imports the cluster's images into it.
+
+use std::path::Path;
+use std::time::Duration;
+use std::{env, fs};
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::mount::{UnmountFlags, unmount};
+use tokio::net::UnixStream;
+use tokio::time::sleep;
+
+use super::mounts::overlay;
+use super::root::{BIN_DIR, IMAGE_DIR};
+use super::service;
+use crate::control_planes::directory;
+use crate::nodes::host;
+use crate::nodes::layout::{self, IMPORTS};
+use crate::nodes::preload::SANDBOX_IMAGE;
+
+const CONFIG: &str = "/etc/containerd/config.toml";
+const SOCKET: &str = "/run/containerd/containerd.sock";
+const CONNECT_INTERVAL: Duration = Duration::from_millis(20);
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+/// Delay before a failed import is repeated. The disk may have been full.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(super) struct Containerd {
+    snapshotter: &'static str,
+    /// From version 2, ctr needs this flag to import as earlier versions do. Version 1.6 lacks it.
+    local_flag: Option<&'static str>,
+}
+
+impl Containerd {
+    pub(super) async fn configure() -> Result<Self> {
+        let snapshotter = if supports_overlays()? { "overlayfs" } else { "native" };
+        layout::write(Path::new(CONFIG), &render_config(snapshotter))?;
+        let help = host::run(service::command("ctr").args(["images", "import", "--help"])).await?;
+        Ok(Containerd { snapshotter, local_flag: Some("--local").filter(|flag| help.contains(flag)) })
+    }
+
+    pub(super) async fn run(&self) {
+        let mut command = service::command("containerd");
+        command.envs(host::PROXY_VARIABLES.into_iter().filter_map(|name| Some((name, env::var_os(name)?))));
+        service::supervise("containerd", command, CONFIG).await;
+    }
+
+    pub(super) async fn watch_images(&self) {
+        loop {
+            sleep(WATCH_INTERVAL).await;
+            self.import_images().await;
+        }
+    }
+
+    /// Imports the new archives, and reports the first one that containerd rejects.
+    pub(super) async fn import_images(&self) {
+        let mut result = Ok(());
+        for file in layout::archives(Path::new(IMAGE_DIR)).unwrap_or_default() {
+            let imported = self.ensure_imported(&file).await;
+            result = result.and(imported.with_context(|| format!("cannot import the archive {file}")));
+        }
+        service::report("images", result);
+    }
+
+    async fn ensure_imported(&self, file: &str) -> Result<()> {
+        let receipt = Path::new(IMPORTS).join(file);
+        match fs::metadata(&receipt) {
+            Ok(metadata) if metadata.len() == 0 => return Ok(()),
+            Ok(metadata) if metadata.modified()?.elapsed().is_ok_and(|age| age < RETRY_INTERVAL) => {}
+            _ => {
+                let error = self.import(file).await.err().map(|error| format!("{error:#}"));
+                layout::delete(&receipt)?;
+                layout::write(&receipt, &error.unwrap_or_default())?;
+            }
+        }
+        let error = fs::read_to_string(receipt)?;
+        ensure!(error.is_empty(), error);
+        Ok(())
+    }
+
+    async fn import(&self, file: &str) -> Result<()> {
+        while UnixStream::connect(SOCKET).await.is_err() {
+            sleep(CONNECT_INTERVAL).await;
+        }
+        let mut ctr = service::command("ctr");
+        ctr.args(["--namespace=k8s.io", "images", "import", "--snapshotter", self.snapshotter]).args(self.local_flag);
+        let output = ctr.arg(Path::new(IMAGE_DIR).join(file)).output().await.context("cannot run ctr")?;
+        ensure!(output.status.success(), host::last_line(&output.stderr));
+        Ok(())
+    }
+}
+
+/// Returns whether the machine's file system can hold the upper layer of an overlay. Another overlay, for example, cannot.
+fn supports_overlays() -> Result<bool> {
+    let scratch = Path::new("/var/lib/allot/probe");
+    let target = scratch.join("merged");
+    let is_supported = overlay(Path::new(BIN_DIR), scratch, &target).is_ok();
+    if is_supported {
+        unmount(&target, UnmountFlags::empty())?;
+    }
+    directory::remove(scratch)?;
+    Ok(is_supported)
+}
+
+/// Uses the format of containerd 1.6, which later versions convert.
+fn render_config(snapshotter: &str) -> String {
+    format!(
+        r#"version = 2
+# This plugin would load a kernel module.
+disabled_plugins = ["io.containerd.snapshotter.v1.aufs"]
+
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "{SANDBOX_IMAGE}"
+enable_unprivileged_ports = true
+# AppArmor profiles and low OOM scores would affect the whole host.
+disable_apparmor = true
+restrict_oom_score_adj = true
+
+[plugins."io.containerd.grpc.v1.cri".containerd]
+snapshotter = "{snapshotter}"
+
+[plugins."io.containerd.grpc.v1.cri".registry]
+config_path = "/etc/containerd/certs.d"
+"#
+    )
+}

@@ -1,0 +1,113 @@
+//! The files of local nodes, in `control-planes/<uid>/nodes`. They move and are deleted with the control plane.
+//!
+//! - `ranges.json`: the cluster's address ranges.
+//! - `router.pid` and `pasta.pid`, with their logs: the processes of the network.
+//! - `images/`: the archives that every machine imports, in the order of their names.
+//! - `machines/<name>/`: the server's record `machine.json`, the machine's input `boot.json`, its PID file and log, the
+//!   list `cgroups.json`, and its root directory `root/`.
+//! - `removed/`: a machine that is being deleted.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use allotment_pki::sha256;
+use allotment_system::files::write_private;
+use anyhow::{Context as _, Result};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::ranges::Ranges;
+use crate::control_planes::directory::{self, if_exists};
+
+const NODES: &str = "nodes";
+pub(super) const IMAGES: &str = "images";
+pub(super) const BOOT: &str = "boot.json";
+pub(super) const ROOT: &str = "root";
+
+// The remaining paths are relative to a machine's root directory.
+
+/// Exists from the start of a machine until it has its network and file systems.
+pub(super) const BOOTING: &str = "var/lib/allot/booting";
+/// A file with a message for each part of the machine that keeps failing.
+pub(super) const FAILURES: &str = "var/lib/allot/failures";
+/// A file for each archive that the machine has tried to import. It is empty, or holds the error.
+pub(super) const IMPORTS: &str = "var/lib/allot/imports";
+/// The kubelet restarts when this file changes.
+pub(super) const KUBECONFIG: &str = "etc/kubernetes/kubelet.conf";
+pub(super) const KUBELET_CONFIG: &str = "etc/kubernetes/kubelet.json";
+pub(super) const CA_BUNDLE: &str = "etc/kubernetes/pki/ca.crt";
+pub(super) const SERVING_PAIR: &str = "etc/kubernetes/pki/kubelet.pem";
+
+/// The settings that a machine reads once, when it starts.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Boot {
+    pub(super) name: String,
+    /// The number that determines the machine's address.
+    pub(super) slot: u8,
+    pub(super) ranges: Ranges,
+    /// The path of the router's network namespace.
+    pub(super) router: String,
+    pub(super) programs: BTreeMap<String, PathBuf>,
+    pub(super) cni_plugins: BTreeMap<String, PathBuf>,
+}
+
+/// Returns the directory of a control plane's nodes.
+pub(super) fn cluster(data_dir: &Path, uid: &str) -> Result<PathBuf> {
+    Ok(directory::join(&directory::root(data_dir), uid)?.join(NODES))
+}
+
+/// Returns the directories of all clusters with local nodes.
+pub(super) fn clusters(data_dir: &Path) -> Result<Vec<PathBuf>> {
+    let planes = directory::entries(&directory::root(data_dir))?;
+    Ok(planes.into_iter().map(|plane| plane.join(NODES)).filter(|dir| dir.is_dir()).collect())
+}
+
+/// Returns the sorted names of the image archives in a directory.
+pub(super) fn archives(dir: &Path) -> Result<Vec<String>> {
+    let names = directory::entries(dir)?.into_iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()));
+    let mut names: Vec<_> = names.filter(|name| name.ends_with(".tar")).collect();
+    names.sort();
+    Ok(names)
+}
+
+/// Returns the name of the link or cgroup that belongs to a directory. A renamed directory keeps it, and a copy gets another.
+pub(super) fn kernel_name(dir: &Path) -> Result<String> {
+    let metadata = fs::metadata(dir).with_context(|| format!("cannot read {}", dir.display()))?;
+    Ok(format!("allot-{}", &fingerprint(&format!("{}:{}", metadata.dev(), metadata.ino()))[..8]))
+}
+
+/// Returns a hash of 16 hexadecimal digits.
+pub(super) fn fingerprint(text: &str) -> String {
+    hex(&sha256(text.as_bytes())[..8])
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Reads a JSON file, if it exists.
+pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    let failure = || format!("cannot read {}", path.display());
+    let bytes = if_exists(fs::read(path)).with_context(failure)?;
+    bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose().with_context(failure)
+}
+
+pub(super) fn save(path: &Path, value: &impl Serialize) -> Result<()> {
+    write(path, &serde_json::to_string_pretty(value)?)
+}
+
+/// Replaces a private file atomically, unless it already has the text.
+pub(super) fn write(path: &Path, text: &str) -> Result<()> {
+    if fs::read(path).is_ok_and(|current| current == text.as_bytes()) {
+        return Ok(());
+    }
+    let written = fs::create_dir_all(path.with_file_name("")).and_then(|()| write_private(path, text.as_bytes()));
+    written.with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Deletes a file if it exists.
+pub(super) fn delete(path: &Path) -> Result<()> {
+    if_exists(fs::remove_file(path)).map(drop).with_context(|| format!("cannot delete {}", path.display()))
+}

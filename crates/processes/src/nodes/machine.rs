@@ -1,0 +1,119 @@
+//! Starts, observes and stops one machine from the host.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use allotment_api::reasons::NodeReason;
+use allotment_core::nodes::{Machine, NodeProblem};
+use anyhow::{Context as _, Result};
+use serde::{Deserialize, Serialize};
+
+use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, ROOT};
+use super::{cgroup, host};
+use crate::control_planes::child::Child;
+use crate::control_planes::directory;
+
+const MACHINES: &str = "machines";
+const PROCESS: &str = "machine";
+const LOG: &str = "machine.log";
+const RECORD: &str = "machine.json";
+/// Minimum time between two attempts to start a machine that fails.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The directory of a machine. The machine exists once the directory has a record.
+pub(super) struct MachineDir(pub(super) PathBuf);
+
+/// The state that the server keeps about a machine.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) pool: String,
+    pub(super) version: String,
+    pub(super) slot: u8,
+    pub(super) pod_cidr: Option<String>,
+}
+
+impl MachineDir {
+    pub(super) fn new(cluster: &Path, name: &str) -> Result<Self> {
+        directory::join(&cluster.join(MACHINES), name).map(MachineDir)
+    }
+
+    /// Returns a cluster's machines, sorted by name.
+    pub(super) fn all(cluster: &Path) -> Result<Vec<Self>> {
+        let mut dirs = directory::entries(&cluster.join(MACHINES))?;
+        dirs.sort();
+        Ok(dirs.into_iter().filter(|dir| dir.join(RECORD).exists()).map(MachineDir).collect())
+    }
+
+    pub(super) fn name(&self) -> String {
+        self.0.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    pub(super) fn root(&self) -> PathBuf {
+        self.0.join(ROOT)
+    }
+
+    pub(super) fn record(&self) -> Result<Option<Record>> {
+        layout::load(&self.0.join(RECORD))
+    }
+
+    pub(super) fn save(&self, record: &Record) -> Result<()> {
+        layout::save(&self.0.join(RECORD), record)
+    }
+
+    pub(super) fn is_running(&self) -> Result<bool> {
+        Ok(Child::adopt(&self.0, PROCESS)?.is_some())
+    }
+
+    pub(super) fn observe(&self, record: Record) -> Machine {
+        let (name, root) = (self.name(), self.root());
+        let cause = [PROCESS, "containerd", "kubelet", "images"]
+            .into_iter()
+            .find_map(|part| fs::read_to_string(root.join(FAILURES).join(part)).ok());
+        let problem = cause.map(|cause| {
+            let message = format!("machine {name}: {cause}; see the logs in {}", self.0.display());
+            NodeProblem::new(NodeReason::MachineFailed, message)
+        });
+        Machine { name, pool: record.pool, version: record.version, problem }
+    }
+
+    /// Starts a machine that is not running, unless its last start has only just failed.
+    pub(super) async fn start(&self, executable: &Path, boot: &Boot) -> Result<()> {
+        let (booting, log) = (self.root().join(BOOTING), self.0.join(LOG));
+        if let (Ok(attempt), Ok(output)) = (fs::metadata(&booting), fs::read(&log)) {
+            layout::write(&self.root().join(FAILURES).join(PROCESS), &host::last_line(&output))?;
+            if attempt.modified()?.elapsed().is_ok_and(|elapsed| elapsed < RETRY_INTERVAL) {
+                return Ok(());
+            }
+        }
+        self.stop().await?;
+        layout::delete(&log)?;
+        layout::save(&self.0.join(BOOT), boot)?;
+        layout::write(&booting, "")?;
+        let mut command = Child::command(executable);
+        if cgroup::uses_systemd() {
+            command = Child::command("systemd-run");
+            command.args([
+                "--scope",
+                "--quiet",
+                "--collect",
+                "--property=Delegate=yes",
+                "--property=TasksMax=infinity",
+            ]);
+            command.arg("--unit").arg(layout::kernel_name(&self.0)?).arg(executable);
+        }
+        command.arg("local-node").envs(host::environment(&host::PROXY_VARIABLES)).env("TOKIO_WORKER_THREADS", "1");
+        Child::spawn(&self.0, PROCESS, command).map(drop).with_context(|| format!("cannot start machine {}", boot.name))
+    }
+
+    /// Ends the machine's PID namespace, and with it all processes and mounts. Returns whether it was running.
+    pub(super) async fn stop(&self) -> Result<bool> {
+        let mut child = Child::adopt(&self.0, PROCESS)?;
+        if let Some(child) = &mut child {
+            child.stop().await;
+        }
+        layout::delete(&self.root().join(BOOTING))?;
+        cgroup::remove(&self.0).await?;
+        Ok(child.is_some())
+    }
+}

@@ -1,0 +1,288 @@
+//! Implements the controllers' [`LocalMachines`] interface.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use allotment_api::reasons::NodeReason;
+use allotment_controllers::controlplanes::Progress;
+use allotment_controllers::nodes::{DesiredMachine, LocalMachines, LocalNetwork};
+use allotment_core::controlplanes::ControlPlane;
+use allotment_core::nodes::{MAX_LOCAL_NODES, Machine, NodeProblem};
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
+use allotment_pki::sha256;
+use allotment_system::env;
+use allotment_system::files::create_private_dir;
+use anyhow::{Context as _, Result, bail};
+use futures::future::join_all;
+use ipnet::Ipv4Net;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+use tokio::task::spawn_blocking;
+use tracing::warn;
+
+use super::layout::{self, Boot};
+use super::machine::{MachineDir, Record};
+use super::network::{self, Router};
+use super::preload::Preloader;
+use super::ranges::Ranges;
+use super::{config, credentials, host};
+use crate::assets::{Assets, Program};
+use crate::control_planes::directory::{self, if_exists};
+
+const RANGES: &str = "ranges.json";
+const REMOVED: &str = "removed";
+const POD_NETWORK: &str = "etc/cni/net.d/10-allot.conflist";
+
+/// The machines of all clusters in a data directory.
+#[derive(Debug)]
+pub struct NamespaceMachines {
+    data_dir: PathBuf,
+    assets: Arc<Assets>,
+    is_enabled: bool,
+    /// The path of this executable at startup. Linux reports another one after an upgrade has replaced the file.
+    executable: Option<PathBuf>,
+    preloader: Arc<Preloader>,
+    /// The directories of the clusters that calls are working on, by UID.
+    clusters: Mutex<BTreeMap<String, Arc<AsyncMutex<PathBuf>>>>,
+    range_reservation: AsyncMutex<()>,
+}
+
+impl NamespaceMachines {
+    /// Does not touch the data directory. Unless `is_enabled`, machines can only be listed and removed.
+    pub fn new(data_dir: &Path, assets: Arc<Assets>, is_enabled: bool) -> Self {
+        NamespaceMachines {
+            data_dir: data_dir.to_owned(),
+            preloader: Arc::new(Preloader::new(data_dir, assets.clone())),
+            assets,
+            is_enabled,
+            executable: std::env::current_exe().ok(),
+            clusters: Mutex::default(),
+            range_reservation: AsyncMutex::default(),
+        }
+    }
+
+    fn check_host(&self) -> Result<(), NodeProblem> {
+        if !self.is_enabled {
+            return Err(host::unavailable(
+                "local nodes are turned off; restart the platform as root with --local-nodes",
+            ));
+        }
+        host::check_machine(&self.assets)
+    }
+
+    fn find_kubelet(&self, version: &str) -> Result<Program, NodeProblem> {
+        self.check_host()?;
+        self.assets.find("kubelet", version).map_err(|it| NodeProblem::new(NodeReason::ProgramNotFound, it.message))
+    }
+
+    /// Returns a cluster's directory, for exclusive use.
+    async fn lock(&self, plane: &ControlPlane) -> Result<OwnedMutexGuard<PathBuf>> {
+        let dir = layout::cluster(&self.data_dir, &plane.uid)?;
+        let entry = {
+            let mut clusters = self.clusters.lock().ignore_poison();
+            clusters.retain(|_, entry| Arc::strong_count(entry) > 1);
+            clusters.entry(plane.uid.clone()).or_insert_with(|| Arc::new(AsyncMutex::new(dir))).clone()
+        };
+        Ok(entry.lock_owned().await)
+    }
+
+    async fn ensure_ranges(&self, cluster: &Path, pods: Option<Ipv4Net>, seed: u8) -> Result<Ranges> {
+        match layout::load::<Ranges>(&cluster.join(RANGES))? {
+            Some(ranges) if pods.is_none_or(|pods| pods == ranges.pods) => return Ok(ranges),
+            Some(Ranges { pods, .. }) if !MachineDir::all(cluster)?.is_empty() => {
+                let message = format!("the cluster's nodes use the Pod range {pods}; keep it, or remove them first");
+                bail!(NodeProblem::new(NodeReason::InvalidPool, message));
+            }
+            Some(_) => network::stop(cluster).await?,
+            None => {}
+        }
+        let _reservation = self.range_reservation.lock().await;
+        let mut used = network::routed_ranges().await?;
+        for other in layout::clusters(&self.data_dir)?.iter().filter(|other| *other != cluster) {
+            used.extend(layout::load::<Ranges>(&other.join(RANGES))?.iter().flat_map(|it| [it.nodes, it.pods]));
+        }
+        let ranges = Ranges::choose(pods, &used, seed)?;
+        create_private_dir(cluster).with_context(|| format!("cannot create {}", cluster.display()))?;
+        layout::save(&cluster.join(RANGES), &ranges)?;
+        Ok(ranges)
+    }
+
+    async fn ensure_router(&self, cluster: &Path, ranges: Ranges) -> Result<Router> {
+        let router = match Router::adopt(cluster, ranges)? {
+            Some(router) => router,
+            None => {
+                // Machines connect to the router only when they start.
+                stop_cluster(cluster).await?;
+                let router = Router::start(cluster, ranges).await?;
+                if let Some(warning) = host::pull_warning(&self.assets) {
+                    warn!("{warning}");
+                }
+                router
+            }
+        };
+        router.ensure_outside_access(cluster, &self.assets).await?;
+        Ok(router)
+    }
+
+    async fn ensure_cluster(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork> {
+        self.check_host()?;
+        let (cluster, pods) = (self.lock(plane).await?, pod_cidr.map(parse_range).transpose()?);
+        let ranges = self.ensure_ranges(&cluster, pods, sha256(plane.uid.as_bytes())[0]).await?;
+        self.ensure_router(&cluster, ranges).await?;
+        Ok(LocalNetwork { address: ranges.platform().addr(), pod_cidr: ranges.pods.to_string() })
+    }
+
+    async fn ensure_machine(&self, plane: &ControlPlane, desired: &DesiredMachine<'_>) -> Result<Machine> {
+        let kubelet = self.find_kubelet(desired.version)?;
+        let cluster = self.lock(plane).await?;
+        let Some(ranges) = layout::load::<Ranges>(&cluster.join(RANGES))? else {
+            bail!(NodeProblem::new(NodeReason::WaitingForControlPlane, "the control plane has no network for nodes"));
+        };
+        let router = self.ensure_router(&cluster, ranges).await?;
+        self.preloader.ensure(&cluster, desired).await?;
+
+        let dir = MachineDir::new(&cluster, desired.name)?;
+        let current = dir.record()?;
+        let record = Record {
+            pool: desired.pool.to_owned(),
+            version: kubelet.version,
+            slot: current.as_ref().map_or_else(|| free_slot(&cluster), |it| Ok(it.slot))?,
+            pod_cidr: desired.pod_cidr.map(str::to_owned).or_else(|| current.as_ref()?.pod_cidr.clone()),
+        };
+        if current.as_ref().is_some_and(|current| needs_restart(current, &record)) {
+            dir.stop().await?;
+        }
+        let is_running = dir.is_running()?;
+        if !is_running || current.as_ref() != Some(&record) {
+            apply_routes(&router, &dir, &record, desired).await?;
+            dir.save(&record)?;
+        }
+        credentials::ensure(&dir.root(), desired, ranges.machine(record.slot).addr(), env::now().as_second())?;
+        if !is_running {
+            let executable = self.executable.as_deref().context("cannot find the path of this executable")?;
+            dir.start(executable, &self.render_boot(desired.name, record.slot, router, kubelet.path)).await?;
+        }
+        Ok(dir.observe(record))
+    }
+
+    fn render_boot(&self, name: &str, slot: u8, router: Router, kubelet: PathBuf) -> Boot {
+        let find =
+            |required: &[&str], optional: &[&str]| host::find_tools(&self.assets, &[required, optional].concat());
+        let mut programs = find(&host::RUNTIME_PROGRAMS, &["iptables", "nft"]);
+        programs.insert("kubelet".to_owned(), kubelet);
+        let cni_plugins = find(&host::CNI_PLUGINS, &["bridge"]);
+        Boot { name: name.to_owned(), slot, ranges: router.ranges, router: router.namespace, programs, cni_plugins }
+    }
+
+    fn observe(&self, plane: &ControlPlane) -> Result<Vec<Machine>> {
+        let mut machines = Vec::new();
+        for dir in MachineDir::all(&layout::cluster(&self.data_dir, &plane.uid)?)? {
+            machines.extend(dir.record()?.map(|record| dir.observe(record)));
+        }
+        Ok(machines)
+    }
+
+    /// Leaves the router's route to the machine's Pod range, which the next machine with that range replaces.
+    async fn remove_machine(&self, plane: &ControlPlane, name: &str) -> Result<()> {
+        let cluster = self.lock(plane).await?;
+        let (dir, removed) = (MachineDir::new(&cluster, name)?, cluster.join(REMOVED));
+        dir.stop().await?;
+        // After a crash, a new machine with this name must not find half of the files.
+        remove_directory(removed.clone()).await?;
+        if_exists(fs::rename(&dir.0, &removed)).with_context(|| format!("cannot delete {}", dir.0.display()))?;
+        remove_directory(removed).await
+    }
+
+    async fn remove_cluster(&self, plane: &ControlPlane) -> Result<()> {
+        let cluster = self.lock(plane).await?;
+        if cluster.exists() {
+            stop_cluster(&cluster).await?;
+            remove_directory(cluster.clone()).await?;
+        }
+        Ok(())
+    }
+}
+
+#[async_impl]
+impl LocalMachines for NamespaceMachines {
+    fn check(&self, version: &str) -> Result<String, NodeProblem> {
+        self.find_kubelet(version).map(|kubelet| kubelet.version)
+    }
+
+    async fn ensure_network(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork, NodeProblem> {
+        self.ensure_cluster(plane, pod_cidr).await.map_err(problem)
+    }
+
+    async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem> {
+        self.observe(plane).map_err(problem)
+    }
+
+    async fn ensure(&self, plane: &ControlPlane, desired: &DesiredMachine<'_>) -> Result<Machine, NodeProblem> {
+        self.ensure_machine(plane, desired).await.map_err(problem)
+    }
+
+    async fn remove(&self, plane: &ControlPlane, name: &str) -> Result<Progress, NodeProblem> {
+        self.remove_machine(plane, name).await.map(|()| Progress::Done).map_err(problem)
+    }
+
+    async fn purge(&self, plane: &ControlPlane) -> Result<Progress, NodeProblem> {
+        self.remove_cluster(plane).await.map(|()| Progress::Done).map_err(problem)
+    }
+}
+
+/// Stops all machines and networks in a data directory, keeps their data, and returns how many machines were running.
+///
+/// The server must have exited, or it restarts them.
+pub async fn stop_all(data_dir: &Path) -> Result<usize> {
+    let clusters = layout::clusters(data_dir)?;
+    join_all(clusters.iter().map(PathBuf::as_path).map(stop_cluster)).await.into_iter().sum()
+}
+
+async fn stop_cluster(cluster: &Path) -> Result<usize> {
+    let machines = MachineDir::all(cluster)?;
+    let results = join_all(machines.iter().map(MachineDir::stop)).await;
+    network::stop(cluster).await?;
+    results.into_iter().map(|was_running| was_running.map(usize::from)).sum()
+}
+
+/// A Node that was created again can have another range, in which the running Pods have no address.
+fn needs_restart(current: &Record, desired: &Record) -> bool {
+    current.version != desired.version || (current.pod_cidr.is_some() && current.pod_cidr != desired.pod_cidr)
+}
+
+async fn apply_routes(router: &Router, dir: &MachineDir, record: &Record, desired: &DesiredMachine<'_>) -> Result<()> {
+    let services = parse_range(&desired.network.service_cidr)?;
+    if let Some((own, _)) = router.ranges.conflict(&[services]) {
+        let message =
+            format!("the Service range {services} overlaps the nodes' range {own}; use another Service range");
+        bail!(NodeProblem::new(NodeReason::InvalidPool, message));
+    }
+    // Until kube-proxy runs, connections to Services must fail at once instead of leaving through pasta.
+    router.ip(&format!("route replace unreachable {services}")).await?;
+    let Some(pods) = record.pod_cidr.as_deref().map(parse_range).transpose()? else { return Ok(()) };
+    router.ip(&format!("route replace {pods} via {}", router.ranges.machine(record.slot).addr())).await?;
+    if desired.has_pod_network {
+        layout::save(&dir.root().join(POD_NETWORK), &config::render_pod_network(pods))?;
+    }
+    Ok(())
+}
+
+fn free_slot(cluster: &Path) -> Result<u8> {
+    let records = MachineDir::all(cluster)?.iter().map(MachineDir::record).collect::<Result<Vec<_>>>()?;
+    let free = (0..).take(MAX_LOCAL_NODES).find(|slot| records.iter().flatten().all(|record| record.slot != *slot));
+    free.with_context(|| format!("a cluster can have at most {MAX_LOCAL_NODES} local nodes; lower spec.replicas"))
+}
+
+fn parse_range(text: &str) -> Result<Ipv4Net> {
+    Ok(text.parse::<Ipv4Net>().with_context(|| format!("local nodes need an IPv4 range, not {text:?}"))?.trunc())
+}
+
+async fn remove_directory(dir: PathBuf) -> Result<()> {
+    spawn_blocking(move || directory::remove(&dir)).await?
+}
+
+fn problem(error: anyhow::Error) -> NodeProblem {
+    error.downcast().unwrap_or_else(|error| NodeProblem::new(NodeReason::MachineFailed, format!("{error:#}")))
+}

@@ -1,0 +1,203 @@
+//! The router of a cluster: a network namespace between the machines, the platform and pasta.
+//!
+//! Only the router forwards packets, so the host needs no sysctl and no firewall rule.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use ipnet::Ipv4Net;
+use serde_json::Value;
+use tokio::process::Command;
+use tokio::time::sleep;
+
+use super::ranges::Ranges;
+use super::{host, layout};
+use crate::assets::Assets;
+use crate::control_planes::child::Child;
+
+const ROUTER: &str = "router";
+const PASTA: &str = "pasta";
+/// Configures the new namespace, and keeps it alive. pasta can open it only if the process has no capabilities.
+const ROUTER_SCRIPT: &str = "set -e; cd /proc/sys/net
+echo 1 > ipv4/ip_forward
+echo 0 | tee ipv4/conf/all/send_redirects > ipv4/conf/default/send_redirects
+exec setpriv --bounding-set=-all --inh-caps=-all sleep 2147483647";
+/// pasta exits while the host is offline. The delay limits the rate of restarts.
+const PASTA_SCRIPT: &str = r#""$@"; sleep 10"#;
+/// By default, pasta would forward ports in both directions, and map the gateway to the host's loopback address.
+const PASTA_FLAGS: &str = "--foreground --runas 0 --no-netns-quit --config-net --ipv4-only --ns-ifname outside --mtu 1500 \
+                           --no-map-gw --tcp-ports none --udp-ports none --tcp-ns none --udp-ns none";
+/// pasta serves a single address.
+const MASQUERADE: &str = "flush ruleset; add table nat; add chain nat outside { type nat hook postrouting priority 100; }; \
+                          add rule nat outside oifname outside masquerade";
+/// The routes of a complete link: to the router, the nodes and the Pods.
+const ROUTES_PER_LINK: usize = 3;
+/// Shorter prefixes are default routes, such as the two halves that a VPN adds.
+const MIN_ROUTE_PREFIX: u8 = 8;
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+const START_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A running router.
+pub(super) struct Router {
+    /// The path of its network namespace.
+    pub(super) namespace: String,
+    pub(super) ranges: Ranges,
+}
+
+impl Router {
+    /// Returns the cluster's router if it runs and is connected to the platform.
+    pub(super) fn adopt(cluster: &Path, ranges: Ranges) -> Result<Option<Self>> {
+        let Some(pid) = Child::adopt(cluster, ROUTER)?.and_then(|child| child.pid()) else { return Ok(None) };
+        let routes = fs::read_to_string("/proc/net/route")?.matches(&layout::kernel_name(cluster)?).count();
+        Ok((routes >= ROUTES_PER_LINK).then(|| Router::of_process(pid, ranges)))
+    }
+
+    /// Starts the router of a cluster that has none.
+    pub(super) async fn start(cluster: &Path, ranges: Ranges) -> Result<Self> {
+        if let Some((own, other)) = ranges.conflict(&routed_ranges().await?) {
+            bail!("the platform's machine routes {other}, which overlaps the cluster's range {own}; remove that route");
+        }
+        let router = Router::of_process(start_namespace(cluster).await?, ranges);
+        let (link, Ranges { nodes, pods }) = (layout::kernel_name(cluster)?, ranges);
+        let (platform, uplink, bridge) = (ranges.platform(), ranges.router_to_platform(), ranges.bridge());
+        let (own_mac, bridge_mac, gateway) = (mac(platform), mac(bridge), uplink.addr());
+        ip(&format!("link add {link} address {own_mac} type veth peer name platform netns {}", router.namespace))
+            .await?;
+        let inside = format!(
+            "link set lo up
+             link set platform up
+             address add {uplink} dev platform
+             link add nodes address {bridge_mac} up type bridge
+             address add {bridge} dev nodes
+             route add unreachable {nodes}
+             route add unreachable {pods} metric 1"
+        );
+        router.ip(&inside).await?;
+        let outside = format!(
+            "link set {link} up
+             address add {platform} dev {link}
+             route add {nodes} via {gateway}
+             route add {pods} via {gateway}"
+        );
+        ip(&outside).await?;
+        Ok(router)
+    }
+
+    /// Starts pasta if it is installed and not running.
+    pub(super) async fn ensure_outside_access(&self, cluster: &Path, assets: &Assets) -> Result<()> {
+        if Child::adopt(cluster, PASTA)?.is_some() {
+            return Ok(());
+        }
+        let Some((pasta, nft)) = assets.find_tool(PASTA).zip(assets.find_tool("nft")) else { return Ok(()) };
+        host::run(self.command(nft).arg(MASQUERADE)).await.context("nft cannot set up address translation")?;
+        let address = self.ranges.router_to_pasta();
+        let mut command = Child::command("/bin/sh");
+        command.envs(host::environment(&[])).args(["-c", PASTA_SCRIPT, "sh"]).arg(pasta);
+        command.args(PASTA_FLAGS.split_whitespace()).args([
+            format!("--netns={}", self.namespace),
+            format!("--address={}", address.addr()),
+            format!("--netmask={}", address.netmask()),
+            format!("--gateway={}", self.ranges.pasta()),
+            format!("--dns-forward={}", self.ranges.resolver()),
+        ]);
+        layout::delete(&cluster.join("pasta.log"))?;
+        Child::spawn(cluster, PASTA, command).map(drop).context("cannot start pasta")
+    }
+
+    /// Runs `ip` in the router, once for each line.
+    pub(super) async fn ip(&self, lines: &str) -> Result<()> {
+        run_lines(lines, || self.command("ip")).await
+    }
+
+    fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = host::command("nsenter");
+        command.arg(format!("--net={}", self.namespace)).arg(program);
+        command
+    }
+
+    fn of_process(pid: u32, ranges: Ranges) -> Self {
+        Router { namespace: format!("/proc/{pid}/ns/net"), ranges }
+    }
+}
+
+/// Removes whatever exists of a cluster's network.
+pub(super) async fn stop(cluster: &Path) -> Result<()> {
+    // The link would also vanish with the router, but only some time later.
+    let link = layout::kernel_name(cluster)?;
+    if let Err(error) = ip(&format!("link delete {link}")).await
+        && fs::read_to_string("/proc/net/dev").is_ok_and(|links| links.contains(&link))
+    {
+        return Err(error);
+    }
+    for name in [PASTA, ROUTER] {
+        if let Some(mut child) = Child::adopt(cluster, name)? {
+            child.stop().await;
+        }
+    }
+    Ok(())
+}
+
+/// Runs `ip` in this process's namespace, once for each line.
+pub(super) async fn ip(lines: &str) -> Result<()> {
+    run_lines(lines, || host::command("ip")).await
+}
+
+/// Returns a fixed MAC address, so that the neighbors' caches stay valid when a link is created again.
+pub(super) fn mac(address: Ipv4Net) -> String {
+    format!("02:a1:{}", address.addr().octets().map(|octet| format!("{octet:02x}")).join(":"))
+}
+
+/// Returns the destinations in all routing tables of the host.
+pub(super) async fn routed_ranges() -> Result<Vec<Ipv4Net>> {
+    let routes = host::run(host::command("ip").args(["-json", "-4", "route", "show", "table", "all"])).await;
+    routes.and_then(|routes| parse_routes(&routes)).context("cannot list the routes with ip from iproute2")
+}
+
+fn parse_routes(json: &str) -> Result<Vec<Ipv4Net>> {
+    let parse = |text: &str| text.parse::<Ipv4Net>().ok().or_else(|| Some(text.parse::<Ipv4Addr>().ok()?.into()));
+    let routes: Vec<Value> = serde_json::from_str(json)?;
+    let ranges = routes.iter().filter_map(|route| parse(route["dst"].as_str()?));
+    Ok(ranges.filter(|range| range.prefix_len() >= MIN_ROUTE_PREFIX).collect())
+}
+
+async fn run_lines(lines: &str, ip: impl Fn() -> Command) -> Result<()> {
+    for line in lines.lines() {
+        // The line itself can have a PID, and the message of a lasting problem must not change.
+        let action = line.split(" netns ").next().unwrap_or(line).trim();
+        host::run(ip().args(line.split_whitespace())).await.with_context(|| format!("`ip {action}` failed"))?;
+    }
+    Ok(())
+}
+
+/// Returns the router's PID once the process has left the host's namespace.
+async fn start_namespace(cluster: &Path) -> Result<u32> {
+    let (mut command, log) = (Child::command("unshare"), cluster.join("router.log"));
+    command.envs(host::environment(&[])).args(["--net", "sh", "-c", ROUTER_SCRIPT]);
+    layout::delete(&log)?;
+    let pid = Child::spawn(cluster, ROUTER, command)?.pid().context("the router has exited")?;
+    let started = Instant::now();
+    while fs::read(format!("/proc/{pid}/comm")).unwrap_or_default() != b"sleep\n" {
+        ensure!(
+            Child::adopt(cluster, ROUTER)?.is_some() && started.elapsed() < START_TIMEOUT,
+            "cannot create a network namespace: {}",
+            host::last_line(&fs::read(&log)?)
+        );
+        sleep(START_INTERVAL).await;
+    }
+    Ok(pid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_routes_do_not_occupy_a_range() {
+        let json = r#"[{"dst":"default"},{"dst":"0.0.0.0/1"},{"dst":"10.0.0.0/8"},{"type":"local","dst":"192.0.2.1"}]"#;
+        assert_eq!(format!("{:?}", parse_routes(json).unwrap()), "[10.0.0.0/8, 192.0.2.1/32]");
+    }
+}
