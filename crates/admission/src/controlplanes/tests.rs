@@ -39,7 +39,8 @@ fn admit(old: &Value, new: &Value) -> Result<Vec<String>, String> {
         caller: &Caller::default(),
         now: Default::default(),
     };
-    let (parsed, mut results) = (ParsedRequest::parse(&write).unwrap().unwrap(), LookupResults::default());
+    let (parsed, mut results) =
+        (ParsedRequest::parse(&write).map_err(|denial| denial.to_string())?.unwrap(), LookupResults::default());
     for name in parsed.required_lookups(&results) {
         results.put(name, serde_json::from_value(ncp(json!({}))).unwrap());
     }
@@ -111,4 +112,32 @@ fn fixes_references_and_annotations() {
     check(&initialized("a"), &state("a", json!({})), "immutable");
     check(&on("logical"), &on("process"), "immutable");
     check(&state("a", json!({names::ROTATE: "ca"})), &on("process"), "");
+}
+
+#[test]
+fn validates_schedulers_like_other_components() {
+    let scheduler = |plane: &str, target: &str| {
+        let patch = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": target}});
+        owned(object("NestedScheduler", json!({"controlPlane": plane, "patches": [patch]})), "u")
+    };
+    check(&Value::Null, &scheduler("c", "c-scheduler"), "");
+    check(&Value::Null, &scheduler("c", "c-controller-manager"), "named c-scheduler");
+    check(&Value::Null, &scheduler("n/c", "c-scheduler"), "spec.controlPlane");
+    check(&scheduler("c", "c-scheduler"), &scheduler("d", "c-scheduler"), "immutable");
+}
+
+#[test]
+fn warns_once_that_a_ca_rotation_disconnects_nodes() {
+    let network =
+        json!({"apiServer": "192.0.2.1:1", "podCidr": "", "serviceCidr": "", "dns": "10.96.0.10", "isLocal": false});
+    let rotating = |target: &str, network: &Value| {
+        let annotations =
+            json!({names::ROTATE: target, allotment_api::nodes::names::NODE_NETWORK: network.to_string()});
+        with(ncp(json!({})), "annotations", annotations)
+    };
+    let (leaves, ca) = (rotating("leaves", &network), rotating("ca", &network));
+    assert!(admit(&leaves, &ca).unwrap()[0].contains("kubeadm reset"));
+    for (old, new) in [(&ca, &ca), (&ca, &leaves), (&leaves, &rotating("ca", &Value::Null))] {
+        assert_eq!(admit(old, new), Ok(Vec::new()));
+    }
 }

@@ -6,3 +6,4 @@
 mod cluster_api;
 mod fixture;
 mod pools;
+mod manual;

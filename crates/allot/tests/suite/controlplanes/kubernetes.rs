@@ -1,7 +1,13 @@
 //! The kubernetes runtime's objects on the embedded API server. `tests/node` runs them on a kubelet.
 
-use allotment_api::controlplanes::names::{API_VERSION, CONTROL_PLANE_NAME_LABEL, CONTROL_PLANE_UID_LABEL};
+use allotment_api::controlplanes::names::{
+    API_VERSION, CONTROL_PLANE_NAME_LABEL, CONTROL_PLANE_UID_LABEL, TRUSTED_KEYS_PREFIX,
+};
 use allotment_api::controlplanes::{NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd};
+use allotment_api::nodes::{NestedScheduler, NodePool};
+use allotment_core::nodes::NodeNetwork;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, Service};
@@ -112,4 +118,60 @@ async fn leaves_foreign_objects_alone() {
     api::<NestedControlPlane>(&admin).delete("c", &Default::default()).await.expect("the write succeeds");
     wait_for_deletion(&api::<NestedControlPlane>(&admin), "c").await;
     assert_eq!(services.get("c-etcd").await.expect("the Service stays"), foreign);
+}
+
+/// Marks a StatefulSet as ready once it has replicas and a matching Pod template, and returns the template.
+async fn roll_out(admin: &Client, name: &str, matches: impl Fn(&str) -> bool) -> String {
+    let template = |set: &StatefulSet| json!(set.spec)["template"].to_string();
+    let set = wait_for(&api(admin), name, |set| matches(&template(set)) && json!(set.spec)["replicas"] != 0).await;
+    let replicas = json!(set.spec)["replicas"].take();
+    let status =
+        json!({"observedGeneration": set.metadata.generation, "replicas": replicas, "readyReplicas": replicas});
+    let patch = Patch::Merge(json!({"status": status}));
+    api::<StatefulSet>(admin).patch_status(name, &Default::default(), &patch).await.expect("the write succeeds");
+    template(&set)
+}
+
+#[tokio::test]
+async fn workloads_differ_only_while_a_pool_exists() {
+    embedded_only!("the test acts as the StatefulSet controller");
+    let env = TestEnv::new();
+    let (_server, admin) = start(&env, &[]).await;
+    let (planes, pools) = (api::<NestedControlPlane>(&admin), api::<NodePool>(&admin));
+    create_control_plane(&admin).await;
+    roll_out(&admin, "c-etcd", |_| true).await;
+    let apiserver = roll_out(&admin, "c-apiserver", |_| true).await;
+    let manager = roll_out(&admin, "c-controller-manager", |_| true).await;
+    let ncp = wait_for(&planes, "c", NestedControlPlane::is_ready).await;
+    // With any other revision, an upgrade from version 0.2 would restart the API server.
+    let keys =
+        ["ca", "proxy", "etcd", "sa"].map(|name| ncp.annotations()[&format!("{TRUSTED_KEYS_PREFIX}{name}")].clone());
+    assert!(apiserver.contains(&URL_SAFE_NO_PAD.encode(&allotment_pki::sha256(keys.join("\n").as_bytes())[..12])));
+    assert!(!apiserver.contains("--kubelet-certificate-authority") && !manager.contains("cidr"));
+
+    // No API server runs here, so the pool's controller must not look for one outside this machine.
+    let [closed] = allotment_testkit::ports::unused().expect("a port");
+    let endpoint = Patch::Merge(json!({"spec": {"controlPlaneEndpoint": {"host": "127.0.0.1", "port": closed}}}));
+    planes.patch("c", &Default::default(), &endpoint).await.expect("the write succeeds");
+    let spec = json!({"controlPlane": "c", "source": {"manual": {}}, "network": {"address": "192.0.2.1"}});
+    create(&pools, json!({"apiVersion": API_VERSION, "kind": "NodePool", "metadata": {"name": "p"}, "spec": spec}))
+        .await;
+    let ncp = wait_for(&planes, "c", |ncp| json!(ncp.status).to_string().contains("Joinable")).await;
+    assert!(NodeNetwork::of(&ncp).is_err(), "the old API server does not count");
+    roll_out(&admin, "c-apiserver", |template| template.contains("proxy-server")).await;
+    wait_for(&planes, "c", |ncp| NodeNetwork::of(ncp).is_ok()).await;
+    roll_out(&admin, "c-controller-manager", |template| template.contains("--cluster-cidr=10.244.0.0/16")).await;
+    roll_out(&admin, "c-scheduler", |template| template.contains("/kube-scheduler:v")).await;
+    wait_for(&planes, "c", NestedControlPlane::is_ready).await;
+
+    pools.delete("p", &Default::default()).await.expect("the write succeeds");
+    // The pool's controller cannot reach the cluster. The pool is already gone if it had no finalizer yet.
+    let _ = pools.patch("p", &Default::default(), &Patch::Merge(json!({"metadata": {"finalizers": null}}))).await;
+    roll_out(&admin, "c-apiserver", |template| template == apiserver).await;
+    roll_out(&admin, "c-controller-manager", |template| template == manager).await;
+    wait_for_deletion(&api::<NestedScheduler>(&admin), "c").await;
+    for name in ["c-scheduler", "c-konnectivity"] {
+        wait_for_deletion(&api::<Secret>(&admin), name).await;
+    }
+    wait_for(&planes, "c", |ncp| ncp.is_ready() && !json!(ncp.status).to_string().contains("Joinable")).await;
 }

@@ -3,6 +3,8 @@
 mod condition;
 mod network;
 mod scheduler;
+#[cfg(test)]
+mod tests;
 pub mod tunnel;
 mod workload;
 
