@@ -5,5 +5,5 @@
 
 mod cluster_api;
 mod fixture;
-mod pools;
 mod manual;
+mod pools;

@@ -21,8 +21,12 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
     let admin = platform.admin();
     for name in ["a", "b"] {
         let network = json!({"address": ADDRESS, "tunnel": false});
-        let spec = json!({"controlPlane": "demo", "source": {"manual": {}}, "network": network, "labels": {"tier": name}});
-        platform.apply(&json!({"apiVersion": API_VERSION, "kind": "NodePool", "metadata": {"name": name}, "spec": spec}).to_string());
+        let spec =
+            json!({"controlPlane": "demo", "source": {"manual": {}}, "network": network, "labels": {"tier": name}});
+        platform.apply(
+            &json!({"apiVersion": API_VERSION, "kind": "NodePool", "metadata": {"name": name}, "spec": spec})
+                .to_string(),
+        );
     }
     admin.wait_for(POOL, "0:WaitingForControlPlane");
     admin.run("apply -f examples/control-planes/demo.yaml");

@@ -2,13 +2,12 @@
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::reasons::{ControlPlaneReason, NodeCondition, NodeReason};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::controlplanes::status::Report;
 use crate::controlplanes::{Problem, Role};
-use crate::metadata::whole_seconds;
-use crate::nodes::NodeProblem;
+use crate::nodes::{NodeProblem, condition};
 
 /// Checks that the API server serves with `revision`, which covers the settings for nodes, and that no program is
 /// missing. Nodes need not wait for the other components to start.
@@ -30,17 +29,8 @@ pub fn check_components(report: &Report, revision: Option<&str>) -> Result<(), N
 }
 
 pub fn joinable_condition(ncp: &NestedControlPlane, problem: Option<&NodeProblem>, now: Timestamp) -> Condition {
-    let (type_, status) = (NodeCondition::Joinable.to_string(), if problem.is_none() { "True" } else { "False" });
-    let mut old = ncp.status.iter().flat_map(|status| &status.common.conditions);
-    let since = old.find(|old| old.type_ == type_ && old.status == status).map(|old| old.last_transition_time.clone());
-    Condition {
-        type_,
-        status: status.to_owned(),
-        reason: problem.map_or(NodeReason::AsExpected, |problem| problem.reason).to_string(),
-        message: problem.map_or("nodes can join", |problem| &problem.message).to_owned(),
-        observed_generation: ncp.metadata.generation,
-        last_transition_time: since.unwrap_or_else(|| Time(whole_seconds(now))),
-    }
+    let old = ncp.status.as_ref().map_or(&[][..], |status| &status.common.conditions);
+    condition(NodeCondition::Joinable, problem.map_or(Ok("nodes can join"), Err), old, ncp.metadata.generation, now)
 }
 
 impl From<Problem> for NodeProblem {
