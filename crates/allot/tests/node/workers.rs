@@ -5,5 +5,6 @@
 
 mod cluster_api;
 mod fixture;
+mod local;
 mod manual;
 mod pools;
