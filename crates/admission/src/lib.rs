@@ -12,6 +12,8 @@ pub mod controlplanes;
 mod deprecated;
 pub mod lookup;
 mod mistakes;
+#[doc(hidden)]
+pub mod nodes;
 pub mod placement;
 mod requests;
 pub mod tenancy;

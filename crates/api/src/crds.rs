@@ -37,6 +37,19 @@ pub(crate) fn crd<K: CustomResourceExt>() -> CustomResourceDefinition {
     })
 }
 
+/// Returns the CRD of the released type `K`, with the spec fields of `Extended`, which wraps its spec.
+pub(crate) fn extended_crd<K: CustomResourceExt, Extended: CustomResourceExt>() -> CustomResourceDefinition {
+    fn spec(crd: &mut CustomResourceDefinition) -> Option<&mut JSONSchemaProps> {
+        let root = crd.spec.versions.first_mut()?.schema.as_mut()?.open_api_v3_schema.as_mut()?;
+        root.properties.as_mut()?.get_mut("spec")
+    }
+    let (mut released, mut extended) = (crd::<K>(), crd::<Extended>());
+    if let Some((released, extended)) = spec(&mut released).zip(spec(&mut extended)) {
+        released.properties = extended.properties.take();
+    }
+    released
+}
+
 /// Serves the schema as `v1` in addition to the storage version. Objects need no conversion.
 pub(crate) fn also_served_as_v1(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let mut versions = crd.spec.versions.clone();

@@ -135,6 +135,10 @@ pub const SIMULATED_ROLLOUTS: &str = "cluster.openmcp.cloud/simulated-rollouts";
 pub const COMPUTE: &str = "kubernetes.io/apis/compute";
 /// The trait of virtual clusters. Each has one tenant.
 pub const VIRTUAL: &str = "infrastructure/vendor/virtual";
+/// The trait of the clusters of the provider `nested`.
+pub const NESTED: &str = "infrastructure/vendor/nested";
+/// The trait of profiles whose clusters can have nodes on the platform's machine.
+pub const LOCAL_NODES: &str = "allotment.dev/local-nodes";
 /// The trait of profiles that serve only administrators.
 pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
 
@@ -149,6 +153,10 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait {
         name: ADMINISTRATORS_ONLY,
         meaning: "Only administrators get the cluster, because its host does not enforce NetworkPolicies.",
+    },
+    KnownTrait {
+        name: LOCAL_NODES,
+        meaning: "The nodes run on the platform's machine. Only users with the verb `use-local-nodes` get the cluster.",
     },
     KnownTrait {
         name: "infrastructure/vendor/<x>",

@@ -13,6 +13,7 @@ pub mod dry_run;
 pub mod errors;
 pub mod hosts;
 pub mod listing;
+pub mod local_nodes;
 pub mod nodes;
 pub mod orphans;
 pub mod overview;

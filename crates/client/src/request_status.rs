@@ -11,8 +11,8 @@ use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
-use crate::hosts;
 use crate::wait::{WaitStatus, until_with};
+use crate::{hosts, local_nodes};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
@@ -106,7 +106,9 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
                 grant.spec.prefix
             ));
         }
-        if is_workerless(platform, request).await == Some(true) {
+        let Some(cluster) = cluster(platform, request).await else { return notes };
+        notes.extend(local_nodes::notes(&cluster, &request.namespace().unwrap_or_default()));
+        if is_workerless(platform, &cluster).await == Some(true) {
             notes.push(
                 "This cluster has no nodes and runs no Pods. For workloads, create one with `--pods`.".to_owned(),
             );
@@ -133,8 +135,8 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
     cluster.finalizers().iter().any(|finalizer| finalizer == VIRTUAL_FINALIZER)
 }
 
-async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> Option<bool> {
-    let reference = cluster(platform, request).await?.spec.cluster_provider_ref;
+async fn is_workerless(platform: &PlatformClient, cluster: &Cluster) -> Option<bool> {
+    let reference = &cluster.spec.cluster_provider_ref;
     let Ok(provider) = Api::<ClusterProvider>::all(platform.client.clone()).get(&reference.name).await else {
         // Requesters cannot read providers, but the default one has a known name.
         return Some(reference.name == "local");

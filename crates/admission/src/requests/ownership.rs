@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::names;
+use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::ConditionType;
 use allotment_core::requests::{Snapshot, is_blocked_by_grant};
 use allotment_core::write::ObjectKey;
@@ -40,9 +41,11 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
     for section in ["annotations", "labels"] {
         let (after, before) = (&new["metadata"][section], &old["metadata"][section]);
         let keys = [after, before].into_iter().filter_map(Value::as_object).flat_map(|map| map.keys());
-        // A tenant that sets the operators' mark also gets the tenants' mark, which overrides it.
+        // A tenant that sets the operators' mark also gets the tenants' mark, which overrides it. The mark for local
+        // nodes has its own check.
         let is_open = |key: &str| {
-            key == names::FORCE_DELETE || request.kind == "ClusterRequest" && key == names::REQUESTED_BY_OPERATOR
+            [names::FORCE_DELETE, MAY_USE_LOCAL_NODES].contains(&key)
+                || request.kind == "ClusterRequest" && key == names::REQUESTED_BY_OPERATOR
         };
         let reserved = |key: &&String| key.starts_with(names::PLATFORM_PREFIX) && !is_open(key);
         if let Some(key) = keys.filter(reserved).find(|key| after[key.as_str()] != before[key.as_str()]) {

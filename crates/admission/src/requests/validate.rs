@@ -246,7 +246,7 @@ fn cluster_request(
         let detail = "must be a lowercase letter, then at most 18 lowercase letters and digits, then one hyphen";
         report.errors.push(FieldError::invalid(&spec().child("prefix"), prefix, detail));
     }
-    if request.old_object["status"]["status"] == "Granted" {
+    if request.old_object["status"]["status"] == "Granted" && !only_scales(request, requested) {
         report.warnings.push(
             "the request is already granted: changing its spec does not affect the Grant or the Cluster".to_owned(),
         );
@@ -271,6 +271,12 @@ fn cluster_request(
             if wants_all && request.caller.is_administrator() { forecast_with_all_findings } else { forecast };
         report_forecast(&predict(snapshot, &candidate, request.now), report);
     }
+}
+
+/// Returns whether an update changes only the number of a request's nodes.
+fn only_scales(request: &Request<'_>, requested: &ClusterRequestSpec) -> bool {
+    [request.object, request.old_object].iter().all(|object| object["spec"]["nodes"].is_number())
+        && ClusterRequestSpec::deserialize(&request.old_object["spec"]).is_ok_and(|old| old == *requested)
 }
 
 /// Reports the predicted decision as warnings: the outcome, its explanation, then one finding per candidate. `allot

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_client::role_access::{Ttl, parse_ttl};
 use allotment_client::roles::Role;
+use allotment_core::nodes::MAX_LOCAL_NODES;
 use allotment_system::duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
@@ -53,14 +54,15 @@ pub(crate) enum Share {
 Examples:
   allot create cluster dev
   allot create cluster dev --pods
+  allot create cluster real --nodes 2
   allot create cluster dev --merge
   allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
   allot create cluster shop -n team-a --purpose workload --prefix shop- --role edit --ttl 8h
 
 By default, you get a dedicated cluster (Purpose `mcp`) with full access. It runs no Pods unless you pass \
---pods, which needs a host (see `allot host add`). If no platform is configured, a local one starts in the background. \
-Running the command again keeps the cluster, and keeps its role and TTL unless you pass new ones.
+--pods, which needs a host (see `allot host add`), or --nodes. If no platform is configured, a local one starts in the \
+background. Running the command again keeps the cluster, and keeps its role, TTL and nodes unless you pass new ones.
 
 Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
 pub(crate) struct CreateCluster {
@@ -68,6 +70,9 @@ pub(crate) struct CreateCluster {
     pub(crate) object: ObjectArgs,
     #[command(flatten)]
     pub(crate) spec_args: SpecArgs,
+    /// Give the cluster this many nodes on the platform's machine, or scale it. The platform must run as root
+    #[arg(long, value_name = "NUMBER", value_parser = node_count, allow_negative_numbers = true)]
+    pub(crate) nodes: Option<i32>,
     /// Your role. On a shared cluster, it applies in the namespace `PREFIX-default` [default: cluster-admin]
     #[arg(long, value_name = "ROLE", value_parser = role())]
     pub(crate) role: Option<Role>,
@@ -168,6 +173,11 @@ pub(crate) struct ShareCluster {
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
+}
+
+fn node_count(text: &str) -> Result<i32, String> {
+    let count = text.parse::<u8>().ok().filter(|count| (1..=MAX_LOCAL_NODES).contains(&usize::from(*count)));
+    count.map(i32::from).ok_or_else(|| format!("must be a number from 1 to {MAX_LOCAL_NODES}"))
 }
 
 fn role() -> impl TypedValueParser<Value = Role> {

@@ -1,6 +1,6 @@
 //! `allot host`: adds, lists and removes the clusters that run the Pods of virtual clusters.
 
-use allotment_client::connection::{self, Discovered, Target};
+use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Addition, HostTarget, MANIFESTS, Settings, Source};
 use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
@@ -31,11 +31,7 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
         note(&format!("These objects would be applied to {location}. Nothing was changed."));
         return output::data(MANIFESTS.trim_end());
     }
-    let discovered = connection::discover(target).await?;
-    if let Discovered::Local(daemon) = &discovered {
-        local::ensure_running(daemon).await?;
-    }
-    let scope = Scope::new(discovered.connect().await?, None, arguments.timeout);
+    let scope = Scope::new(local::connect_or_start(target, false).await?, None, arguments.timeout);
     note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
     if let Source::Kubeconfig(host) = &source
         && let Some(problem) = host.storage_problem(&storage_classes).await

@@ -21,6 +21,7 @@ use tracing::warn;
 use crate::cli::{self, Down, ExplainFormat, Logs, Status};
 use crate::output::{self, note};
 
+const LOCAL_NODES_FLAG: &str = "--local-nodes";
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -50,11 +51,26 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
     Ok(())
 }
 
-/// Starts the default platform with the flags of its last start, unless it is running.
-pub(super) async fn ensure_running(daemon: &Daemon) -> Outcome {
+/// Connects to the configured platform, or else to the default one, which it starts if necessary.
+pub(super) async fn connect_or_start(target: &Target, needs_local_nodes: bool) -> Result<PlatformClient, Failure> {
+    let discovered = connection::discover(target).await?;
+    if let Discovered::Local(daemon) = &discovered {
+        let lacks_flag = needs_local_nodes && !daemon.flags()?.iter().any(|flag| flag == LOCAL_NODES_FLAG);
+        if lacks_flag && daemon.is_in_use() {
+            let restart =
+                format!("allot down{} && {} {LOCAL_NODES_FLAG}", data_dir_flag(daemon), start_command(daemon));
+            return Err(anyhow!("the platform runs without {LOCAL_NODES_FLAG}; restart it with `{restart}`").into());
+        }
+        ensure_running(daemon, lacks_flag.then_some(LOCAL_NODES_FLAG)).await?;
+    }
+    Ok(discovered.connect().await?)
+}
+
+/// Starts the default platform with the flags of its last start and `extra_flag`, unless it is running.
+async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
     let flags = daemon.flags()?;
     let mut arguments: Vec<OsString> = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
-    arguments.extend(flags.iter().map(OsString::from));
+    arguments.extend(flags.iter().map(String::as_str).chain(extra_flag).map(OsString::from));
     let previous = daemon.address();
     let is_new = previous.is_none();
     let ip = previous.map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip());

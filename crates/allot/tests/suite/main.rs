@@ -42,6 +42,7 @@ mod identities;
 mod kind;
 mod kube_rs;
 mod kubeconfigs;
+mod local_nodes;
 mod local_platform;
 mod login;
 mod merge;

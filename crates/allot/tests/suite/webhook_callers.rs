@@ -167,7 +167,7 @@ impl Listener {
         let request = json!({"operation": operation.map_or("UPDATE", |(_, operation)| operation),
             "namespace": metadata["namespace"], "name": metadata["name"], "object": new, "oldObject": old,
             "kind": {"group": "core.gardener.cloud", "kind": kind}, "userInfo": {"groups": ["system:masters"]},
-            "resource": {"resource": format!("{}s", kind.to_lowercase())}});
+            "resource": {"group": "core.gardener.cloud", "resource": format!("{}s", kind.to_lowercase())}});
         let fields = &request.to_string()[1..];
         let body = format!(r#"{{"apiVersion":"admission.k8s.io/v1","request":{{"uid":"{uid}",{fields}}}"#);
         let request = http::Request::post(path).body(body.into_bytes()).expect("a request");

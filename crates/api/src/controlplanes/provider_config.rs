@@ -34,14 +34,14 @@ pub struct NestedConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime: Option<RuntimeKind>,
     /// If true, the profile is used only if a request or its Purposes ask for the trait `infrastructure/vendor/nested`
-    /// or list the profile.
+    /// or list the profile. With local nodes, the trait is `allotment.dev/local-nodes`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opt_in: bool,
     /// Maximum number of clusters. Defaults to 8 on the process runtime, and to no limit on the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_clusters: Option<i32>,
-    /// Traits in addition to `cluster.openmcp.cloud/workerless` and `infrastructure/vendor/nested`.
+    /// Traits in addition to `infrastructure/vendor/nested` and those that describe the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub traits: Vec<String>,

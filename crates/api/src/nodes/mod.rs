@@ -2,6 +2,7 @@
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
+mod extensions;
 pub mod names;
 mod pool;
 mod scheduler;
@@ -11,6 +12,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 
 use crate::crds::{crd, without_defaults};
 
+pub use extensions::{
+    ExtendedClusterRequest, ExtendedClusterRequestSpec, ExtendedNestedConfig, ExtendedNestedConfigSpec,
+};
 pub use pool::{NodePool, NodePoolSpec, NodePoolStatus, NodeTaint, PoolAddOns, PoolNetwork, PoolTemplate};
 pub use scheduler::{NestedScheduler, NestedSchedulerSpec};
 pub use source::{ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, SourceKind};

@@ -17,3 +17,14 @@ pub const DRAINING: &str = "controlplane.allotment.dev/draining";
 pub const APPLIED: &str = "controlplane.allotment.dev/applied";
 /// The ConfigMap in a cluster's `kube-system` that describes each of its NodePools.
 pub const POOLS_CONFIG_MAP: &str = "allotment-node-pools";
+
+/// The ClusterRole with [`LOCAL_NODES_VERB`].
+pub const LOCAL_NODES_ROLE: &str = "allotment:local-nodes";
+/// Annotation that admission keeps on an object while every author of its spec had [`LOCAL_NODES_VERB`].
+pub const MAY_USE_LOCAL_NODES: &str = "cluster.openmcp.cloud/may-use-local-nodes";
+/// Annotation of a Cluster to which its provider may give local nodes. Only the platform can set it.
+pub const HAS_LOCAL_NODES: &str = "cluster.openmcp.cloud/local-nodes";
+/// Annotation with a ClusterRequest's `spec.nodes`. Admission sets it on the request, and the provider on its NodePool.
+pub const REQUESTED_NODES: &str = "allotment.dev/requested-nodes";
+/// Annotation of a Cluster's NodePool that has been ready at least once.
+pub const POOL_PROVISIONED: &str = "nested.cluster.openmcp.cloud/provisioned";

@@ -20,7 +20,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use crate::crds::{also_served_as_v1, crd};
+use crate::crds::{also_served_as_v1, crd, extended_crd};
+use crate::nodes::ExtendedClusterRequest;
 
 pub use access_policy::{AccessPolicy, AccessPolicySpec, PolicyPeer};
 pub use access_request::{
@@ -56,7 +57,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         crd::<Purpose>(),
         crd::<TraitEquivalence>(),
         crd::<Cluster>(),
-        crd::<ClusterRequest>(),
+        extended_crd::<ClusterRequest, ExtendedClusterRequest>(),
         also_served_as_v1(crd::<ClusterRequestGrant>()),
         also_served_as_v1(crd::<AccessRequest>()),
         crd::<AccessPolicy>(),

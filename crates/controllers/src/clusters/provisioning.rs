@@ -56,8 +56,9 @@ impl ProvisioningController {
             ProvisioningPlan::Serve => Step::Continue(ProviderResponse::Served(provider.ensure(&context()).await?)),
             ProvisioningPlan::Remove => Step::Continue(ProviderResponse::Removed(provider.remove(&context()).await?)),
             ProvisioningPlan::AddFinalizer(write) => {
-                // The mark comes first, so that the Cluster is never healthy without it.
+                // The marks come first, so that the Cluster is never healthy without them.
                 let mark = self.cache.read().needs_release(&cluster).then(|| mark_new_cluster(&cluster)).flatten();
+                let mark = mark.or_else(|| self.cache.read().snapshot.allow_local_nodes(&cluster));
                 self.executor.apply(&mark.unwrap_or(write)).await?;
                 Step::Continue(response)
             }

@@ -14,7 +14,9 @@ use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
 use crate::fleet;
-use crate::requests::{Snapshot, mark_prefix_verified, owns, selects, tenant_of};
+use crate::requests::{
+    LOCAL_NODES_DENIAL, Snapshot, has_local_nodes, mark_prefix_verified, may_use_local_nodes, owns, selects, tenant_of,
+};
 use crate::write::{ObjectKey, Write};
 
 /// Length after which a message stops listing the rules of a permission ceiling.
@@ -77,6 +79,9 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
         Reference::Request(key) => bound_cluster(snapshot, key)?,
     };
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
+    if has_local_nodes(cluster) && !may_use_local_nodes(&request.metadata) {
+        return Err(Refused::new(AccessReason::NotAllowed, format!("Cluster {key}: {LOCAL_NODES_DENIAL}")));
+    }
     check_ceilings(snapshot, request, cluster, &prefix)?;
     let is_active = annotation(request, names::LIVE_IN) == Some(uid.as_str());
     let method = select_method(snapshot, request, cluster, &prefix, is_active)?;

@@ -13,6 +13,8 @@ mod heartbeat;
 mod identity;
 mod kind;
 pub mod nested;
+#[doc(hidden)]
+pub mod node_pool;
 mod package;
 mod provider;
 mod provisioning;

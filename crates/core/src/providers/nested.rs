@@ -8,6 +8,7 @@ use allotment_api::controlplanes::{
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType};
 use allotment_api::requests::{Cluster, NameRef, Profile, SupportedTrait, SupportedVersion};
+use allotment_api::traits::NESTED;
 use serde_json::Value;
 
 use super::Health;
@@ -16,8 +17,7 @@ use crate::controlplanes::Channels;
 use crate::metadata::annotation;
 use crate::requests::{SupportedVersions, Version, is_provisioned};
 
-const VENDOR_TRAIT: &str = "infrastructure/vendor/nested";
-const WORKERLESS_TRAIT: &str = "cluster.openmcp.cloud/workerless";
+pub(super) const WORKERLESS_TRAIT: &str = "cluster.openmcp.cloud/workerless";
 /// Default `maxClusters` on the process runtime, where each control plane takes hundreds of megabytes on one machine.
 const MAX_PROCESS_CLUSTERS: i32 = 8;
 
@@ -74,8 +74,7 @@ impl Inventory {
 
     /// Returns the profile that a ProviderConfig defines.
     pub fn profile(&self, name: &str, config: &NestedConfigSpec) -> Profile {
-        let traits: BTreeSet<_> =
-            config.traits.iter().map(String::as_str).chain([WORKERLESS_TRAIT, VENDOR_TRAIT]).collect();
+        let traits: BTreeSet<_> = config.traits.iter().map(String::as_str).chain([WORKERLESS_TRAIT, NESTED]).collect();
         let supported = |name: &str| SupportedTrait { trait_: Some(name.to_owned()), name: None };
         Profile {
             name: name.to_owned(),
@@ -85,7 +84,7 @@ impl Inventory {
             max_clusters: config
                 .max_clusters
                 .or((self.runtime == RuntimeKind::Process).then_some(MAX_PROCESS_CLUSTERS)),
-            opt_in_trait: config.opt_in.then(|| VENDOR_TRAIT.to_owned()),
+            opt_in_trait: config.opt_in.then(|| NESTED.to_owned()),
             version_hint: self.hint.clone(),
             ..Profile::default()
         }

@@ -1,6 +1,7 @@
 //! Builds and names new Clusters. The `request` and `spares` modules decide when to create one.
 
 use allotment_api::names;
+use allotment_api::nodes::names::HAS_LOCAL_NODES;
 use allotment_api::requests::{Cluster, ClusterCeiling, ClusterProviderRef, ClusterSpec, KubernetesVersion, Tenant};
 
 use super::aggregate::Aggregated;
@@ -39,6 +40,9 @@ pub(crate) fn new_cluster(
     );
     cluster.metadata.namespace = Some(key.namespace.clone());
     cluster.metadata.finalizers = Some(vec![names::CLUSTER_FINALIZER.to_owned()]);
+    if snapshot.offers_local_nodes(&cluster) {
+        cluster.metadata.annotations = Some([(HAS_LOCAL_NODES.to_owned(), "true".to_owned())].into());
+    }
     cluster
 }
 

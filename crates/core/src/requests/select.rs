@@ -9,15 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, FindingReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
-use allotment_api::traits::ADMINISTRATORS_ONLY;
+use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::findings::{Audience, Findings, Unmet};
 use super::limits::is_from_operator;
+use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
 use super::versions::{ChosenVersion, Version};
-use super::virtual_clusters::has_trait;
+use super::virtual_clusters::{Author, has_trait};
 use crate::conditions::is_true;
 use crate::fleet;
 use crate::metadata::annotation;
@@ -130,7 +131,7 @@ impl Snapshot {
             let reason = RequestReason::NamespaceNotAllowed;
             return Err(Refusal::of_purposes(FindingReason::NamespaceNotAllowed, reason, message, &forbidden));
         }
-        let aggregated = aggregate(&request.spec, &purposes, &self.equivalences);
+        let aggregated = aggregate(&effective_spec(request), &purposes, &self.equivalences);
         let mut requirements = aggregated.map_err(|contradiction| match contradiction {
             Contradiction::Conflicting { first, second } => {
                 let message = format!(
@@ -146,7 +147,11 @@ impl Snapshot {
                 Refusal::plain(RequestReason::ImpossibleTraits, message)
             }
         })?;
-        self.add_exclusions(&mut requirements, &request.spec.purposes, is_from_operator(request));
+        let author = Author {
+            is_operator: is_from_operator(request),
+            may_use_local_nodes: may_use_local_nodes(&request.metadata),
+        };
+        self.add_exclusions(&mut requirements, &request.spec.purposes, author);
         Ok(requirements)
     }
 
@@ -221,6 +226,7 @@ impl Snapshot {
             _ if cluster.metadata.deletion_timestamp.is_some() => Some(FindingReason::Deleting),
             _ if annotation(&cluster.metadata, names::DRAINING).is_some() => Some(FindingReason::Draining),
             None => Some(FindingReason::Withdrawn),
+            Some(_) if has_local_nodes(cluster) && !self.offers_local_nodes(cluster) => Some(FindingReason::Withdrawn),
             Some(profile) if !profile.ready => Some(FindingReason::NoReadyProvider),
             Some(_) if is_provisioned(cluster) && !healthy => Some(FindingReason::Unhealthy),
             Some(_) if fleet::failed_before_use(cluster) => Some(FindingReason::Unhealthy),
@@ -336,10 +342,11 @@ impl Snapshot {
         all.filter(|(provider, _, profile)| opts_in(requirements, provider, profile))
     }
 
-    /// Returns whether restrictions, reserved Seeds or an unisolated host keep some requests from a profile.
+    /// Returns whether restrictions, reserved Seeds, local nodes or an unisolated host keep some requests from a profile.
     pub(crate) fn is_limited(&self, profile: &ProfileEntry) -> bool {
         !profile.allowed_namespaces.is_empty()
             || has_trait(&profile.profile, ADMINISTRATORS_ONLY)
+            || has_trait(&profile.profile, LOCAL_NODES)
             || !self.profile_reservations(profile).is_empty()
     }
 

@@ -15,16 +15,19 @@ use std::collections::BTreeMap;
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, SparesReason};
 use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequestSpec, Purpose, PurposeStatus};
+use allotment_api::traits::LOCAL_NODES;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::{Aggregated, aggregate};
 use super::displacement::is_claimed;
+use super::local_nodes::may_use_local_nodes;
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::PurposePlan;
 use super::request::{create, to_value};
 use super::select::{Consumer, opts_in, unmet_traits};
 use super::snapshot::Snapshot;
+use super::virtual_clusters::Author;
 use crate::conditions::DesiredCondition;
 use crate::fleet;
 use crate::metadata::{annotate, annotation, whole_seconds};
@@ -174,7 +177,10 @@ fn pool_state(
             }
             false => "",
         };
-        return PoolState::Missing(SparesReason::NoProfileFits, format!("{message}{hint}"));
+        let lacks_verb = snapshot.publishes(LOCAL_NODES) && !may_use_local_nodes(&purpose.metadata);
+        let verb =
+            if lacks_verb { "; for local nodes, the Purpose's author needs the verb use-local-nodes" } else { "" };
+        return PoolState::Missing(SparesReason::NoProfileFits, format!("{message}{hint}{verb}"));
     };
     if is_claimed(snapshot, name, &provider, &profile, now) {
         let message = "cannot create a spare Cluster yet: a waiting request needs the capacity under maxClusters";
@@ -188,7 +194,7 @@ fn pool_state(
             let profile = ClusterProviderRef { name: provider, profile };
             let purposes = [name.to_owned()];
             let mut spare = new_cluster(snapshot, &purposes, requirements, &key, profile, version.text, Vec::new());
-            spare.metadata.annotations = Some([(names::SPARE.to_owned(), "true".to_owned())].into());
+            spare.metadata.annotations.get_or_insert_default().insert(names::SPARE.to_owned(), "true".to_owned());
             PoolState::Next(PurposePlan::CreateSpare(create(Kind::Cluster, key, &spare)))
         }
         None => match free_name(snapshot, namespace, name, proposals) {
@@ -253,7 +259,9 @@ fn decide_status(
 fn spare_requirements(snapshot: &Snapshot, name: &str) -> Option<Aggregated> {
     let request = ClusterRequestSpec { purposes: vec![name.to_owned()], ..ClusterRequestSpec::default() };
     let mut requirements = aggregate(&request, &[(name, snapshot.purpose(name)?)], &snapshot.equivalences).ok()?;
-    snapshot.add_exclusions(&mut requirements, &request.purposes, true);
+    let author =
+        Author { is_operator: true, may_use_local_nodes: may_use_local_nodes(&snapshot.purposes.get(name)?.metadata) };
+    snapshot.add_exclusions(&mut requirements, &request.purposes, author);
     Some(requirements)
 }
 

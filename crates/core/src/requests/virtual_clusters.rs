@@ -8,10 +8,11 @@
 //! - A profile that serves only administrators takes only the requests that an operator is known to have written.
 
 use allotment_api::requests::{Profile, ResolvedTrait};
-use allotment_api::traits::{ADMINISTRATORS_ONLY, TraitEntry, VIRTUAL};
+use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES, TraitEntry, VIRTUAL};
 
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::{Expression, format_entry};
+use super::local_nodes::LOCAL_NODES_DENIAL;
 use super::snapshot::{ProfileEntry, Snapshot};
 
 /// The Purpose of the Cluster that stores a landscape.
@@ -39,10 +40,19 @@ const FOR_PLATFORM: Exclusion = Exclusion {
 
 const FOR_TENANTS: Exclusion = Exclusion { name: ADMINISTRATORS_ONLY, message: UNISOLATED_HOST };
 
+const WITHOUT_VERB: Exclusion = Exclusion { name: LOCAL_NODES, message: LOCAL_NODES_DENIAL };
+
+/// The permissions that admission recorded for the author of a request or Purpose.
+#[derive(Clone, Copy)]
+pub(super) struct Author {
+    pub(super) is_operator: bool,
+    pub(super) may_use_local_nodes: bool,
+}
+
 impl Exclusion {
     /// Returns the rule that added this requirement, if any.
     pub(super) fn of(demand: &TraitRequirement) -> Option<Exclusion> {
-        [FOR_PLATFORM, FOR_TENANTS].into_iter().find(|exclusion| exclusion.written() == demand.written)
+        [FOR_PLATFORM, FOR_TENANTS, WITHOUT_VERB].into_iter().find(|exclusion| exclusion.written() == demand.written)
     }
 
     /// Returns the text in findings, which differs from that of a trait that a user excluded.
@@ -61,9 +71,14 @@ impl Aggregated {
 
 impl Snapshot {
     /// Adds the exclusions for these Purposes and this requester, as far as they affect a published profile.
-    pub(super) fn add_exclusions(&self, requirements: &mut Aggregated, purposes: &[String], is_from_operator: bool) {
+    pub(super) fn add_exclusions(&self, requirements: &mut Aggregated, purposes: &[String], author: Author) {
         let is_platform = purposes.iter().any(|purpose| purpose == PLATFORM_PURPOSE);
-        for (exclusion, applies) in [(FOR_PLATFORM, is_platform), (FOR_TENANTS, !is_from_operator)] {
+        let rules = [
+            (FOR_PLATFORM, is_platform),
+            (FOR_TENANTS, !author.is_operator),
+            (WITHOUT_VERB, !author.may_use_local_nodes),
+        ];
+        for (exclusion, applies) in rules {
             if applies && self.publishes(exclusion.name) {
                 let name = self.equivalences.canonical(exclusion.name).to_owned();
                 requirements.demands.push(TraitRequirement {

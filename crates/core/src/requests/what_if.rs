@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_api::names;
+use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, ClusterRequestSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -189,7 +190,8 @@ impl WhatIf {
             let mut request = ClusterRequest::new(&key.name, spec.clone());
             request.metadata.namespace = Some(namespace.to_owned());
             request.metadata.uid = Some(self.next("uid"));
-            request.metadata.annotations = Some([(names::REQUESTED_BY_OPERATOR.to_owned(), "true".to_owned())].into());
+            let marks = [names::REQUESTED_BY_OPERATOR, MAY_USE_LOCAL_NODES];
+            request.metadata.annotations = Some(marks.map(|mark| (mark.to_owned(), "true".to_owned())).into());
             request.metadata.resource_version = Some(self.next("revision"));
             request.metadata.generation = Some(1);
             request.metadata.creation_timestamp = Some(Time(whole_seconds(self.now)));

@@ -1,4 +1,4 @@
-//! The admission plugin that keeps tenants from creating Clusters of a profile that serves only administrators.
+//! The admission plugin that keeps tenants from creating Clusters of a profile that is closed to them.
 //!
 //! The scheduler applies the same rule to ClusterRequests, but a directly created Cluster bypasses it.
 
@@ -7,8 +7,8 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_api::hosts;
 use allotment_api::names::GROUP;
-use allotment_api::requests::ClusterProvider;
-use allotment_api::traits::ADMINISTRATORS_ONLY;
+use allotment_api::requests::{ClusterProvider, Profile};
+use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::requests::{UNISOLATED_HOST, has_trait};
@@ -17,6 +17,7 @@ use allotment_macros::async_impl;
 use kube::Api;
 
 use super::context::{Context, caller, denial_error};
+use super::local_nodes::require_local_nodes;
 use super::lookup::{LookupError, failed, with_timeout};
 use super::request_limits::is_operator;
 
@@ -40,6 +41,9 @@ impl InProcessAdmission for DirectClusters {
         let providers = Api::<ClusterProvider>::all(self.0.client().ok_or(LookupError::NoClient)?.clone());
         let provider =
             with_timeout(async { providers.get_opt(name).await.map_err(failed("ClusterProviders")) }).await?;
+        if published(provider.as_ref(), profile).is_some_and(|profile| has_trait(profile, LOCAL_NODES)) {
+            require_local_nodes(&self.0, request, "spec.clusterProviderRef").await?;
+        }
         match obstacle(name, provider.as_ref(), profile) {
             Some(obstacle) if !is_operator(&self.0, request).await? => {
                 let message = format!("spec.clusterProviderRef: cannot use {name}/{profile}: {obstacle}");
@@ -52,11 +56,14 @@ impl InProcessAdmission for DirectClusters {
 
 /// Returns why a tenant cannot use a profile. A host that has not passed its checks can turn out to be unisolated.
 fn obstacle(name: &str, provider: Option<&ClusterProvider>, profile: &str) -> Option<&'static str> {
-    let mut profiles = provider.and_then(|provider| provider.status.as_ref()).into_iter().flat_map(|it| &it.profiles);
-    match profiles.find(|published| published.name == profile) {
+    match published(provider, profile) {
         Some(published) => has_trait(published, ADMINISTRATORS_ONLY).then_some(UNISOLATED_HOST),
         None => provider
             .map_or(name == "virtual", |provider| provider.spec.package == hosts::PACKAGE)
             .then_some("the profile has no ready host; ask an operator to run `allot host list`"),
     }
+}
+
+fn published<'a>(provider: Option<&'a ClusterProvider>, name: &str) -> Option<&'a Profile> {
+    provider?.status.as_ref()?.profiles.iter().find(|profile| profile.name == name)
 }

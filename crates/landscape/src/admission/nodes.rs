@@ -1,20 +1,89 @@
-//! The admission plugin of worker nodes.
+//! The admission plugin for NodePools, and for the pools in the ProviderConfigs of the provider `nested`.
 
-use allotment_api::controlplanes::names::GROUP;
+use std::sync::Arc;
+
+use allotment_admission::nodes::{Surroundings, review_pool, validate_config};
+use allotment_api::controlplanes::names::{GROUP, PROVIDER_GROUP};
+use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
+use kube::Api;
+use serde::de::DeserializeOwned;
+
+use super::context::{Context, denial_error};
+use super::local_nodes::{changes_spec, require_local_nodes};
+use super::lookup::{Latest, LookupError, failed, for_each_object, get_latest, with_timeout};
 
 #[derive(Debug)]
-pub(crate) struct NodeAdmission;
+pub(crate) struct NodeAdmission(pub(crate) Arc<Context>);
 
 #[async_impl]
 impl InProcessAdmission for NodeAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == GROUP && resource == "nodepools"
+        (group, resource) == (GROUP, "nodepools") || group == PROVIDER_GROUP
     }
 
-    async fn validate(&self, _request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        Ok(Vec::new())
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if request.object.is_null() || request.subresource == "status" || !changes_spec(request) {
+            return Ok(Vec::new());
+        }
+        if request.group == PROVIDER_GROUP {
+            return self.validate_config(request).await.map(|()| Vec::new());
+        }
+        let (pool, old) = match request.kind {
+            "Scale" => with_timeout(self.scaled_pool(request)).await?,
+            _ => (decode::<NodePool>(request.object)?, decode(request.old).ok()),
+        };
+        if pool.spec.template.source.local.is_some() {
+            require_local_nodes(&self.0, request, "spec.source.local").await?;
+        }
+        let around = with_timeout(self.surroundings(request.namespace, &pool)).await?;
+        review_pool(&pool, old.as_ref(), &around).map_err(|denial| denial_error(denial, request))
     }
+}
+
+impl NodeAdmission {
+    async fn validate_config(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let spec = |object: &Value| decode::<ExtendedNestedConfig>(object).map(|config| config.spec);
+        let config = spec(request.object)?;
+        if config.node_pool.as_ref().is_some_and(|template| template.source.local.is_some()) {
+            require_local_nodes(&self.0, request, "spec.nodePool.source.local").await?;
+        }
+        match validate_config(&config, spec(request.old).ok().as_ref()).as_slice() {
+            [] => Ok(()),
+            errors => Err(ApiError::invalid(request.group, request.kind, request.name, errors)),
+        }
+    }
+
+    /// Returns the pool after and before a write of `/scale`, for which a webhook receives only the Scale.
+    async fn scaled_pool(&self, request: &AdmissionRequest<'_>) -> Result<(NodePool, Option<NodePool>), LookupError> {
+        let api = Api::<NodePool>::namespaced(self.0.client().ok_or(LookupError::NoClient)?.clone(), request.namespace);
+        let old = api.get(request.name).await.map_err(failed(format!("NodePool {}", request.name)))?;
+        let replicas = request.object.at(&["spec", "replicas"]).and_then(Value::as_i64).unwrap_or(0);
+        let mut pool = old.clone();
+        pool.spec.template.replicas = Some(i32::try_from(replicas).unwrap_or(i32::MAX));
+        Ok((pool, Some(old)))
+    }
+
+    async fn surroundings(&self, namespace: &str, pool: &NodePool) -> Result<Surroundings, LookupError> {
+        let (client, name) = (self.0.client().ok_or(LookupError::NoClient)?, &pool.spec.control_plane);
+        let mut around = Surroundings::default();
+        let plane = get_latest(&Api::namespaced(client.clone(), namespace), name, None).await;
+        if let Latest::Fetched(plane) = plane.map_err(failed(format!("NestedControlPlane {name}")))? {
+            around.control_plane = Some(plane);
+        }
+        let add_sibling = |other: NodePool| {
+            if other.spec.control_plane == *name && other.metadata.name != pool.metadata.name {
+                around.siblings.push(other);
+            }
+        };
+        for_each_object(&Api::namespaced(client.clone(), namespace), add_sibling).await.map_err(failed("NodePools"))?;
+        Ok(around)
+    }
+}
+
+fn decode<K: DeserializeOwned>(object: &Value) -> Result<K, ApiError> {
+    serde_json::from_slice(&object.to_vec()).map_err(|error| ApiError::bad_request(format!("spec: {error}")))
 }

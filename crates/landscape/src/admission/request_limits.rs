@@ -148,7 +148,7 @@ impl RequestLimits {
     }
 }
 
-fn writes_object(request: &AdmissionRequest<'_>) -> bool {
+pub(super) fn writes_object(request: &AdmissionRequest<'_>) -> bool {
     matches!(request.operation, AdmissionOperation::Create | AdmissionOperation::Update)
         && request.subresource.is_empty()
 }
@@ -164,8 +164,19 @@ fn has(object: &Value, annotation: &str) -> bool {
 
 /// Returns whether the caller may update Purposes.
 pub(super) async fn is_operator(context: &Context, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+    has_cluster_wide(context, request, "update", GROUP, "purposes").await
+}
+
+/// Returns whether the caller has a verb on all objects of a resource.
+pub(super) async fn has_cluster_wide(
+    context: &Context,
+    request: &AdmissionRequest<'_>,
+    verb: &str,
+    group: &str,
+    resource: &str,
+) -> Result<bool, LookupError> {
     let client = context.client().ok_or(LookupError::NoClient)?;
-    let permission = Permission { verb: "update", group: GROUP, resource: "purposes", namespace: "", name: "" };
+    let permission = Permission { verb, group, resource, namespace: "", name: "" };
     match with_timeout(is_allowed(client, request.user, permission)).await {
         // Without the catalog, the platform may lack the permission to review access.
         Err(LookupError::Request { source: kube::Error::Api(status), .. }) if status.code == 403 => Ok(false),

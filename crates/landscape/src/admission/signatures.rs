@@ -6,6 +6,7 @@
 
 use allotment_api::catalog::{PrivateCloudProfileSpec, ShootSpec};
 use allotment_api::names::ADMISSION_SIGNATURE;
+use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::requests::{AccessRequest, AccessRequestSpec};
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
@@ -93,9 +94,18 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
     if request.metadata.creation_timestamp.as_ref().is_some_and(|created| predates(key, created.0)) {
         return true;
     }
-    let message = message(request.metadata.namespace.as_deref().unwrap_or_default(), &request.spec);
-    let signed = message.zip(request.annotations().get(ADMISSION_SIGNATURE));
-    signed.is_some_and(|(message, signature)| key.mac.verify(&message, signature))
+    let (namespace, annotations) = (request.metadata.namespace.as_deref().unwrap_or_default(), request.annotations());
+    let verify = |text: Option<String>, signature: &str| text.is_some_and(|text| key.mac.verify(&text, signature));
+    annotations.get(ADMISSION_SIGNATURE).is_some_and(|it| verify(message(namespace, &request.spec), it))
+        && annotations
+            .get(MAY_USE_LOCAL_NODES)
+            .is_none_or(|it| verify(local_nodes_message(namespace, &request.spec), it))
+}
+
+/// Returns the text whose signature lets an AccessRequest reach local nodes. It is separate from the request's own
+/// signature, which replicas of an earlier version must be able to verify.
+pub(super) fn local_nodes_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
+    Some(format!("local-nodes/{}", message(namespace, spec)?))
 }
 
 pub(super) fn predates(key: &AdmissionKey, created: Timestamp) -> bool {
@@ -133,6 +143,13 @@ mod tests {
         assert!(!was_admitted(&key, &request(101, "team", "dev", "")));
         assert!(!was_admitted(&key, &request(101, "team", "admins", &signature)));
         assert!(!was_admitted(&key, &request(101, "other", "dev", &signature)));
+
+        let mut marked = request(101, "team", "dev", &signature);
+        let valid = key.mac.sign(&local_nodes_message("team", &marked.spec).unwrap());
+        for (mark, expected) in [(valid, true), (signature, false), ("true".to_owned(), false)] {
+            marked.annotations_mut().insert(MAY_USE_LOCAL_NODES.to_owned(), mark);
+            assert_eq!(was_admitted(&key, &marked), expected);
+        }
     }
 
     #[test]

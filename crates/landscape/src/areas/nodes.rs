@@ -1,12 +1,16 @@
 //! The nodes area: NodePools and NestedSchedulers. It needs the control plane area.
 
 use allotment_api::controlplanes::names::{CLUSTER_API_GROUP, GROUP};
+use allotment_api::nodes::ExtendedNestedConfig;
+use allotment_api::nodes::names::{LOCAL_NODES_ROLE, LOCAL_NODES_VERB};
 
 use super::permissions::{RequiredRule, WATCH_AND_WRITE};
-use super::{Area, Ownership, Roles};
+use super::rbac::cluster_role;
+use super::{Area, Defaults, Manifest, Ownership, Roles};
 use crate::admission::nodes::NodeAdmission;
 use crate::error::LandscapeError;
 
+const LOCAL_NODES_CONFIG: &str = include_str!("../../embedded/local-nodes.yaml");
 const APPLY: &[&str] = &["get", "list", "create", "patch", "delete"];
 
 pub(crate) const AREA: Area = Area {
@@ -17,8 +21,14 @@ pub(crate) const AREA: Area = Area {
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[],
-    roles: Roles::default,
-    defaults: None,
+    roles: || Roles {
+        cluster_roles: vec![cluster_role(LOCAL_NODES_ROLE, None, GROUP, &["nodepools"], &[LOCAL_NODES_VERB])],
+        bindings: Vec::new(),
+    },
+    defaults: Some(Defaults {
+        marker: "local-nodes-config-created",
+        objects: || Manifest::parse::<ExtendedNestedConfig>(LOCAL_NODES_CONFIG, "ProviderConfig"),
+    }),
     permissions: &[
         RequiredRule {
             purpose: "Manage NodePools and NestedSchedulers.",
@@ -40,6 +50,6 @@ pub(crate) const AREA: Area = Area {
             verbs: APPLY,
         },
     ],
-    admission: |_| Box::new(NodeAdmission),
+    admission: |context| Box::new(NodeAdmission(context)),
     extra_webhooks: |_| Vec::new(),
 };

@@ -11,6 +11,7 @@ use super::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 use crate::admission::Chain;
 use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
+use crate::admission::local_nodes::LocalNodeMarks;
 use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
 use crate::error::LandscapeError;
@@ -36,7 +37,8 @@ pub(crate) const AREA: Area = Area {
     admission: |context| {
         let rules = Box::new(RequestsAdmission::new(context.clone()));
         let limits = Box::new(RequestLimits::new(context.clone()));
-        Box::new(Chain::new(vec![rules, limits, Box::new(DirectClusters(context))]))
+        let marks = Box::new(LocalNodeMarks(context.clone()));
+        Box::new(Chain::new(vec![rules, marks, limits, Box::new(DirectClusters(context))]))
     },
     extra_webhooks: provider_webhooks,
 };

@@ -103,7 +103,8 @@ impl Webhook {
             "CONNECT" => AdmissionOperation::Connect,
             other => return Err(ApiError::bad_request(format!("operation {other:?} is unknown"))),
         };
-        let group = text(&["kind", "group"]);
+        // The kind of a subresource can be in another group, as Scale is.
+        let group = text(&["resource", "group"]);
         if !self.chain.covers(group, text(&["resource", "resource"]), text(&["namespace"])) {
             return Ok(Admitted::default());
         }

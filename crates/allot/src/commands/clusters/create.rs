@@ -7,13 +7,14 @@ use std::time::Duration;
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
-use allotment_client::connection::{self, Discovered, Target};
+use allotment_client::connection::{self, Target};
 use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
-use allotment_client::{access, request_status};
+use allotment_client::{access, local_nodes, request_status};
 use allotment_core::conditions;
+use allotment_core::requests::requested_nodes;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -53,15 +54,15 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         ));
     }
     let installation = Installation::prepare(&arguments.install).await?;
-    let discovered = connection::discover(target).await?;
-    if let Discovered::Local(daemon) = &discovered {
-        local::ensure_running(daemon).await?;
-    }
+    let platform = local::connect_or_start(target, arguments.nodes.is_some()).await?;
     let remaining = arguments.timeout.saturating_sub(started.elapsed());
-    let scope = Scope::new(discovered.connect().await?, arguments.object.namespace.as_deref(), remaining);
+    let scope = Scope::new(platform, arguments.object.namespace.as_deref(), remaining);
     let name = arguments.object.name.as_str();
-    let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args)).await?;
+    let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args), arguments.nodes).await?;
     let request = wait_until_ready(&scope, name).await?;
+    if arguments.nodes.is_some() {
+        local_nodes::wait(&scope, &request).await?;
+    }
     let is_new = is_new || is_unfinished(&scope, &request).await?;
     let desired = RoleAccess {
         name,
@@ -113,18 +114,26 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
 }
 
-/// Creates the ClusterRequest, or checks that the existing one matches the flags. Returns whether it is new.
-async fn ensure_request(scope: &Scope, name: &str, flags: ClusterRequestSpec) -> anyhow::Result<bool> {
+/// Creates the ClusterRequest, or checks that the existing one matches the flags and scales it. Returns whether it is new.
+pub(crate) async fn ensure_request(
+    scope: &Scope,
+    name: &str,
+    flags: ClusterRequestSpec,
+    nodes: Option<i32>,
+) -> anyhow::Result<bool> {
     let has_flags = flags != ClusterRequestSpec::default();
     let mut desired = ClusterRequest::new(name, flags);
     if desired.spec.purposes.is_empty() {
         desired.spec.purposes.push(DEFAULT_PURPOSE.to_owned());
     }
     desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
+    let nodes_of = |request: &ClusterRequest| requested_nodes(&request.metadata);
     match scope.get::<ClusterRequest>(name).await? {
         None => ensure_namespace(scope).await,
         Some(existing) if existing.metadata.deletion_timestamp.is_some() => scope.wait_for_deletion(&existing).await?,
-        Some(existing) if existing.spec != desired.spec && is_failed_attempt(&existing) => {
+        Some(existing)
+            if (existing.spec != desired.spec || nodes_of(&existing) != nodes) && is_failed_attempt(&existing) =>
+        {
             // The precondition protects a request that was granted in the meantime.
             let unchanged = Preconditions { uid: existing.uid(), resource_version: existing.resource_version() };
             let deleted =
@@ -132,12 +141,21 @@ async fn ensure_request(scope: &Scope, name: &str, flags: ClusterRequestSpec) ->
             deleted.map_err(|error| scope.error::<ClusterRequest>(name, &error))?;
             scope.wait_for_deletion(&existing).await?;
         }
-        Some(existing) if existing.spec != desired.spec && has_flags => {
+        Some(existing)
+            if (existing.spec != desired.spec && has_flags) || (nodes.is_some() && nodes_of(&existing).is_none()) =>
+        {
             bail!(request_status::conflict(&scope.namespace, name))
         }
-        Some(_) => return Ok(false),
+        Some(existing) => {
+            if let Some(nodes) = nodes.filter(|_| nodes != nodes_of(&existing)) {
+                local_nodes::scale(scope, &existing, nodes).await?;
+            }
+            return Ok(false);
+        }
     }
-    if scope.ensure(&desired).await?.spec != desired.spec {
+    if let Some(nodes) = nodes {
+        local_nodes::create(scope, &desired, nodes).await?;
+    } else if scope.ensure(&desired).await?.spec != desired.spec {
         bail!(request_status::conflict(&scope.namespace, name));
     }
     Ok(true)
@@ -169,7 +187,7 @@ async fn ensure_namespace(scope: &Scope) {
     }
 }
 
-async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
+pub(crate) async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
         let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;

@@ -14,6 +14,7 @@ use allotment_client::scope::Scope;
 use allotment_client::sharing::{
     REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
+use allotment_core::requests::has_local_nodes;
 use allotment_system::exit::Outcome;
 use allotment_system::net;
 use allotment_system::shell::quote_path;
@@ -65,6 +66,12 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     kubeconfig_file::write(&path, &kubeconfig(&scope, &granted, &token).await?)?;
 
     note(&format!("Shared cluster {cluster} with {person} ({}).", granted.describe()));
+    if request_status::cluster(&scope.platform, &request).await.as_ref().is_some_and(has_local_nodes) {
+        note(&format!(
+            "warning: this cluster has local nodes. With any role that can create Pods, {person} is root on the \
+             platform's machine."
+        ));
+    }
     if granted.is_lowered() {
         let cluster = request_status::cluster(&scope.platform, &request).await;
         note(&match cluster.as_ref().map(request_status::is_logical) {

@@ -1,28 +1,35 @@
 //! The `nested` provider: each Cluster has a NestedControlPlane in `allot-planes`, which the control plane area runs.
 
+mod pool;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use allotment_api::controlplanes::{NestedConfig, NestedControlPlane, RuntimeKind};
+use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_api::requests::Profile;
+use allotment_api::nodes::{ExtendedNestedConfig, ExtendedNestedConfigSpec, NodePool};
+use allotment_api::requests::{Cluster, Profile};
 use allotment_core::controlplanes::SecretKind;
+use allotment_core::nodes::validation::is_local;
 use allotment_core::providers::nested::{Inventory, Plan, decide};
+use allotment_core::providers::node_pool::{health_with_pool, new_pool};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
+use serde_json::json;
 
 use super::{
     AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, Readiness, RemoteClient, Removal,
 };
 use crate::contract::records;
 use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
-use crate::framework::{ObjectKey, Registry, WatchOptions, with_timeout};
+use crate::framework::{ObjectKey, Operation, Registry, WatchOptions, with_timeout};
 use crate::requests::cache::RequestsCache;
 
+const MANAGER: &str = "allot-nested";
 /// Interval between checks for newly installed programs.
 const PROGRAM_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -36,6 +43,13 @@ pub(super) struct Nested {
     connections: Mutex<BTreeMap<String, RemoteClient>>,
 }
 
+/// A plan, and the cached objects that it is based on.
+struct Decision {
+    plan: Plan,
+    cluster: Arc<Cluster>,
+    config: Option<Arc<ExtendedNestedConfig>>,
+}
+
 impl fmt::Debug for Nested {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Nested").finish_non_exhaustive()
@@ -45,9 +59,12 @@ impl fmt::Debug for Nested {
 impl Nested {
     /// Creates the provider and registers its watches.
     pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, options: ControlPlaneOptions) -> Self {
-        registry.watch::<NestedConfig, _>(cache);
+        registry.watch::<ExtendedNestedConfig, _>(cache);
         registry
             .watch_with(cache, WatchOptions::default().namespace(PLANES_NAMESPACE), |plane: NestedControlPlane| plane);
+        if options.nodes.is_some() {
+            registry.watch_with(cache, WatchOptions::default().namespace(PLANES_NAMESPACE), |pool: NodePool| pool);
+        }
         Nested {
             cache: cache.clone(),
             options,
@@ -74,19 +91,22 @@ impl Nested {
         Inventory::new(kind, &self.options.channels, has_program, runtime.and_then(|runtime| runtime.install_command()))
     }
 
-    fn plan(&self, context: &ClusterContext) -> Result<Plan, ProviderError> {
+    fn decide(&self, context: &ClusterContext) -> Result<Decision, ProviderError> {
         let (key, state) = (key_of(context), self.cache.read());
         let cluster = state.clusters.get(&ObjectKey::new(&context.namespace, &context.name)).cloned();
         let plane = state.control_planes.get(&key).cloned();
         let config = state.nested_configs.get(&ObjectKey::cluster_wide(&context.profile)).cloned();
         drop(state);
         let cluster = cluster.ok_or_else(|| absent(context))?;
-        let config = config.as_ref().map(|config| &config.spec).filter(|spec| spec.provider_ref == context.provider);
-        Ok(decide(&cluster, &key.name, plane.as_deref(), config, |runtime| self.inventory(runtime)))
+        let config = config.filter(|config| config.spec.base.provider_ref == context.provider);
+        let spec = config.as_ref().map(|config| &config.spec);
+        let inventory = |runtime: Option<RuntimeKind>| self.inventory(runtime.or_else(|| selected_runtime(spec?)));
+        let plan = decide(&cluster, &key.name, plane.as_deref(), spec.map(|spec| &spec.base), inventory);
+        Ok(Decision { plan, cluster, config })
     }
 
     fn objects(&self, context: &ClusterContext) -> PlaneObjects<'_> {
-        PlaneObjects { client: &self.client, manager: "allot-nested", key: key_of(context) }
+        PlaneObjects { client: &self.client, manager: MANAGER, key: key_of(context) }
     }
 
     fn connections(&self) -> MutexGuard<'_, BTreeMap<String, RemoteClient>> {
@@ -113,14 +133,14 @@ impl Provider for Nested {
     }
 
     fn own_profiles(&self, provider: &str) -> Vec<Profile> {
-        let is_active = |config: &NestedConfig| {
-            config.spec.provider_ref == provider && config.metadata.deletion_timestamp.is_none()
+        let is_active = |config: &ExtendedNestedConfig| {
+            config.spec.base.provider_ref == provider && config.metadata.deletion_timestamp.is_none()
         };
         let state = self.cache.read();
         let active = state.nested_configs.iter().filter(|(_, config)| is_active(config));
         let configs: Vec<_> = active.map(|(key, config)| (key.name.clone(), config.clone())).collect();
         drop(state);
-        configs.iter().map(|(name, config)| self.inventory(config.spec.runtime).profile(name, &config.spec)).collect()
+        configs.iter().filter_map(|(name, config)| self.profile(name, &config.spec)).collect()
     }
 
     fn is_remote(&self) -> bool {
@@ -129,10 +149,19 @@ impl Provider for Nested {
 
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let objects = self.objects(context);
-        let written = match self.plan(context)? {
-            Plan::Report(health) => return Ok(health),
+        let Decision { plan, cluster, config } = self.decide(context)?;
+        let written = match plan {
+            Plan::Report(_) => None,
             Plan::Create { runtime, components } => {
                 let metadata = records::metadata(objects.key.name.clone(), context);
+                // With the pool first, the control plane starts with its final flags.
+                if let Some(template) = config.as_ref().and_then(|config| config.spec.node_pool.as_ref()) {
+                    let pool = match new_pool(&cluster, metadata.clone(), template, self.requested_nodes(&cluster)) {
+                        Ok(pool) => json!(pool).to_string(),
+                        Err(health) => return Ok(health),
+                    };
+                    self.write_pool(context, &Operation::Create(&pool)).await?;
+                }
                 objects.create(metadata, runtime, components, &context.version).await?
             }
             Plan::SetVersion(version) => objects.set_version(&version, &context.version).await?,
@@ -140,13 +169,16 @@ impl Provider for Nested {
         if let Some(plane) = written {
             self.cache.apply_response(plane);
         }
+        self.update_pool(context, &cluster).await?;
         self.observe(context).await
     }
 
     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        Ok(match self.plan(context)? {
-            Plan::Report(health) => health,
-            Plan::Create { .. } | Plan::SetVersion(_) => {
+        let Decision { plan, cluster, .. } = self.decide(context)?;
+        Ok(match (plan, self.pool(context)) {
+            (Plan::Report(health), Some(pool)) => health_with_pool(&cluster, health, &pool),
+            (Plan::Report(health), None) => health,
+            (Plan::Create { .. } | Plan::SetVersion(_), _) => {
                 Health::Progressing { message: "waiting for the control plane".to_owned() }
             }
         })
@@ -154,7 +186,7 @@ impl Provider for Nested {
 
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         self.connections().remove(&context.uid);
-        let is_gone = self.objects(context).delete().await?;
+        let is_gone = self.objects(context).delete().await? && self.delete_pool(context).await?;
         // A forced deletion does not wait. The control plane controller finishes on its own.
         Ok(if is_gone || context.forced { Removal::Gone } else { Removal::Going })
     }
@@ -169,6 +201,11 @@ impl Provider for Nested {
         self.connections().insert(context.uid.clone(), connection.clone());
         Ok(AdminAccess::foreign(connection.client, connection.endpoint))
     }
+}
+
+/// Returns the runtime that a ProviderConfig names, or that its nodes need.
+fn selected_runtime(config: &ExtendedNestedConfigSpec) -> Option<RuntimeKind> {
+    config.base.runtime.or(config.node_pool.as_ref().is_some_and(is_local).then_some(RuntimeKind::Process))
 }
 
 /// Returns the key of a Cluster's objects.

@@ -10,7 +10,7 @@ use allotment_api::requests::{
     KindConfig, ProviderConfig, Purpose, TraitEquivalence,
 };
 use allotment_core::decisions::{access_decision, request_decision};
-use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, same_for_provider};
+use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, requested_nodes, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -39,6 +39,10 @@ impl Cached<State> for ClusterRequest {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         if let Some(log) = &state.decisions {
             log.observe(change, request_decision);
+        }
+        let with_nodes = change.after.as_ref().filter(|request| requested_nodes(&request.metadata).is_some());
+        if let Some(cluster) = with_nodes.and_then(|it| ObjectKey::parse(it.annotations().get(names::CLUSTER_NAME)?)) {
+            queues.provisioning.add(cluster);
         }
         let asks = |side: &Option<Arc<Self>>| side.as_deref().is_some_and(asks_to_delete_released);
         if asks(&change.after) && !asks(&change.before) {

@@ -14,9 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLockWriteGuard, Weak};
 use std::time::Duration;
 
-use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
+use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::gardener::{ClusterConfig, GardenerConfig};
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
+use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
     KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
@@ -78,9 +79,10 @@ pub struct State {
     /// ProviderConfigs of provider `kind`.
     pub kind_configs: ObjectCache<KindConfig>,
     /// ProviderConfigs of provider `nested`.
-    pub(crate) nested_configs: ObjectCache<NestedConfig>,
-    /// The control planes of provider `nested`.
+    pub(crate) nested_configs: ObjectCache<ExtendedNestedConfig>,
+    /// The control planes and pools of provider `nested`.
     pub(crate) control_planes: ObjectCache<NestedControlPlane>,
+    pub(crate) node_pools: ObjectCache<NodePool>,
     /// ProviderConfigs and ClusterConfigs of provider `gardener`.
     pub(crate) gardener_configs: ObjectCache<GardenerConfig>,
     pub(crate) cluster_configs: ObjectCache<ClusterConfig>,

@@ -1,6 +1,7 @@
 //! The kinds that the provider `nested` reads. They are watched only if that provider is enabled.
 
-use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use kube::ResourceExt;
 
 use super::kinds::provisioned_in;
@@ -8,7 +9,7 @@ use super::{Queues, RequestsCache, State};
 use crate::contract::records::CLUSTER;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 
-impl Cached<State> for NestedConfig {
+impl Cached<State> for ExtendedNestedConfig {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.nested_configs
     }
@@ -16,7 +17,7 @@ impl Cached<State> for NestedConfig {
     fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
         super::fleets::enqueue_config(queues, change);
         for config in [&change.before, &change.after].into_iter().flatten() {
-            queues.providers.add(ObjectKey::cluster_wide(config.spec.provider_ref.clone()));
+            queues.providers.add(ObjectKey::cluster_wide(config.spec.base.provider_ref.clone()));
         }
     }
 }
@@ -40,11 +41,26 @@ impl Cached<State> for NestedControlPlane {
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
-        let plane = change.after.as_ref().or(change.before.as_ref());
-        if let Some(cluster) = plane.and_then(|plane| ObjectKey::parse(plane.annotations().get(CLUSTER)?)) {
-            queues.provisioning.add(cluster);
-        }
+        enqueue_cluster(queues, change);
         state.needs_drift_check.iter().for_each(|key| queues.access.add(key.clone()));
+    }
+}
+
+impl Cached<State> for NodePool {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.node_pools
+    }
+
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
+        enqueue_cluster(queues, change);
+    }
+}
+
+/// Enqueues the Cluster for which the provider created an object.
+fn enqueue_cluster<K: ResourceExt>(queues: &Queues, change: &Change<K>) {
+    let object = change.after.as_ref().or(change.before.as_ref());
+    if let Some(cluster) = object.and_then(|object| ObjectKey::parse(object.annotations().get(CLUSTER)?)) {
+        queues.provisioning.add(cluster);
     }
 }
 

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::{FindingReason, RequestReason};
-use allotment_api::traits::COMPUTE;
+use allotment_api::traits::{COMPUTE, LOCAL_NODES};
 
 use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_demands, unmet_traits};
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
+use crate::requests::local_nodes::NOT_OFFERED;
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
 use crate::requests::virtual_clusters::Exclusion;
 
@@ -142,6 +143,10 @@ impl Snapshot {
         }
         if let Some(message) = self.exclusion_message(requirements, from) {
             return (RequestReason::NoProfileWithTrait, message.to_owned());
+        }
+        let needs_local_nodes = requirements.demands.iter().any(|it| !it.optional && it.written == LOCAL_NODES);
+        if needs_local_nodes && !self.publishes(LOCAL_NODES) {
+            return (RequestReason::NoProfileWithTrait, NOT_OFFERED.to_owned());
         }
         let mismatches = self.allowed_profiles(requirements, from).map(|profile| {
             if !profile.ready {

@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use crate::metadata::annotation;
 use crate::requests::limits::{is_from_operator, is_from_tenant};
+use crate::requests::local_nodes::{may_use_local_nodes, requested_nodes};
 use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
@@ -168,6 +169,8 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         traits: &'a [TraitEntry],
         from_tenant: bool,
         from_operator: bool,
+        may_use_local_nodes: bool,
+        has_nodes: bool,
         observed: bool,
         reason: &'a str,
         message: &'a str,
@@ -185,6 +188,8 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         traits: &spec.traits,
         from_tenant: is_from_tenant(request),
         from_operator: is_from_operator(request),
+        may_use_local_nodes: may_use_local_nodes(&request.metadata),
+        has_nodes: requested_nodes(&request.metadata).is_some(),
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,

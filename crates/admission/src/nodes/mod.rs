@@ -1,0 +1,8 @@
+//! Internal: admission rules for NodePools, and for the fields that lead to one. The compatibility promises do not
+//! cover this module.
+
+mod pool;
+mod requests;
+
+pub use pool::{Surroundings, review_pool};
+pub use requests::{validate_config, validate_request};

@@ -1,0 +1,136 @@
+//! The verb for local nodes, and the admission of NodePools. No test here starts a node.
+
+use allotment_api::names::API_VERSION;
+use allotment_api::nodes::NodePool;
+use allotment_api::nodes::names::{HAS_LOCAL_NODES, LOCAL_NODES_ROLE, LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES};
+use allotment_api::traits::LOCAL_NODES;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
+
+use crate::garden::Verb::{Create, Merge};
+use crate::garden::{Garden, User, builtin};
+use crate::harness::{Server, TestEnv, external_in_soak, run};
+
+const DENIED: &[&str] = &[LOCAL_NODES_VERB];
+
+fn object(kind: &str, name: &str, spec: Value) -> Value {
+    let (api_version, namespace) = match kind {
+        "NodePool" => ("controlplane.cluster.x-k8s.io/v1alpha4", Some("team")),
+        "ProviderConfig" => ("nested.cluster.openmcp.cloud/v1alpha1", None),
+        "Purpose" => (API_VERSION, None),
+        _ => (API_VERSION, Some("team")),
+    };
+    json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": namespace}, "spec": spec})
+}
+
+fn access(name: &str, field: &str, target: &str) -> Value {
+    let rules = json!([{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get"]}]);
+    object("AccessRequest", name, json!({field: {"name": target}, "permissions": [{"rules": rules}]}))
+}
+
+/// Returns a user with the verb and a colleague without it. Both can write all kinds, and have every verb in `team`.
+async fn users(garden: &Garden) -> (User, User) {
+    let rbac = "rbac.authorization.k8s.io/v1";
+    garden.admin.can(Create, &builtin("Namespace", "team")).await;
+    let rules = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["create", "patch", "update"]}]);
+    let writer = json!({"apiVersion": rbac, "kind": "ClusterRole", "metadata": {"name": "writer"}, "rules": rules});
+    garden.admin.can(Create, &writer).await;
+    for (kind, namespace, role, names) in [
+        ("ClusterRoleBinding", None, LOCAL_NODES_ROLE, &["owner"][..]),
+        ("ClusterRoleBinding", None, "writer", &["owner", "colleague"]),
+        ("RoleBinding", Some("team"), "cluster-admin", &["owner", "colleague"]),
+    ] {
+        let subjects = Vec::from_iter(names.iter().map(|name| json!({"kind": "User", "name": name})));
+        let binding = json!({"apiVersion": rbac, "kind": kind, "metadata": {"name": role, "namespace": namespace},
+            "subjects": subjects, "roleRef": {"kind": "ClusterRole", "name": role}});
+        garden.admin.can(Create, &binding).await;
+    }
+    (garden.user("owner").await, garden.user("colleague").await)
+}
+
+async fn wait_for(garden: &Garden, object: &Value, verdict: &str, text: &str) -> Value {
+    let matches = |it: &Value| it["status"]["status"] == verdict && it["status"]["message"].to_string().contains(text);
+    garden.admin.wait_for(object, matches).await
+}
+
+#[tokio::test]
+async fn every_path_to_a_cluster_needs_the_verb() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let garden = Garden::new(&env).await;
+    let (admin, (owner, colleague)) = (&garden.admin, users(&garden).await);
+
+    let sized = object("ClusterRequest", "sized", json!({"purposes": ["workload"], "nodes": 2}));
+    colleague.cannot(Create, &sized, DENIED).await;
+    wait_for(&garden, &owner.can(Create, &sized).await, "Denied", "--local-nodes").await;
+    colleague.cannot(Merge(json!({"spec": {"nodes": 3}})), &sized, DENIED).await;
+    owner.cannot(Merge(json!({"spec": {"nodes": 17}})), &sized, &["spec.nodes", "1 to 16"]).await;
+    // The trait alone decides who gets a profile.
+    let config = json!({"providerRef": "nested", "runtime": "logical", "traits": [LOCAL_NODES]});
+    admin.can(Create, &object("ProviderConfig", "marked", config)).await;
+    wait_for(&garden, &sized, "Granted", "ready").await;
+
+    let own = wait_for(&garden, &owner.can(Create, &access("own", "requestRef", "sized")).await, "Granted", "").await;
+    let mut copy = access("copy", "requestRef", "sized");
+    copy["metadata"]["annotations"][MAY_USE_LOCAL_NODES] = own["metadata"]["annotations"][MAY_USE_LOCAL_NODES].clone();
+    wait_for(&garden, &colleague.can(Create, &copy).await, "Denied", LOCAL_NODES_VERB).await;
+    let edit = || Merge(json!({"spec": {"ttl": "1h"}}));
+    assert!(admin.can(edit(), &copy).await["metadata"]["annotations"][MAY_USE_LOCAL_NODES].is_null());
+    wait_for(&garden, &colleague.can(edit(), &own).await, "Denied", LOCAL_NODES_VERB).await;
+    let vouch = || Merge(json!({"metadata": {"annotations": {MAY_USE_LOCAL_NODES: "true"}}}));
+    wait_for(&garden, &owner.can(vouch(), &own).await, "Granted", "").await;
+    let shared = run(&env, &["share", "cluster", "sized", "-n", "team", "--with", "eve", "--write-kubeconfig", "-"]);
+    assert!(String::from_utf8_lossy(&shared.stderr).contains("eve is root"), "{shared:?}");
+
+    let cluster = object("Cluster", "direct", json!({"clusterProviderRef": {"name": "nested", "profile": "marked"}}));
+    colleague.cannot(Create, &cluster, DENIED).await;
+    owner.can(Create, &cluster).await;
+    admin.wait_for(&cluster, |it| it["metadata"]["annotations"][HAS_LOCAL_NODES] == "true").await;
+    let direct = colleague.can(Create, &access("direct", "clusterRef", "direct")).await;
+    wait_for(&garden, &direct, "Denied", LOCAL_NODES_VERB).await;
+
+    for (name, dedicated) in [("spare", true), ("shared", false)] {
+        let spec =
+            json!({"dedicated": dedicated, "warm": 1, "profiles": ["marked"], "traits": [{"trait": LOCAL_NODES}]});
+        let purpose = colleague.can(Create, &object("Purpose", name, spec)).await;
+        admin.wait_for(&purpose, |it| it["status"].to_string().contains(LOCAL_NODES_VERB)).await;
+        admin.wait_for(&owner.can(vouch(), &purpose).await, |it| it["status"]["clusters"] == 1).await;
+        let request = |user: &str| object("ClusterRequest", &format!("{name}-{user}"), json!({"purposes": [name]}));
+        wait_for(&garden, &colleague.can(Create, &request("colleague")).await, "Denied", LOCAL_NODES_VERB).await;
+        wait_for(&garden, &owner.can(Create, &request("owner")).await, "Granted", "").await;
+    }
+}
+
+#[tokio::test]
+async fn local_pools_need_the_verb_and_are_limited() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let garden = Garden::new(&env).await;
+    let (owner, colleague) = users(&garden).await;
+
+    let config =
+        object("ProviderConfig", "own", json!({"providerRef": "nested", "nodePool": {"source": {"local": {}}}}));
+    colleague.cannot(Create, &config, DENIED).await;
+    owner.can(Create, &config).await;
+    owner.cannot(Merge(json!({"spec": {"nodePool": null}})), &config, &["immutable"]).await;
+    owner.cannot(Merge(json!({"spec": {"runtime": "logical"}})), &config, &["cannot have nodes"]).await;
+
+    let pool = |name, plane: &str, source: &str| {
+        object("NodePool", name, json!({"controlPlane": plane, "source": {source: {}}}))
+    };
+    colleague.can(Create, &pool("manual", "other", "manual")).await;
+    colleague.cannot(Create, &pool("a", "plane", "local"), DENIED).await;
+    owner.can(Create, &pool("a", "plane", "local")).await;
+    owner.cannot(Create, &pool("b", "plane", "manual"), &["spec.source", "NodePool a"]).await;
+    owner.can(Create, &pool("b", "plane", "local")).await;
+    for (user, replicas, expected) in
+        [(&colleague, 2, LOCAL_NODES_VERB), (&owner, 16, "17 local nodes"), (&owner, 15, "Ok(")]
+    {
+        let pools = Api::<NodePool>::namespaced(user.0.clone(), "team");
+        let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
+        let result = pools.patch_scale("a", &PatchParams::default(), &patch).await;
+        assert!(format!("{result:?}").contains(expected), "{result:?}");
+    }
+}

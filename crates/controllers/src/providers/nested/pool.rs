@@ -1,0 +1,76 @@
+//! Writes the NodePool of a Cluster, and reports it in the Cluster's status. The pool has the control plane's name.
+
+use std::sync::Arc;
+
+use allotment_api::nodes::{ExtendedNestedConfigSpec, NodePool};
+use allotment_api::requests::{Cluster, Profile};
+use allotment_core::providers::node_pool::{NodesSummary, SUMMARY_KEY, desired_pool, profile_with_pool};
+use allotment_core::requests::requested_nodes;
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::{MANAGER, Nested, key_of, selected_runtime};
+use crate::framework::{ObjectKey, Operation, is_conflict, is_not_found};
+use crate::providers::ClusterContext;
+
+impl Nested {
+    /// Returns the profile of a ProviderConfig, unless the platform cannot have its nodes.
+    pub(super) fn profile(&self, name: &str, config: &ExtendedNestedConfigSpec) -> Option<Profile> {
+        let profile = self.inventory(selected_runtime(config)).profile(name, &config.base);
+        let Some(template) = &config.node_pool else { return Some(profile) };
+        let nodes = self.options.nodes.as_ref()?;
+        profile_with_pool(profile, template, |version| nodes.local().and_then(|local| local.check(version)).err())
+    }
+
+    pub(super) fn pool(&self, context: &ClusterContext) -> Option<Arc<NodePool>> {
+        self.cache.read().node_pools.get(&key_of(context)).cloned()
+    }
+
+    /// Returns the `spec.nodes` of the request to which a Cluster is dedicated.
+    pub(super) fn requested_nodes(&self, cluster: &Cluster) -> Option<i32> {
+        let tenant = cluster.spec.tenants.first().filter(|_| cluster.spec.dedicated == Some(true))?;
+        let request = self.cache.read().requests.get(&ObjectKey::new(&tenant.namespace, &tenant.name)).cloned()?;
+        requested_nodes(&request.metadata).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
+    }
+
+    /// Scales the pool, and then updates its summary.
+    pub(super) async fn update_pool(&self, context: &ClusterContext, cluster: &Cluster) -> kube::Result<()> {
+        if let Some(pool) = self.pool(context)
+            && let Some(update) = Operation::update(&*pool, &desired_pool(&pool, self.requested_nodes(cluster)))?
+        {
+            self.write_pool(context, &update).await?;
+        }
+        let summary = self.pool(context).map(|pool| NodesSummary::new(&pool));
+        if summary != NodesSummary::of(cluster) {
+            let patch =
+                json!({"metadata": {"uid": cluster.uid()}, "status": {"providerStatus": {SUMMARY_KEY: summary}}});
+            let (patch, key) = (Operation::PatchStatus(patch.to_string().into()), ObjectKey::of(&cluster.metadata));
+            if let Some(cluster) = patch.send::<Cluster>(&self.client, MANAGER, &key).await? {
+                self.cache.apply_response(cluster);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes a pool whose control plane was never created. Returns whether it is gone.
+    pub(super) async fn delete_pool(&self, context: &ClusterContext) -> kube::Result<bool> {
+        let Some(pool) = self.pool(context) else { return Ok(true) };
+        if let (Some(uid), None) = (&pool.metadata.uid, &pool.metadata.deletion_timestamp)
+            && let Err(error) = self.write_pool(context, &Operation::Delete { uid, resource_version: None }).await
+            && !is_not_found(&error)
+        {
+            return Err(error);
+        }
+        Ok(false)
+    }
+
+    /// Sends a write. After a conflict, the watch delivers the newer pool and enqueues the Cluster.
+    pub(super) async fn write_pool(&self, context: &ClusterContext, write: &Operation<'_>) -> kube::Result<()> {
+        match write.send::<NodePool>(&self.client, MANAGER, &key_of(context)).await {
+            Ok(Some(pool)) => self.cache.apply_response(pool),
+            Err(error) if !is_conflict(&error) => return Err(error),
+            Ok(None) | Err(_) => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,208 @@
+//! Internal: the decisions of the provider `nested` about the NodePool of a Cluster.
+
+use allotment_api::nodes::names::{POOL_PROVISIONED, REQUESTED_NODES};
+use allotment_api::nodes::{NodePool, NodePoolSpec, PoolTemplate};
+use allotment_api::reasons::{ClusterConditionReason, NodeCondition, NodeReason};
+use allotment_api::requests::{Cluster, Profile, SupportedTrait};
+use allotment_api::traits::{COMPUTE, LOCAL_NODES};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+
+use super::Health;
+use super::nested::WORKERLESS_TRAIT;
+use crate::metadata::annotation;
+use crate::nodes::NodeProblem;
+use crate::nodes::validation::is_local;
+use crate::requests::{LOCAL_NODES_DENIAL, has_local_nodes, has_trait, is_provisioned, requested_nodes};
+
+/// The key of the [`NodesSummary`] in a Cluster's `status.providerStatus`.
+pub const SUMMARY_KEY: &str = "nodePool";
+
+/// The state of a pool for the Cluster's users, who cannot read the pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodesSummary {
+    /// The `spec.nodes` of the request that this summary reflects.
+    pub requested: Option<i32>,
+    pub ready_replicas: i32,
+    /// Why the pool does not have the desired number of ready nodes.
+    pub problem: Option<String>,
+    /// Why an add-on does not run.
+    pub add_on_problem: Option<String>,
+}
+
+impl NodesSummary {
+    pub fn new(pool: &NodePool) -> Self {
+        let (status, template) = (pool.status.clone().unwrap_or_default(), &pool.spec.template);
+        let problem_of = |kind: NodeCondition| {
+            let found = status.conditions.iter().find(|condition| condition.type_ == kind.as_str());
+            match found.filter(|_| status.observed_generation == pool.metadata.generation) {
+                Some(it) => (it.status != "True").then(|| format!("{}: {}", it.reason, it.message)),
+                None => Some("the NodePool is being updated".to_owned()),
+            }
+        };
+        let is_shrinking = is_local(template) && status.replicas > template.replicas();
+        let shrinking = || problem_of(NodeCondition::UpToDate).unwrap_or_else(|| "removing nodes".to_owned());
+        NodesSummary {
+            requested: requested_nodes(&pool.metadata),
+            ready_replicas: status.ready_replicas,
+            problem: problem_of(NodeCondition::Ready).or_else(|| is_shrinking.then(shrinking)),
+            add_on_problem: problem_of(NodeCondition::AddOnsReady),
+        }
+    }
+
+    /// Returns the summary in a Cluster's status.
+    pub fn of(cluster: &Cluster) -> Option<Self> {
+        Self::deserialize(cluster.status.as_ref()?.provider_status.as_ref()?.get(SUMMARY_KEY)?).ok()
+    }
+}
+
+/// Adapts a workerless profile to clusters with this pool. Returns `None` if the platform cannot have such nodes.
+///
+/// `check` returns why local nodes of a version cannot start.
+pub fn profile_with_pool(
+    mut profile: Profile,
+    template: &PoolTemplate,
+    check: impl Fn(&str) -> Option<NodeProblem>,
+) -> Option<Profile> {
+    profile.supported_traits.retain(|supported| supported.key() != Some(WORKERLESS_TRAIT));
+    for (name, applies) in [(LOCAL_NODES, is_local(template)), (COMPUTE, runs_pods_unaided(template))] {
+        if applies && !has_trait(&profile, name) {
+            profile.supported_traits.push(SupportedTrait { trait_: Some(name.to_owned()), name: None });
+        }
+    }
+    if !is_local(template) {
+        return Some(profile);
+    }
+    let newest = profile.supported_versions.last();
+    match check(newest.map_or("", |newest| &newest.version)) {
+        Some(problem) if problem.reason == NodeReason::LocalNodesUnavailable => return None,
+        Some(problem) if newest.is_some() => profile.version_hint = Some(problem.message),
+        Some(_) | None => {}
+    }
+    profile.supported_versions.retain(|supported| check(&supported.version).is_none());
+    profile.opt_in_trait = profile.opt_in_trait.map(|_| LOCAL_NODES.to_owned());
+    Some(profile)
+}
+
+/// Returns the pool of a new Cluster. It has the `metadata` of the control plane.
+///
+/// # Errors
+/// Returns the Cluster's health if it may not have these nodes.
+pub fn new_pool(
+    cluster: &Cluster,
+    metadata: ObjectMeta,
+    template: &PoolTemplate,
+    requested: Option<i32>,
+) -> Result<NodePool, Health> {
+    if is_local(template) && !has_local_nodes(cluster) {
+        let message = LOCAL_NODES_DENIAL.to_owned();
+        return Err(Health::Unhealthy { reason: ClusterConditionReason::ConfigNotUsable, message });
+    }
+    let mut spec = NodePoolSpec::default();
+    (spec.control_plane, spec.template) = (metadata.name.clone().unwrap_or_default(), template.clone());
+    let mut pool = NodePool::new("", spec);
+    pool.metadata = metadata;
+    Ok(desired_pool(&pool, requested))
+}
+
+/// Applies a change of the request's `spec.nodes`, and records that the pool has been ready.
+pub fn desired_pool(pool: &NodePool, requested: Option<i32>) -> NodePool {
+    let mut desired = pool.clone();
+    // Only a change of the request overrides an administrator's `kubectl scale`.
+    if let Some(nodes) =
+        requested.filter(|_| is_local(&pool.spec.template) && requested != requested_nodes(&pool.metadata))
+    {
+        desired.spec.template.replicas = Some(nodes);
+        desired.metadata.annotations.get_or_insert_default().insert(REQUESTED_NODES.to_owned(), nodes.to_string());
+    }
+    if NodesSummary::new(pool).problem.is_none() {
+        desired.metadata.annotations.get_or_insert_default().insert(POOL_PROVISIONED.to_owned(), "true".to_owned());
+    }
+    desired
+}
+
+/// Returns the health of a Cluster whose control plane has `health`.
+///
+/// Only a new Cluster waits for its nodes. Later, its users need access to see why a node has failed.
+pub fn health_with_pool(cluster: &Cluster, health: Health, pool: &NodePool) -> Health {
+    let is_new = !is_provisioned(cluster) && annotation(&pool.metadata, POOL_PROVISIONED).is_none();
+    match (health, NodesSummary::new(pool).problem) {
+        (Health::Healthy { .. }, Some(message)) if is_new && runs_pods_unaided(&pool.spec.template) => {
+            Health::Progressing { message }
+        }
+        (health, _) => health,
+    }
+}
+
+/// Returns false if a user must first join a node or install a Pod network, and needs access for that.
+fn runs_pods_unaided(template: &PoolTemplate) -> bool {
+    template.source.local.as_ref().is_some_and(|local| !local.disable_pod_network) && template.replicas() > 0
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    fn pool(source: &Value, ready: &str) -> NodePool {
+        let ready = json!({"type": "Ready", "status": ready, "reason": "MachineFailed", "message": "no memory",
+            "lastTransitionTime": "2027-01-01T00:00:00Z"});
+        let spec = json!({"controlPlane": "c", "source": source});
+        from_value(json!({"metadata": {}, "spec": spec, "status": {"conditions": [ready]}})).unwrap()
+    }
+
+    #[test]
+    fn publishes_compute_only_where_pods_run() {
+        let base = json!({"name": "p", "supportedTraits": [{"trait": WORKERLESS_TRAIT}],
+            "supportedVersions": [{"version": "1.36.3"}]});
+        let (unavailable, missing) = (NodeReason::LocalNodesUnavailable, NodeReason::ProgramNotFound);
+        for (source, problem, expected) in [
+            (json!({"local": {}}), None, Some((vec![LOCAL_NODES, COMPUTE], 1))),
+            (json!({"local": {}}), Some(missing), Some((vec![LOCAL_NODES, COMPUTE], 0))),
+            (json!({"local": {}}), Some(unavailable), None),
+            (json!({"local": {"disablePodNetwork": true}}), None, Some((vec![LOCAL_NODES], 1))),
+            (json!({"manual": {}}), Some(unavailable), Some((vec![], 1))),
+        ] {
+            let check = |_: &str| problem.map(|reason| NodeProblem::new(reason, ""));
+            let profile = profile_with_pool(from_value(base.clone()).unwrap(), &pool(&source, "").spec.template, check);
+            let found = profile.as_ref().map(|it| {
+                (
+                    Vec::from_iter(it.supported_traits.iter().filter_map(SupportedTrait::key)),
+                    it.supported_versions.len(),
+                )
+            });
+            assert_eq!(found, expected, "{source} {problem:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_new_cluster_waits_for_its_local_nodes() {
+        let (cluster, local) = (Cluster::new("c", Default::default()), json!({"local": {}}));
+        let healthy = Health::Healthy { version: "1.36.3".into() };
+        let health = |pool: &NodePool| health_with_pool(&cluster, healthy.clone(), pool);
+        let mut failed = pool(&local, "False");
+        assert_eq!(health(&failed), Health::Progressing { message: "MachineFailed: no memory".into() });
+        assert_eq!(health(&pool(&json!({"manual": {}}), "False")), healthy);
+        failed.metadata = desired_pool(&pool(&local, "True"), None).metadata;
+        assert_eq!(health(&failed), healthy, "even though the Cluster has lost its status");
+    }
+
+    #[test]
+    fn only_a_changed_request_scales_the_pool() {
+        let mut scaled = desired_pool(&pool(&json!({"local": {}}), "True"), Some(2));
+        scaled.spec.template.replicas = Some(5);
+        assert_eq!(
+            [None, Some(2), Some(3)].map(|nodes| desired_pool(&scaled, nodes).spec.template.replicas()),
+            [5, 5, 3]
+        );
+    }
+
+    #[test]
+    fn an_unmarked_cluster_gets_no_local_pool() {
+        let (cluster, template) =
+            (Cluster::new("c", Default::default()), pool(&json!({"local": {}}), "").spec.template);
+        assert!(new_pool(&cluster, ObjectMeta::default(), &template, None).is_err());
+    }
+}

@@ -1,0 +1,66 @@
+//! The rules for Clusters with local nodes, whose administrators are root on the platform's machine (ADR 69).
+//!
+//! Admission marks the objects whose authors may use local nodes. Only a marked request or Purpose gets such a Cluster,
+//! and only a marked AccessRequest gets access to it.
+
+use std::borrow::Cow;
+
+use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec};
+use allotment_api::traits::{LOCAL_NODES, NESTED, TraitEntry};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::snapshot::Snapshot;
+use super::virtual_clusters::has_trait;
+use crate::metadata::{annotate, annotation};
+use crate::write::{Kind, Write};
+
+/// The denial for a user who may not use local nodes.
+#[doc(hidden)]
+pub const LOCAL_NODES_DENIAL: &str = "local nodes give root on the platform's machine, so every author of this object \
+    needs the verb use-local-nodes on nodepools; ask an administrator for a ClusterRoleBinding to allotment:local-nodes, \
+    then create the object again";
+
+/// The denial for a request that needs local nodes on a platform without them.
+pub(super) const NOT_OFFERED: &str = "no profile offers local nodes; the platform must run as root with --local-nodes, \
+    and have a ProviderConfig of the provider nested with spec.nodePool.source.local";
+
+/// Returns whether a Cluster's provider may give it local nodes. Unlike the profile's trait, this never changes.
+#[doc(hidden)]
+pub fn has_local_nodes(cluster: &Cluster) -> bool {
+    annotation(&cluster.metadata, HAS_LOCAL_NODES).is_some()
+}
+
+/// Returns the `spec.nodes` of a ClusterRequest, or the value that was last applied to a NodePool.
+#[doc(hidden)]
+pub fn requested_nodes(metadata: &ObjectMeta) -> Option<i32> {
+    annotation(metadata, REQUESTED_NODES)?.parse().ok()
+}
+
+pub(crate) fn may_use_local_nodes(metadata: &ObjectMeta) -> bool {
+    annotation(metadata, MAY_USE_LOCAL_NODES).is_some()
+}
+
+/// Returns a request's spec with the requirements that `spec.nodes` implies.
+pub(super) fn effective_spec(request: &ClusterRequest) -> Cow<'_, ClusterRequestSpec> {
+    if requested_nodes(&request.metadata).is_none() {
+        return Cow::Borrowed(&request.spec);
+    }
+    let mut spec = ClusterRequestSpec { dedicated: Some(true), ..request.spec.clone() };
+    spec.traits.extend([LOCAL_NODES, NESTED].map(TraitEntry::plain));
+    Cow::Owned(spec)
+}
+
+impl Snapshot {
+    /// Returns the write that allows local nodes for a manually created Cluster. It must precede provisioning.
+    #[doc(hidden)]
+    pub fn allow_local_nodes(&self, cluster: &Cluster) -> Option<Write> {
+        (self.offers_local_nodes(cluster) && may_use_local_nodes(&cluster.metadata) && !has_local_nodes(cluster))
+            .then(|| annotate(Kind::Cluster, &cluster.metadata, &[(HAS_LOCAL_NODES, Some("true".to_owned()))].into()))
+    }
+
+    /// Returns whether a Cluster's profile is published with local nodes.
+    pub(super) fn offers_local_nodes(&self, cluster: &Cluster) -> bool {
+        self.profile_of(cluster).is_some_and(|entry| has_trait(&entry.profile, LOCAL_NODES))
+    }
+}

@@ -1,0 +1,143 @@
+//! The check of the verb for local nodes, and the plugin that records its result for the controllers (ADR 69).
+
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_admission::nodes::validate_request;
+use allotment_api::controlplanes::names::GROUP as POOL_GROUP;
+use allotment_api::names::GROUP;
+use allotment_api::nodes::names::{LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
+use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_controllers::MOVED_FROM;
+use allotment_core::requests::LOCAL_NODES_DENIAL;
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::patch::merge;
+use allotment_macros::async_impl;
+
+use super::context::{Context, caller, denial_error};
+use super::lookup::LookupError;
+use super::request_limits::{has_cluster_wide, writes_object};
+use super::signatures::{ACCESS_REQUESTS, local_nodes_message};
+
+const CLUSTER_REQUESTS: &str = "clusterrequests";
+
+/// Maintains the annotation [`MAY_USE_LOCAL_NODES`], and admits a ClusterRequest's `spec.nodes`.
+#[derive(Debug)]
+pub(crate) struct LocalNodeMarks(pub(crate) Arc<Context>);
+
+/// Returns whether the caller has the verb in all namespaces. A wildcard role in one namespace must not give root.
+pub(super) async fn may_use_local_nodes(
+    context: &Context,
+    request: &AdmissionRequest<'_>,
+) -> Result<bool, LookupError> {
+    Ok(context.config.is_platform(&caller(request.user))
+        || has_cluster_wide(context, request, LOCAL_NODES_VERB, POOL_GROUP, "nodepools").await?)
+}
+
+/// Denies the write of `field` unless the caller has the verb.
+pub(super) async fn require_local_nodes(
+    context: &Context,
+    request: &AdmissionRequest<'_>,
+    field: &str,
+) -> Result<(), ApiError> {
+    match may_use_local_nodes(context, request).await? {
+        true => Ok(()),
+        false => Err(denial_error(Denial::Forbidden(format!("{field}: {LOCAL_NODES_DENIAL}")), request)),
+    }
+}
+
+pub(super) fn changes_spec(request: &AdmissionRequest<'_>) -> bool {
+    request.object.get("spec") != request.old.get("spec")
+}
+
+#[async_impl]
+impl InProcessAdmission for LocalNodeMarks {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        group == GROUP && [CLUSTER_REQUESTS, ACCESS_REQUESTS, "clusters", "purposes"].contains(&resource)
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if self.applies_to(request) {
+            let mark = self.desired_mark(request).await?;
+            set_annotation(request.object, MAY_USE_LOCAL_NODES, mark);
+            // The controllers cache the released type, which lacks the field.
+            let nodes = nodes_of(request.object).map(|nodes| nodes.to_string());
+            set_annotation(request.object, REQUESTED_NODES, nodes);
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !self.applies_to(request) {
+            return Ok(Vec::new());
+        }
+        let nodes = nodes_of(request.object);
+        if let Some(nodes) = nodes.filter(|_| changes_spec(request)) {
+            require_local_nodes(&self.0, request, "spec.nodes").await?;
+            let errors = validate_request(nodes, request.object.at(&["spec", "dedicated"]).and_then(Value::as_bool));
+            if !errors.is_empty() {
+                return Err(denial_error(Denial::Invalid(errors), request));
+            }
+        }
+        // The mutating webhook fails open.
+        let is_written = |key| changes_spec(request) || annotation(request.object, key) != annotation(request.old, key);
+        if is_written(REQUESTED_NODES)
+            && annotation(request.object, REQUESTED_NODES) != nodes.map(|it| it.to_string()).as_deref()
+        {
+            let message = format!("metadata.annotations[{REQUESTED_NODES}] must equal spec.nodes; retry, or set both");
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        if is_written(MAY_USE_LOCAL_NODES) && annotation(request.object, MAY_USE_LOCAL_NODES).is_some() {
+            require_local_nodes(&self.0, request, &format!("metadata.annotations[{MAY_USE_LOCAL_NODES}]")).await?;
+        }
+        Ok(Vec::new())
+    }
+}
+
+impl LocalNodeMarks {
+    /// Skips the Clusters and Purposes that the platform writes, because it does so on behalf of others.
+    fn applies_to(&self, request: &AdmissionRequest<'_>) -> bool {
+        let is_request = [CLUSTER_REQUESTS, ACCESS_REQUESTS].contains(&request.resource);
+        writes_object(request) && (is_request || !self.0.config.platform_users.contains(&request.user.name))
+    }
+
+    async fn desired_mark(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
+        let [sent, stored] = [&*request.object, request.old].map(|object| annotation(object, MAY_USE_LOCAL_NODES));
+        let is_explicit = sent.is_some() && sent != stored;
+        if !is_explicit && !changes_spec(request) {
+            return Ok(stored.map(str::to_owned));
+        }
+        // An administrator who edits or copies another user's object does not vouch for that user.
+        let is_original = request.old.is_null() && annotation(request.object, MOVED_FROM).is_none();
+        let is_author = match request.resource {
+            "purposes" => request.object.at(&["spec", "warm"]).is_some() && (is_original || !request.old.is_null()),
+            _ => is_original,
+        };
+        let is_marked = (is_author || is_explicit || stored.is_some()) && may_use_local_nodes(&self.0, request).await?;
+        Ok(is_marked.then(|| self.signature(request).unwrap_or_else(|| "true".to_owned())))
+    }
+
+    /// Returns the mark of an AccessRequest in external mode, where an object can bypass admission.
+    fn signature(&self, request: &AdmissionRequest<'_>) -> Option<String> {
+        let key = self.0.key.get().filter(|_| request.resource == ACCESS_REQUESTS)?;
+        let spec = serde_json::from_slice(&request.object.get("spec")?.to_vec()).ok()?;
+        Some(key.mac.sign(&local_nodes_message(request.namespace, &spec)?))
+    }
+}
+
+fn nodes_of(object: &Value) -> Option<i64> {
+    object.at(&["spec", "nodes"]).and_then(Value::as_i64)
+}
+
+fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object.at(&["metadata", "annotations", key]).and_then(Value::as_str)
+}
+
+fn set_annotation(object: &mut Value, key: &str, value: Option<String>) {
+    if annotation(object, key) != value.as_deref() {
+        let patch = json!({"metadata": {"annotations": {(key): (value.map_or(Value::Null, Value::from))}}});
+        *object = merge::apply(std::mem::take(object), patch);
+    }
+}
