@@ -239,11 +239,15 @@ pub(crate) enum Command {
 Examples:
   allot demo
   allot demo --garden
+  allot demo --pods
   allot demo --keep")]
 pub(crate) struct Demo {
     /// Show projects, a private seed and a request that becomes a Shoot
     #[arg(long)]
     pub(crate) garden: bool,
+    /// Start a node on this machine, and run a Pod in a virtual cluster. Needs root and `allot assets install`
+    #[arg(long, conflicts_with = "garden")]
+    pub(crate) pods: bool,
     /// Keep the platform running until you press Ctrl-C
     #[arg(long)]
     pub(crate) keep: bool,

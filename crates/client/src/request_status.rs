@@ -110,7 +110,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
         notes.extend(local_nodes::notes(&cluster, &request.namespace().unwrap_or_default()));
         if is_workerless(platform, &cluster).await == Some(true) {
             notes.push(
-                "This cluster has no nodes and runs no Pods. For workloads, create one with `--pods`.".to_owned(),
+                "This cluster has no nodes and runs no Pods. For workloads, use `allot create cluster NAME --pods`, or as root `--nodes 1`.".to_owned(),
             );
         }
         notes

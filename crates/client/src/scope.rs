@@ -47,7 +47,7 @@ impl Scope {
         Scope { platform, namespace, started: Instant::now(), timeout }
     }
 
-    pub(crate) fn with_namespace(&self, namespace: &str) -> Self {
+    pub fn with_namespace(&self, namespace: &str) -> Self {
         Scope { namespace: namespace.to_owned(), ..self.clone() }
     }
 

@@ -18,7 +18,8 @@ use serde_json::{Value, json};
 use crate::format;
 
 /// The advice for a platform without hosts.
-pub const ADD_HOST: &str = "To add one, run `allot host add NAME --host-kubeconfig FILE`.";
+pub const ADD_HOST: &str =
+    "To add one, run `allot host add NAME --host-kubeconfig FILE`, or as root `allot host add local`.";
 
 const CHECKS: [HostCondition; 3] =
     [HostCondition::Connected, HostCondition::PlatformReachable, HostCondition::NetworkIsolated];

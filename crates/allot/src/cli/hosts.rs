@@ -22,9 +22,10 @@ pub(crate) enum Host {
 
 /// `allot host add`
 #[derive(Clone, Debug, Args)]
-#[command(group = ArgGroup::new("source").args(["host_kubeconfig", "cluster"]).required(true))]
+#[command(group = ArgGroup::new("source").args(["host_kubeconfig", "cluster"]))]
 #[command(after_help = "\
 Examples:
+  allot host add local
   allot host add lab --host-kubeconfig lab.kubeconfig
   allot host add lab --host-kubeconfig ~/.kube/config --host-context kind-lab --dry-run
   allot host add pool --cluster allot-clusters/pool --storage-class fast
@@ -32,6 +33,8 @@ Examples:
 Installs a ServiceAccount with a narrow role on the host. The platform stores its token, and never your own \
 credentials. If no platform is configured, a local one starts in the background. Running the command again keeps the \
 settings that you do not pass. An empty address or image restores the default.
+
+The name `local` needs no cluster: the platform then starts one with a node on its own machine, which needs root.
 
 Exits with 0 when the host is ready, and 1 if it is not or on timeout.")]
 pub(crate) struct HostAdd {
@@ -90,7 +93,7 @@ Examples:
   allot host remove --print-role | kubectl --kubeconfig lab.kubeconfig delete --ignore-not-found -f -
 
 Deletes the host's ProviderConfig and Secret. The role stays on the host, because other platforms may use it. It is \
-not an error if the host does not exist.")]
+not an error if the host does not exist. Removing `local` also deletes the cluster that `add` started for it.")]
 pub(crate) struct HostRemove {
     /// Name of the host
     #[arg(value_name = "NAME", value_parser = namespace, required_unless_present = "print_role")]

@@ -1,6 +1,7 @@
 //! `allot demo`: starts a platform in a temporary directory, requests a cluster and uses it.
 
 mod garden;
+mod pods;
 mod release;
 
 use std::path::Path;
@@ -18,6 +19,7 @@ use allotment_server::fatal::run_supervised;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::private_temp_dir;
+use allotment_system::shell::quote_path;
 use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, anyhow};
 use futures::TryStreamExt;
@@ -28,21 +30,35 @@ use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::Instant;
 
+use super::local;
 use crate::cli::{self, Demo};
 use crate::output::{data, note};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const DATA_DIR: &str = "data";
 const NAMESPACE: &str = "team-a";
 
-/// Runs the demo, and removes its directory even if the demo fails.
+/// Runs the demo, and removes its processes and its directory even if the demo fails.
 pub(crate) async fn run(arguments: Demo) -> Outcome {
+    if arguments.pods {
+        pods::check_machine()?;
+    }
     let dir = private_temp_dir("allot-demo-").context("cannot create a temporary directory")?;
     let (stop, failure_signal) = (stop_signal()?, FailureSignal::default());
     let result =
         run_supervised(&failure_signal, run_until_stopped(dir.path(), &arguments, &failure_signal, stop)).await;
+    if let Err(failure) = local::stop_processes(&dir.path().join(DATA_DIR)).await {
+        // Only the directory records what still runs.
+        let data = quote_path(&dir.keep().join(DATA_DIR));
+        return Err(anyhow!("cannot clean up: {:#}\nhint: run `allot down --data-dir {data}`", failure.error).into());
+    }
     dir.close().context("cannot remove the temporary directory")?;
     if result.is_ok() {
-        note("\nCleaned up. To try it yourself:\n\n  allot create cluster dev\n  allot tree");
+        let commands = match arguments.pods {
+            true => "allot host add local\n  allot create cluster dev --pods",
+            false => "allot create cluster dev\n  allot tree",
+        };
+        note(&format!("\nCleaned up. To try it yourself:\n\n  {commands}"));
     }
     result
 }
@@ -54,12 +70,14 @@ async fn run_until_stopped(
     stop: impl Future<Output = ()>,
 ) -> Outcome {
     let mut stop = std::pin::pin!(stop);
-    let platform = tokio::select! {
+    let steps = Steps { last: Instant::now() };
+    let platform = PlatformServer::start(options(dir, arguments), failure_signal.clone()).await?;
+    let result = tokio::select! {
         biased;
-        result = run_steps(dir, arguments, failure_signal) => result?,
-        () = &mut stop => return Err(Failure::new(Code::Interrupted, "interrupted before the demo finished")),
+        result = run_steps(&platform, dir, arguments, steps) => result,
+        () = &mut stop => Err(Failure::new(Code::Interrupted, "interrupted before the demo finished")),
     };
-    if arguments.keep {
+    if arguments.keep && result.is_ok() {
         note(&format!(
             "\nThe platform runs until you press Ctrl-C. To use it from another terminal:\n\n  export KUBECONFIG={}",
             platform.kubeconfig().display()
@@ -71,7 +89,7 @@ async fn run_until_stopped(
         }
     }
     platform.stop().await;
-    Ok(())
+    result
 }
 
 /// A progress log that prints each completed step with its duration.
@@ -92,33 +110,35 @@ impl Steps {
     }
 }
 
-async fn run_steps(dir: &Path, arguments: &Demo, failure_signal: &FailureSignal) -> Result<PlatformServer, Failure> {
-    let start = Instant::now();
-    let mut steps = Steps { last: start };
-    let options = Options {
+fn options(dir: &Path, arguments: &Demo) -> Options {
+    let mut options = Options {
         simulate_rollouts: arguments.garden,
         leaf_lifetime: Duration::from_secs(24 * 3600),
         environment: "demo".to_owned(),
-        ..Options::on_loopback(dir.join("data"), cli::check_substitute_flags)
+        ..Options::on_loopback(dir.join(DATA_DIR), cli::check_substitute_flags)
     };
-    let platform = PlatformServer::start(options, failure_signal.clone()).await?;
+    options.control_planes.local_nodes = arguments.pods;
+    options
+}
+
+async fn run_steps(platform: &PlatformServer, dir: &Path, arguments: &Demo, mut steps: Steps) -> Outcome {
+    let start = steps.last;
     steps.done(&format!("platform ready at {}", platform.url()));
-    let result = run_scenario(&platform, dir, arguments, &mut steps).await;
-    if let Err(failure) = result {
-        platform.stop().await;
-        return Err(failure);
-    }
+    run_scenario(platform, dir, arguments, &mut steps).await?;
     note(&format!("{:>9}  total", duration::human(start.elapsed())));
     if !arguments.keep {
         // Delete the requests through the API to demonstrate cleanup too.
-        delete_requests(&platform, &mut steps).await?;
+        delete_requests(platform, &mut steps).await?;
     }
-    Ok(platform)
+    Ok(())
 }
 
 async fn run_scenario(platform: &PlatformServer, dir: &Path, arguments: &Demo, steps: &mut Steps) -> Outcome {
     let client = connection::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
     create_namespace(&client).await?;
+    if arguments.pods {
+        return Box::pin(pods::run(platform.kubeconfig(), steps)).await;
+    }
     if arguments.garden {
         return garden::run(&client, &release::prepare(dir)?, steps).await;
     }

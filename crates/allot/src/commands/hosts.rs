@@ -1,11 +1,13 @@
 //! `allot host`: adds, lists and removes the clusters that run the Pods of virtual clusters.
 
+pub(super) mod local_host;
+
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Addition, HostTarget, MANIFESTS, Settings, Source};
 use allotment_client::scope::Scope;
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::host::{self, ADD_HOST, HostSummary};
-use anyhow::{Context as _, anyhow};
+use anyhow::anyhow;
 use jiff::Timestamp;
 
 use super::local;
@@ -15,30 +17,36 @@ use crate::output::{self, note};
 /// Adds or updates a host, and prints the results of its checks.
 pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     let HostAdd { name, allow_unisolated, platform_address, dns_image, busybox_image, storage_classes, .. } = arguments;
-    let (source, location) = match arguments.cluster {
-        Some(cluster) => {
-            let location = format!("Cluster {}", cluster.name);
-            (Source::Cluster(cluster), location)
-        }
-        None => {
-            let file = arguments.host_kubeconfig.context("pass --host-kubeconfig or --cluster")?;
+    let (location, source) = match (arguments.cluster, arguments.host_kubeconfig) {
+        (Some(cluster), _) => (format!("Cluster {}", cluster.name), Some(Source::Cluster(cluster))),
+        (None, Some(file)) => {
             let host = HostTarget::load(&file, arguments.host_context.as_deref())?;
-            let location = format!("{} (context {})", host.server, host.context);
-            (Source::Kubeconfig(Box::new(host)), location)
+            (format!("{} (context {})", host.server, host.context), Some(Source::Kubeconfig(Box::new(host))))
+        }
+        (None, None) if name == local_host::NAME && arguments.host_context.is_none() => {
+            ("a cluster with a local node".to_owned(), None)
+        }
+        (None, None) => {
+            let message = "pass --host-kubeconfig or --cluster, or run `allot host add local` to use this machine";
+            return Err(Failure::new(Code::Usage, message));
         }
     };
     if arguments.dry_run {
         note(&format!("These objects would be applied to {location}. Nothing was changed."));
         return output::data(MANIFESTS.trim_end());
     }
-    let scope = Scope::new(local::connect_or_start(target, false).await?, None, arguments.timeout);
+    let scope = Scope::new(local::connect_or_start(target, source.is_none()).await?, None, arguments.timeout);
     note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
-    if let Source::Kubeconfig(host) = &source
+    if let Some(Source::Kubeconfig(host)) = &source
         && let Some(problem) = host.storage_problem(&storage_classes).await
     {
         note(&format!("warning: {problem}"));
     }
-    let settings = Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes };
+    let mut settings = Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes };
+    let source = match source {
+        Some(source) => source,
+        None => prepare_local(&scope, &mut settings).await?,
+    };
     let host = Addition { name: &name, source, settings }.run(&scope).await?;
     host.checks.iter().for_each(|check| note(&format!("Check {}", check.describe())));
     if let Some(failure) = host.failure() {
@@ -50,6 +58,24 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     }
     note(&format!("Host {name} is ready.\n\n  allot create cluster dev --pods"));
     Ok(())
+}
+
+/// Starts the Cluster of the host `local`. A new host gets an image for its checks, unless the settings name one.
+async fn prepare_local(scope: &Scope, settings: &mut Settings) -> Result<Source, Failure> {
+    let cluster = local_host::ensure_cluster(scope).await?;
+    note(&format!(
+        "The node is ready. To give it an image, run `allot load image FILE --cluster {}`.",
+        local_host::selector()
+    ));
+    let is_new = hosts::list(&scope.platform).await?.iter().all(|host| host.name != local_host::NAME);
+    match local_host::load_busybox(scope).await {
+        Ok(()) if is_new && settings.busybox_image.is_none() => {
+            settings.busybox_image = Some(local_host::BUSYBOX_IMAGE.to_owned())
+        }
+        Ok(()) => {}
+        Err(failure) => note(&format!("warning: the checks must download their image: {:#}", failure.error)),
+    }
+    Ok(Source::Cluster(cluster))
 }
 
 /// Prints the hosts.
@@ -77,7 +103,14 @@ pub(crate) async fn remove(target: &Target, arguments: HostRemove) -> Outcome {
         return output::data(MANIFESTS.trim_end());
     };
     let platform = connection::discover_strictly(target).await?.connect().await?;
-    note(&hosts::remove(&Scope::new(platform, None, arguments.timeout), &name).await?);
+    let scope = Scope::new(platform, None, arguments.timeout);
+    note(&hosts::remove(&scope, &name).await?);
+    if name == local_host::NAME
+        && let Some(result) = local_host::delete_cluster(&scope).await?
+    {
+        note(&result);
+        return Ok(());
+    }
     note(
         "A role that was installed on the host remains. Unless another platform or host uses it, delete it with:\n\n  \
          allot host remove --print-role | kubectl --kubeconfig FILE delete --ignore-not-found -f -",

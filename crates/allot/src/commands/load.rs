@@ -55,7 +55,7 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
 }
 
 /// Returns the control plane of the request `name`, if it has one. Without such a request, `name` is a control plane.
-async fn find_control_plane(
+pub(super) async fn find_control_plane(
     platform: &PlatformClient,
     namespace: &str,
     name: &str,

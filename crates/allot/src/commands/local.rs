@@ -4,11 +4,12 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_client::connection::{self, Discovered, PlatformClient, Target};
 use allotment_client::errors;
+use allotment_processes::assets::Assets;
 use allotment_processes::{control_planes, nodes};
 use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -55,7 +56,12 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
 pub(super) async fn connect_or_start(target: &Target, needs_local_nodes: bool) -> Result<PlatformClient, Failure> {
     let discovered = connection::discover(target).await?;
     if let Discovered::Local(daemon) = &discovered {
-        let lacks_flag = needs_local_nodes && !daemon.flags()?.iter().any(|flag| flag == LOCAL_NODES_FLAG);
+        let flags = daemon.flags()?;
+        let lacks_flag = needs_local_nodes && !flags.iter().any(|flag| flag == LOCAL_NODES_FLAG);
+        if needs_local_nodes {
+            check_machine(&flags)?;
+            nodes::pull_warning(&assets(&flags)).iter().for_each(|warning| note(&format!("warning: {warning}")));
+        }
         if lacks_flag && daemon.is_in_use() {
             let restart =
                 format!("allot down{} && {} {LOCAL_NODES_FLAG}", data_dir_flag(daemon), start_command(daemon));
@@ -64,6 +70,18 @@ pub(super) async fn connect_or_start(target: &Target, needs_local_nodes: bool) -
         ensure_running(daemon, lacks_flag.then_some(LOCAL_NODES_FLAG)).await?;
     }
     Ok(discovered.connect().await?)
+}
+
+/// Fails with the alternative if a platform with these flags cannot run local nodes on this machine.
+pub(super) fn check_machine(flags: &[String]) -> anyhow::Result<()> {
+    let hint = "to use an existing cluster, run `allot host add NAME --host-kubeconfig FILE`, and then \
+                `allot create cluster dev --pods`";
+    nodes::check_machine(&assets(flags)).map_err(|problem| anyhow!("{problem}\nhint: {hint}"))
+}
+
+/// Returns the programs that a platform with these flags finds.
+pub(super) fn assets(flags: &[String]) -> Assets {
+    Assets::new(flags.iter().find_map(|flag| flag.strip_prefix("--assets=")).map(PathBuf::from))
 }
 
 /// Starts the default platform with the flags of its last start and `extra_flag`, unless it is running.
@@ -140,17 +158,19 @@ async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failu
 /// Stops the platform.
 pub(super) async fn down(target: &Target, arguments: Down) -> Outcome {
     let daemon = select(target, arguments.data_dir)?;
-    let stop_processes = async {
-        let machines = nodes::stop_all(daemon.data_dir()).await;
-        Ok(control_planes::stop_all(daemon.data_dir()).await? + machines?)
-    };
-    let stopped = daemon.stop(arguments.timeout, stop_processes).await?;
+    let stopped = daemon.stop(arguments.timeout, stop_processes(daemon.data_dir())).await?;
     let (dir, command) = (daemon.data_dir().display(), start_command(&daemon));
     note(&match stopped {
         true => format!("Stopped the platform and kept its data. To start it again, run `{command}`."),
         false => format!("No platform is running in {dir}."),
     });
     Ok(())
+}
+
+/// Stops the nodes and control planes that outlive a server. Returns how many were running.
+pub(super) async fn stop_processes(data_dir: &Path) -> Result<usize, Failure> {
+    let machines = nodes::stop_all(data_dir).await;
+    Ok(control_planes::stop_all(data_dir).await? + machines?)
 }
 
 /// Prints the log of a detached platform.

@@ -5,6 +5,7 @@
 
 mod cluster_api;
 mod fixture;
+mod laptop;
 mod local;
 mod manual;
 mod pools;
