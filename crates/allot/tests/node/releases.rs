@@ -62,20 +62,24 @@ fn release(root: &Path, major: u32) -> String {
         metadata(&format!("migrate-{major}")),
         containers("--version"),
     );
-    let server = |kind: &str| {
+    let server = |kind: &str, account: &str| {
         format!(
             "apiVersion: apps/v1\nkind: {kind}\n{}\nspec:\n  selector: {{matchLabels: {{app: {kind}}}}}\n  template:\n    \
-             metadata: {{labels: {{app: {kind}, release: v{major}}}}}\n    spec: {{{}}}\n",
+             metadata: {{labels: {{app: {kind}, release: v{major}}}}}\n    spec: {{serviceAccountName: {account}, {}}}\n",
             metadata(&kind.to_lowercase()),
             containers("up, --data-dir=/data"),
         )
     };
     let version = format!("{major}.0.0");
+    let account = format!("agent-{major}");
+    let service_account = format!("apiVersion: v1\nkind: ServiceAccount\n{}\n", metadata(&account));
     let files = [
         ("manifests/0000_00_updater_deployment.yaml", updater.as_str()),
         ("release-manifests/0000_10_migration_job.yaml", &job),
-        ("release-manifests/0000_20_agent_daemonset.yaml", &server("DaemonSet")),
-        ("release-manifests/0000_20_store_statefulset.yaml", &server("StatefulSet")),
+        ("release-manifests/0000_20_agent_daemonset.yaml", &server("DaemonSet", &account)),
+        // The DaemonSet cannot start before this later manifest is written.
+        ("release-manifests/0000_20_agent_serviceaccount.yaml", &service_account),
+        ("release-manifests/0000_20_store_statefulset.yaml", &server("StatefulSet", "default")),
     ];
     allotment_testkit::payload::write(&root.join(&version), &version, &files).expect("a payload");
     format!("{mount}/{version}")

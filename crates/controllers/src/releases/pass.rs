@@ -54,8 +54,11 @@ pub(super) struct PassState {
     pub(super) unsaved: BTreeMap<ObjectId, Entry>,
     errors: Vec<(usize, ApplyError)>,
     /// The checks that run after the last stage.
-    deferred: Vec<(usize, ReadinessCheck)>,
+    deferred: Checks,
 }
+
+/// Tasks that are written, each with the check that it has yet to pass.
+type Checks = Vec<(usize, ReadinessCheck)>;
 
 /// The reason why a task did not finish.
 enum Stop {
@@ -103,19 +106,28 @@ impl<'a> Pass<'a> {
             }
         }
         let deferred = std::mem::take(&mut self.state().deferred);
-        let wait = |(index, check): (usize, ReadinessCheck)| async move {
-            if let Err(stop) = self.finish(index, Some(check)).await {
-                self.record_stop(index, stop);
-            }
-        };
-        join_all(deferred.into_iter().map(wait)).await;
+        self.finish_all(deferred).await;
         self.check_errors()
     }
 
+    /// Waits for all of the tasks at once. Returns whether all have finished.
+    async fn finish_all(&self, checks: Checks) -> bool {
+        let wait = |(index, check): (usize, ReadinessCheck)| async move {
+            self.finish(index, Some(check)).await.map_err(|stop| self.record_stop(index, stop))
+        };
+        join_all(checks.into_iter().map(wait)).await.iter().all(Result::is_ok)
+    }
+
+    /// Writes a component's manifests, and then waits for its workloads, whose Pods can need a later manifest.
     async fn run_chain(&self, chain: &[usize]) {
         let is_delete = |index: usize| self.plan.tasks[index].manifest.is_delete();
+        let mut rollouts = Checks::new();
         for (position, &index) in chain.iter().enumerate() {
-            let mut result = self.run_task(index).await;
+            let mut result = self.run_task(index, &mut rollouts).await;
+            // The write can need a webhook that one of the workloads serves.
+            if result.is_err() && !rollouts.is_empty() && self.finish_all(std::mem::take(&mut rollouts)).await {
+                result = self.run_task(index, &mut rollouts).await;
+            }
             // Deletions never wait, so consecutive ones share a checkpoint.
             if is_delete(index) && !chain.get(position + 1).is_some_and(|&next| is_delete(next)) {
                 result = result.and(self.checkpoint().await.map_err(Stop::from));
@@ -127,6 +139,7 @@ impl<'a> Pass<'a> {
                 }
             }
         }
+        self.finish_all(rollouts).await;
     }
 
     /// Stores the finished deletions and Jobs, which an interrupted pass must not repeat. Chains that arrive during a
@@ -141,7 +154,7 @@ impl<'a> Pass<'a> {
         recorder.save_entries(&release, &entries).await
     }
 
-    async fn run_task(&self, index: usize) -> Result<(), Stop> {
+    async fn run_task(&self, index: usize, rollouts: &mut Checks) -> Result<(), Stop> {
         let task = &self.plan.tasks[index];
         if self.fingerprint(task) == fingerprint::COMPLETED {
             return self.finish(index, None).await;
@@ -157,6 +170,15 @@ impl<'a> Pass<'a> {
             Some(check) if self.is_reconciling() && !is_barrier => {
                 self.state().deferred.push((index, check));
                 Ok(())
+            }
+            Some(check @ (ReadinessCheck::Deployment | ReadinessCheck::DaemonSet | ReadinessCheck::StatefulSet)) => {
+                rollouts.push((index, check));
+                Ok(())
+            }
+            // An operator gates the manifests after it, and never becomes available if its workload has failed.
+            Some(check @ (ReadinessCheck::Operator | ReadinessCheck::UpdatedOperator(_))) => {
+                rollouts.push((index, check));
+                self.finish_all(std::mem::take(rollouts)).await.then_some(()).ok_or(Stop::OtherTaskFailed)
             }
             check => self.finish(index, check).await,
         }

@@ -16,6 +16,34 @@ async fn manages_objects_on_a_logical_cluster() {
     manage_objects(&Cluster::logical(&env, &[]).await).await;
 }
 
+#[tokio::test]
+async fn writes_a_component_before_it_waits_for_its_workloads() {
+    embedded_only!("the order does not depend on the API server");
+    const WEB: &str = "/apis/apps/v1/namespaces/default/deployments/web/status";
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let cluster = Cluster::logical(&env, &[]).await;
+    for (generation, version) in [(1, "1.0.0"), (2, "2.0.0")] {
+        let pod = json!({"containers": [{"name": "web", "image": format!("web:{version}")}]});
+        let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": pod});
+        let spec = json!({"spec": {"selector": {"matchLabels": {"app": "web"}}, "template": template}});
+        let manifests = [
+            ("10_web", manifest("apps/v1", "Deployment", "default/web", spec)),
+            ("10_web", config_map("mounted", json!({"version": version}))),
+            ("20_next", config_map("next", json!({"version": version}))),
+        ];
+        let command = cluster.command(&["apply", &payload(&env, version, &manifests)]);
+        let applying = tokio::process::Command::from(command).kill_on_drop(true).output();
+        cluster.wait_for(&config_map_path("mounted"), |it| it["data"]["version"] == version).await;
+        cluster.wait_for_condition("Progressing", "message", "waiting on web").await;
+        assert_ne!(cluster.get(&config_map_path("next")).await["data"]["version"], "2.0.0");
+        let status = json!({"observedGeneration": generation,
+            "replicas": 1, "updatedReplicas": 1, "readyReplicas": 1, "availableReplicas": 1});
+        cluster.send("PATCH", WEB, json!({"status": status})).await;
+        assert!(applying.await.expect("allot runs").status.success());
+    }
+}
+
 pub(super) async fn manage_objects(cluster: &Cluster<'_>) {
     let first = first_release(cluster.env);
     assert_eq!(cluster.run(&["apply", &first])["written"], 10);
