@@ -12,6 +12,8 @@ pub const API_VERSION: &str = "cluster.openmcp.cloud/v1alpha1";
 pub const LOCAL_GROUP: &str = "local.cluster.openmcp.cloud";
 /// API group of the ProviderConfigs of the built-in provider `existing`.
 pub const EXISTING_GROUP: &str = "existing.cluster.openmcp.cloud";
+/// If this annotation of a kind ProviderConfig is `true`, it serves only requests that ask for its vendor trait.
+pub const KIND_OPT_IN: &str = "kind.cluster.openmcp.cloud/opt-in";
 /// API group of the ProviderConfigs of the built-in provider `kind`.
 pub const KIND_GROUP: &str = "kind.cluster.openmcp.cloud";
 

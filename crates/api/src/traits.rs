@@ -133,6 +133,8 @@ pub const SIMULATED_ROLLOUTS: &str = "cluster.openmcp.cloud/simulated-rollouts";
 
 /// The trait of clusters that run Pods.
 pub const COMPUTE: &str = "kubernetes.io/apis/compute";
+/// The trait of every cluster of the provider `kind`.
+pub const KIND: &str = "infrastructure/vendor/kind";
 /// The trait of virtual clusters. Each has one tenant.
 pub const VIRTUAL: &str = "infrastructure/vendor/virtual";
 /// The trait of the clusters of the provider `nested`.

@@ -351,3 +351,24 @@ async fn hung_kind_command_does_not_block_other_providers() {
     // A blocked worker would wait for the command's 30-second timeout.
     assert!(started.elapsed() < std::time::Duration::from_secs(20), "{:?}", started.elapsed());
 }
+
+#[tokio::test]
+async fn first_request_adds_the_provider_and_its_denial_names_the_missing_tool() {
+    embedded_only!("the CLI behaves the same in both modes");
+    let env = TestEnv::new();
+    let fake = Fake::new(&env);
+    fake.set("fail-get", "docker is not installed");
+    fake.install(&env);
+    let _server = Server::start(&env).await;
+    let output = crate::harness::run(&env, &["create", "cluster", "k", "--trait", "infrastructure/vendor/kind"]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(2) && error.contains("docker is not installed"), "{error}");
+
+    let providers = Api::<ClusterProvider>::all(client(&env.kubeconfig()).await);
+    let provider = json!(providers.get("kind").await.expect("the provider"));
+    assert_eq!(provider["status"]["profiles"][0]["optInTrait"], "infrastructure/vendor/kind");
+    let allowed = &provider["spec"]["restrictions"][0]["allowedNamespaces"]["matchLabels"];
+    assert_eq!(allowed["kubernetes.io/metadata.name"], "default");
+    fake.unset("fail-get");
+    fake.wait_for("the request gets a cluster", |fake| !fake.clusters().is_empty()).await;
+}

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::names::KIND_OPT_IN;
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessType, ClusterProvider, NameRef, Profile, SupportedTrait, SupportedVersion};
-use allotment_api::traits::SIMULATED_ROLLOUTS;
+use allotment_api::traits;
+use allotment_core::metadata::annotation;
 use allotment_core::providers::{
     Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, external_group,
     is_served,
@@ -56,8 +58,8 @@ impl ProviderController {
             let mut offers = built_in.offers(&self.configs(built_in.package(), &name));
             offers.unusable.extend(problems);
             let publish = |offer: OfferedProfile| {
-                let simulates = package == LOCAL && self.cache.read().simulates_rollouts(&offer.config);
-                publish(offer, simulates.then_some(SIMULATED_ROLLOUTS))
+                let opt_in_trait = self.opt_in_trait(package, &offer.config);
+                publish(offer, opt_in_trait)
             };
             let profiles = offers.profiles.into_iter().map(publish).chain(built_in.own_profiles(&name)).collect();
             let package = Package::BuiltIn { readiness: readiness.clone(), profiles, unusable: offers.unusable };
@@ -74,6 +76,18 @@ impl ProviderController {
                 let run = external.serve(provider, group).await?;
                 Ok(Some(Package::Outside { heartbeat: external.heartbeat(&name), run }))
             }
+        }
+    }
+
+    fn opt_in_trait(&self, package: &str, config: &str) -> Option<&'static str> {
+        let state = self.cache.read();
+        match package {
+            LOCAL => state.simulates_rollouts(config).then_some(traits::SIMULATED_ROLLOUTS),
+            super::KIND => {
+                let config = state.kind_configs.get(&ObjectKey::cluster_wide(config))?;
+                (annotation(&config.metadata, KIND_OPT_IN) == Some("true")).then_some(traits::KIND)
+            }
+            _ => None,
         }
     }
 

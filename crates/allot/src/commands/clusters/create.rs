@@ -57,6 +57,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let platform = local::connect_or_start(target, arguments.nodes.is_some()).await?;
     let remaining = arguments.timeout.saturating_sub(started.elapsed());
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), remaining);
+    super::kind::ensure_provider(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     let name = arguments.object.name.as_str();
     let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args), arguments.nodes).await?;
     let request = wait_until_ready(&scope, name).await?;

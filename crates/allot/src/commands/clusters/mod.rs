@@ -3,6 +3,7 @@
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod get;
+mod kind;
 mod kubeconfig_file;
 pub(crate) mod nodes;
 pub(crate) mod share;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::reasons::{FindingReason, RequestReason};
+use allotment_api::reasons::{FindingReason, ProviderReason, RequestReason};
 use allotment_api::traits::{COMPUTE, LOCAL_NODES};
 
 use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_demands, unmet_traits};
@@ -162,6 +162,11 @@ impl Snapshot {
         let no_profiles = (RequestReason::NoReadyProvider, Vec::new());
         let (reason, traits) =
             mismatches.max_by_key(|(reason, traits)| (*reason, Reverse(traits.len()))).unwrap_or(no_profiles);
+        if matches!(reason, RequestReason::NoProfileWithTrait | RequestReason::NoReadyProvider)
+            && let Some(message) = self.missing_tool_message(requirements, from)
+        {
+            return (reason, message);
+        }
         let message = match reason {
             RequestReason::NoProfileWithTrait => {
                 let traits: Vec<String> = traits.into_iter().map(|(_, written)| format!("{written:?}")).collect();
@@ -194,6 +199,18 @@ impl Snapshot {
             }
         };
         (reason, message)
+    }
+
+    /// Returns the cause if a provider has the required traits, but lacks a program on the server's machine.
+    fn missing_tool_message(&self, requirements: &Aggregated, from: &str) -> Option<String> {
+        let unready = self.allowed_profiles(requirements, from).filter(|entry| !entry.ready);
+        let matching: Vec<_> = unready.filter(|entry| unmet_traits(entry, requirements).is_empty()).collect();
+        self.all_providers().find_map(|provider| {
+            let (name, status) = (provider.metadata.name.as_ref()?, provider.status.as_ref()?);
+            let is_match = matching.iter().any(|entry| status.profiles.contains(&entry.profile));
+            (is_match && status.reason == ProviderReason::ToolNotUsable.as_str())
+                .then(|| format!("ClusterProvider {name} has the required traits, but {}", status.message))
+        })
     }
 
     /// Returns the findings of all candidates. `full` is a Purpose at its `maxClusters` limit, and `mismatch` is the
