@@ -3,6 +3,7 @@
 use anyhow::Result;
 
 use crate::artifacts::xtask;
+use crate::go_suite::GoSuite;
 use crate::npm::{OIDC, Package};
 use crate::run::{all, cargo};
 use crate::runner::{Job, Weight};
@@ -26,6 +27,7 @@ impl Check {
                 python::check(),
                 envtest::SUITE.lint(),
                 faults::SUITE.lint(),
+                GoSuite("../examples/providers/scratch").lint(),
                 console::lint(),
                 Package::install(OIDC)?.lint(),
             ]),

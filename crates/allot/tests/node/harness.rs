@@ -149,13 +149,17 @@ pub(crate) fn allot(arguments: &str) -> String {
     output(Command::new(ALLOT).args(arguments.split(' ')), "").expect(arguments)
 }
 
-/// Follows the documented installation without retries: Ready must mean usable.
-fn deploy_controllers() {
+/// Imports the result of `cargo xtask image`, which does not run as root.
+pub(crate) fn import_release_image(flags: &[&str]) {
     let image = NamedTempFile::new().expect("a temporary file");
     let mut xtask = Command::new(std::env::var_os("NODE_XTASK").expect("NODE_XTASK is set"));
-    output(xtask.args(["image", "--binary", ALLOT, "--output"]).arg(image.path()), "").expect("the image is built");
+    output(xtask.arg("image").args(flags).arg("--output").arg(image.path()), "").expect("the image is built");
     ctr(&["images", "import", image.path().to_str().expect("a UTF-8 path")]);
+}
 
+/// Follows the documented installation without retries: Ready must mean usable.
+fn deploy_controllers() {
+    import_release_image(&["--binary", ALLOT]);
     let system = Kubectl::at("allot-system");
     system.run("create namespace allot-system");
     system.run("label namespace allot-system pod-security.kubernetes.io/enforce=restricted");

@@ -47,6 +47,11 @@ pub(crate) fn check(output: &Output, code: i32, expected_parts: &[&str]) {
 /// Dry-runs a create and returns the `Warning` headers.
 pub(crate) async fn warnings(client: &Client, namespace: &str, request: &Value) -> Vec<String> {
     let path = format!("/apis/cluster.openmcp.cloud/v1alpha1/namespaces/{namespace}/clusterrequests?dryRun=All");
+    post_for_warnings(client, &path, request).await
+}
+
+/// Creates an object and returns the `Warning` headers.
+pub(crate) async fn post_for_warnings(client: &Client, path: &str, request: &Value) -> Vec<String> {
     let body = serde_json::to_vec(request).expect("JSON");
     let request = http::Request::post(path).header("content-type", "application/json").body(body.into());
     let response = client.send(request.expect("a request")).await.expect("a response");

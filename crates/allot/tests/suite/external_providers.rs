@@ -196,8 +196,12 @@ async fn rejects_disallowed_packages_with_a_hint() {
         assert!(message.contains(expected_message) && message.starts_with("spec.package: "), "{package}: {message}");
     }
     if !is_external() {
-        create_provider(&admin, "image", IMAGE).await;
+        let provider = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterProvider",
+            "metadata": {"name": "image"}, "spec": {"package": IMAGE}});
+        let path = "/apis/cluster.openmcp.cloud/v1alpha1/clusterproviders";
+        let warnings = crate::commands::post_for_warnings(&admin, path, &provider).await;
         let message = wait_for_not_ready(&admin, "image", "PackageNeedsKubernetes").await;
+        assert_eq!(warnings, [message.as_str()]);
         assert!(message.contains("`allot controllers`"), "{message}");
     }
 }

@@ -100,9 +100,11 @@ impl Refusal {
 
     /// Rejects an image because the platform does not run on Kubernetes.
     pub fn needs_kubernetes(image: &str) -> Self {
+        let name = PackageRef::Image(image).provider().filter(|name| name == "gardener");
+        let built_in = name.as_deref().unwrap_or("local");
         let message = format!(
             "spec.package: \"{image}\" is an image, which requires a platform on Kubernetes (`allot \
-             controllers`); use builtin:local or an executable in --provider-dir instead"
+             controllers`); use builtin:{built_in} or an executable in --provider-dir instead"
         );
         Refusal { reason: ProviderReason::PackageNeedsKubernetes, message, may_pass: false }
     }

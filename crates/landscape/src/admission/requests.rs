@@ -11,6 +11,7 @@ use allotment_api::requests::{AccessRequest, Purpose};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::reserved_rules::{deny_purposes, has_reserved_rules};
+use allotment_core::providers::{PackageRef, Refusal};
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json;
@@ -143,7 +144,18 @@ impl InProcessAdmission for RequestsAdmission {
                 return Err(denial_error(Denial::Forbidden(message), request));
             }
         }
-        Ok(reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default())
+        let mut warnings = reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default();
+        warnings.extend(image_warning(request).filter(|_| config.platform_users.contains(super::CONTROLLERS)));
+        Ok(warnings)
+    }
+}
+
+/// Returns the embedded server's warning about a ClusterProvider that gets an image as its package.
+fn image_warning(request: &AdmissionRequest<'_>) -> Option<String> {
+    let [new, old] = [&*request.object, request.old].map(|object| object.at(&["spec", "package"]));
+    match PackageRef::parse(new.filter(|_| request.kind == "ClusterProvider" && new != old)?.as_str()?) {
+        PackageRef::Image(image) => Some(Refusal::needs_kubernetes(image).message),
+        PackageRef::BuiltIn(_) | PackageRef::Executable(_) => None,
     }
 }
 

@@ -3,13 +3,16 @@
 use std::fmt;
 use std::sync::Mutex;
 
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
-use kube::Client;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
 use super::{RunSpec, Runner, RunnerError, StateCallback, objects};
+use crate::framework::with_timeout;
 
 /// A runner that creates Deployments in `allot-system`.
 pub struct Deployments {
@@ -29,6 +32,12 @@ impl Deployments {
     /// Creates a runner for the landscape named `environment`.
     pub fn new(client: Client, environment: String) -> Self {
         Deployments { client, environment, applied: Mutex::default() }
+    }
+
+    /// Returns whether the namespace enforces the Pod Security Standard `restricted`.
+    async fn is_restricted(&self) -> kube::Result<bool> {
+        let namespace = with_timeout(Api::<Namespace>::all(self.client.clone()).get(SYSTEM_NAMESPACE)).await?;
+        Ok(namespace.labels().get("pod-security.kubernetes.io/enforce").is_some_and(|level| level == "restricted"))
     }
 
     fn applied(&self) -> std::sync::MutexGuard<'_, std::collections::BTreeMap<String, Vec<Value>>> {
@@ -66,8 +75,13 @@ impl Runner for Deployments {
         if self.applied().get(&spec.provider) == Some(&desired) {
             return Ok(Run::Running);
         }
-        for object in &desired {
-            objects::apply(&self.client, object).await.map_err(failed("start", &spec.provider))?;
+        let is_restricted = self.is_restricted().await.map_err(failed("start", &spec.provider))?;
+        for mut object in desired.iter().cloned() {
+            // Elsewhere, an image may run as root.
+            if is_restricted && let Some(context) = object.pointer_mut("/spec/template/spec/securityContext") {
+                context["runAsNonRoot"] = true.into();
+            }
+            objects::apply(&self.client, &object).await.map_err(failed("start", &spec.provider))?;
         }
         self.applied().insert(spec.provider.clone(), desired);
         Ok(Run::Running)
