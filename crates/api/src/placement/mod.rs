@@ -2,13 +2,15 @@
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
+mod machines;
 mod seed;
 mod shoot;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{accepting_exported_status, crd, without_defaults};
+use crate::crds::{accepting_exported_status, extended_crd, without_defaults};
 
+pub use machines::{ExtendedSeed, ExtendedSeedSpec, SeedMachines};
 pub use seed::{Seed, SeedProvider, SeedResources, SeedScheduling, SeedSettings, SeedSpec, SeedStatus, Taint};
 pub use shoot::{AdvertisedAddress, FailureTolerance, HighAvailability, LastOperation, ShootControlPlane, ShootStatus};
 
@@ -33,6 +35,8 @@ pub const NAME_LABEL_PREFIX: &str = "name.seed.gardener.cloud/";
 pub const PROVIDER_LABEL: &str = "seed.gardener.cloud/provider";
 /// Seed label that mirrors `spec.provider.region`.
 pub const REGION_LABEL: &str = "seed.gardener.cloud/region";
+/// Seed label that mirrors the kind of `spec.machines.source`. A Shoot gets local nodes only if it selects `local`.
+pub const MACHINES_LABEL: &str = "seed.allotment.dev/machines";
 /// Seed annotation that records the used capacity and the binds in progress.
 pub const USAGE_ANNOTATION: &str = "seed.allotment.dev/usage";
 /// Seed annotation that tells clients the scheduler's strategy, unless it is the default.
@@ -42,5 +46,5 @@ pub const SEED_FINALIZER: &str = "allotment.dev/placement";
 
 /// Returns the CRDs of this area. The catalog defines Shoot.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![without_defaults(accepting_exported_status(crd::<Seed>()))]
+    vec![without_defaults(accepting_exported_status(extended_crd::<Seed, ExtendedSeed>()))]
 }

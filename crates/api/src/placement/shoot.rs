@@ -70,7 +70,7 @@ pub struct ShootStatus {
     /// The addresses of the API server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub advertised_addresses: Vec<AdvertisedAddress>,
-    /// `NotManaged` if the worker pools are recorded but not run.
+    /// `Managed` while the Shoot has NodePools, and otherwise `NotManaged`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<String>,
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, ShootSpec, Stored};
-use allotment_api::placement::Seed;
+use allotment_api::placement::{Seed, SeedMachines};
 use allotment_api::tenancy::Project;
 use allotment_core::agent::{Hosting, Record, Site};
 use allotment_core::metadata::has_finalizer;
@@ -45,6 +45,8 @@ pub(super) struct Link {
     pub(super) host: Option<Arc<Host>>,
     /// The result of the last probe, once there is one.
     pub(super) probe: Option<Result<Hosting, String>>,
+    /// The machines for which the last successful probe prepared the cluster.
+    pub(super) machines: Option<SeedMachines>,
     pub(super) failures: u32,
     pub(super) remote: Option<RemoteClient>,
 }
@@ -71,6 +73,10 @@ impl State {
         (host.identity == site.cluster).then_some(host).ok_or_else(|| {
             format!("Seed {} no longer refers to the cluster with the control plane; restore its reference", site.seed)
         })
+    }
+
+    pub(super) fn machines(&self, seed: &str) -> Option<SeedMachines> {
+        self.links.get(seed)?.machines.clone()
     }
 
     pub(super) fn is_managed(&self, seed: &str) -> bool {

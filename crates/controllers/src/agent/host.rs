@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::controlplanes::{self, ComponentKind, ComponentSpec, NestedControlPlane, RuntimeKind, names};
+use allotment_api::nodes::{self, NodePool};
 use allotment_core::agent::Record;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::KeySource;
@@ -14,7 +15,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, ListParams};
 use kube::runtime::watcher::Event;
-use kube::{Api, Client, CustomResourceExt, ResourceExt};
+use kube::{Api, Client, CustomResourceExt, Resource, ResourceExt};
 use serde_json::json;
 
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL, records};
@@ -44,11 +45,20 @@ pub(super) struct Host {
     running: tokio::sync::Mutex<Option<Running>>,
 }
 
+/// What the Seeds of a cluster use. Nothing else is enabled, because runtimes and local nodes let the cluster's
+/// administrators use the platform's machine.
+#[derive(PartialEq)]
+pub(super) struct Needs {
+    pub(super) runtimes: BTreeSet<RuntimeKind>,
+    pub(super) nodes: bool,
+    pub(super) local_nodes: bool,
+}
+
 /// The tasks of a host. Dropping them leaves the control planes running.
 struct Running {
     tasks: Tasks,
     runs_controllers: bool,
-    enabled: BTreeSet<RuntimeKind>,
+    enabled: Needs,
     runtimes: Vec<Arc<dyn Runtime>>,
 }
 
@@ -70,18 +80,18 @@ impl Host {
     }
 
     /// Switches to `client` and starts or restarts the tasks. Returns whether the cluster has its own controllers.
-    ///
-    /// Only the `needed` runtimes are enabled, because they let the cluster's administrators use the platform's machine.
-    pub(super) async fn ensure(&self, client: Client, mut needed: BTreeSet<RuntimeKind>) -> kube::Result<bool> {
+    pub(super) async fn ensure(&self, client: Client, mut needed: Needs) -> kube::Result<bool> {
         *lock(&self.latest) = client;
         let mut running = self.running.lock().await;
         if let Some(current) = running.as_ref() {
-            if current.tasks.failure_signal().reason().is_none() && needed.is_subset(&current.enabled) {
+            needed.runtimes.extend(&current.enabled.runtimes);
+            needed.nodes |= current.enabled.nodes;
+            needed.local_nodes |= current.enabled.local_nodes;
+            if current.tasks.failure_signal().reason().is_none() && needed == current.enabled {
                 return Ok(current.runs_controllers);
             }
-            needed.extend(&current.enabled);
         }
-        let runs_controllers = !self.claim_crds().await?;
+        let runs_controllers = !self.claim_crds(&needed).await?;
         if let Some(old) = running.take() {
             old.tasks.stop().await;
         }
@@ -124,6 +134,10 @@ impl Host {
         if !self.objects(record).delete().await? {
             return Ok(false);
         }
+        // A control plane deletes its pools, but they are created first.
+        for pool in self.pools(record).await? {
+            self.delete_pool(record, &pool.name_any()).await?;
+        }
         // The namespace can predate the Shoot, or hold the control plane of another one.
         let namespaces = Api::<Namespace>::all(self.client.clone());
         let planes = Api::<NestedControlPlane>::namespaced(self.client.clone(), &record.namespace);
@@ -146,7 +160,7 @@ impl Host {
     }
 
     /// Installs or updates the CRDs. Returns false if they belong to another installation.
-    async fn claim_crds(&self) -> kube::Result<bool> {
+    async fn claim_crds(&self, needs: &Needs) -> kube::Result<bool> {
         let platform = with_timeout(Api::<Namespace>::all(self.context.platform.clone()).get("kube-system")).await?;
         let platform = platform.uid().unwrap_or_default();
         let crds = Api::<CustomResourceDefinition>::all(self.client.clone());
@@ -154,7 +168,8 @@ impl Host {
         if existing.is_some_and(|existing| existing.annotations().get(OPERATED_BY) != Some(&platform)) {
             return Ok(false);
         }
-        for mut crd in controlplanes::crds().into_iter().filter(|crd| crd.spec.group == names::GROUP) {
+        let of_nodes = if needs.nodes { nodes::crds() } else { Vec::new() };
+        for mut crd in controlplanes::crds().into_iter().chain(of_nodes).filter(|crd| crd.spec.group == names::GROUP) {
             crd.annotations_mut().insert(OPERATED_BY.to_owned(), platform.clone());
             let (key, body) = (ObjectKey::of(&crd.metadata), json!(crd).to_string());
             Operation::Apply(&body).send::<CustomResourceDefinition>(&self.client, FIELD_MANAGER, &key).await?;
@@ -162,26 +177,39 @@ impl Host {
         Ok(true)
     }
 
-    fn start(&self, runs_controllers: bool, enabled: BTreeSet<RuntimeKind>) -> Running {
-        let HostContext { tasks, shoots, options, keys, env, .. } = self.context.as_ref();
-        let (tasks, shoots) = (tasks.child(), shoots.clone());
+    fn start(&self, runs_controllers: bool, enabled: Needs) -> Running {
+        let HostContext { tasks, options, keys, env, .. } = self.context.as_ref();
+        let tasks = tasks.child();
         let planes = Api::<NestedControlPlane>::all(self.client.clone());
-        tasks.spawn(run_watch(planes, SHOOT_UID_LABEL, Synced::default(), move |event| {
-            if let Event::Apply(plane) | Event::InitApply(plane) | Event::Delete(plane) = event
-                && let Some(shoot) = records::shoot_of(&plane.metadata)
-            {
-                shoots.add(shoot);
-            }
-        }));
+        tasks.spawn(run_watch(planes, SHOOT_UID_LABEL, Synced::default(), self.enqueue_shoot()));
+        if enabled.nodes {
+            let pools = Api::<NodePool>::all(self.client.clone());
+            tasks.spawn(run_watch(pools, SHOOT_UID_LABEL, Synced::default(), self.enqueue_shoot()));
+        }
         let mut runtimes = Vec::new();
         if !runs_controllers {
-            let local = options.runtimes.iter().filter(|runtime| enabled.contains(&runtime.kind()));
+            let local = options.runtimes.iter().filter(|runtime| enabled.runtimes.contains(&runtime.kind()));
             runtimes.extend(local.filter_map(|runtime| runtime.fork_for(&self.identity)));
             let mut options = options.clone();
-            (options.runtimes, options.disabled, options.nodes) = (runtimes.clone(), BTreeSet::new(), None);
+            (options.runtimes, options.disabled) = (runtimes.clone(), BTreeSet::new());
+            let mut nodes = options.nodes.take().unwrap_or_default();
+            nodes.machines.take_if(|_| !enabled.local_nodes);
+            options.nodes = enabled.nodes.then_some(nodes);
             ControllersBuilder::new(&tasks, &self.client, env).control_planes(&options, keys.clone()).start();
         }
         Running { tasks, runs_controllers, enabled, runtimes }
+    }
+
+    /// Returns a handler that enqueues the Shoot of each changed object.
+    fn enqueue_shoot<K: Resource>(&self) -> impl Fn(Event<K>) + use<K> {
+        let shoots = self.context.shoots.clone();
+        move |event| {
+            if let Event::Apply(object) | Event::InitApply(object) | Event::Delete(object) = event
+                && let Some(shoot) = records::shoot_of(object.meta())
+            {
+                shoots.add(shoot);
+            }
+        }
     }
 }
 

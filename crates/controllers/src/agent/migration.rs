@@ -3,6 +3,7 @@
 use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::reasons::ConditionType;
+use allotment_core::agent::workers::NODES_CANNOT_MOVE;
 use allotment_core::agent::{Hosting, Move, MovePhase, Outcome, PlaneState, Record, Site, check_transfer};
 use allotment_core::conditions;
 
@@ -10,16 +11,21 @@ use super::records::StoredRecord;
 use super::shoots::{Applied, ShootController};
 use crate::controlplanes::RuntimeError;
 use crate::controlplanes::transfer::{Location, Migration, MigrationStep};
-use crate::framework::ObjectKey;
+use crate::framework::{ObjectKey, redacted_error};
 
 impl ShootController {
     /// Returns the site on `seed`, or the reason why the control plane cannot move there.
     ///
     /// Admission checks only the Seeds, whose runtime may have changed since the control plane was created.
     pub(super) async fn target(&self, record: &Record, seed: &str) -> Result<Site, String> {
-        let (_, source) = self.cache.read().reach(&record.site.seed)?;
+        let (host, source) = self.cache.read().reach(&record.site.seed)?;
         let (_, target) = self.cache.read().reach(seed)?;
         check_transfer(&Hosting { site: record.site.clone(), ..source }, &target).map_err(|error| error.to_string())?;
+        let [from, to] = [record.site.seed.as_str(), seed].map(|seed| self.cache.read().machines(seed));
+        let keeps_nodes = from.is_none() || (from == to && record.site.cluster == target.site.cluster);
+        if !keeps_nodes && !host.pools(record).await.map_err(|error| redacted_error(&error))?.is_empty() {
+            return Err(NODES_CANNOT_MOVE.to_owned());
+        }
         match self.observe(record, &target.site).await {
             PlaneState::Unreachable(message) => Err(message),
             // An outdated copy would be taken for a finished one.

@@ -10,6 +10,7 @@ mod credentials;
 mod deletion;
 mod host;
 mod migration;
+mod pools;
 mod records;
 mod seeds;
 mod setup;

@@ -1,10 +1,9 @@
 //! The controller that connects to each managed Seed and reports its health.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::nodes::SourceKind;
 use allotment_api::placement::Seed;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::ObjectRef;
@@ -15,7 +14,7 @@ use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
 use super::cache::{AgentCache, State};
-use super::host::{Host, HostContext};
+use super::host::{Host, HostContext, Needs};
 use crate::framework::{
     ConcurrencyKey, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, redacted_error,
 };
@@ -105,8 +104,8 @@ impl SeedController {
         let selected = seed.spec.settings.as_ref().and_then(|settings| settings.control_plane_runtime);
         let runtime = selected.unwrap_or(self.context.options.default_runtime);
         let site = Site { seed: seed.name_any(), cluster: info.identity, runtime };
-        let (host, runtimes) = (self.attach(&site, &access.client), self.needed_runtimes(&site));
-        let runs_controllers = host.ensure(access.client, runtimes).await.map_err(|error| SeedFault {
+        let (host, needs) = (self.attach(&site, &access.client), self.needs(seed, &site));
+        let runs_controllers = host.ensure(access.client, needs).await.map_err(|error| SeedFault {
             reason: Reason::Failed,
             message: format!("cannot install the control plane CRDs: {}", redacted_error(&error)),
         })?;
@@ -124,11 +123,13 @@ impl SeedController {
         host
     }
 
-    /// Returns the runtimes of the cluster's new and existing control planes.
-    fn needed_runtimes(&self, site: &Site) -> BTreeSet<RuntimeKind> {
+    /// Returns what the Seed's machines and the cluster's new and existing control planes need.
+    fn needs(&self, seed: &Seed, site: &Site) -> Needs {
         let state = self.cache.read();
         let existing = state.records.values().flat_map(Record::sites).filter(|other| other.cluster == site.cluster);
-        existing.chain([site]).map(|site| site.runtime).collect()
+        let (runtimes, source) =
+            (existing.chain([site]).map(|site| site.runtime).collect(), seed.spec.machine_source());
+        Needs { runtimes, nodes: source.is_some(), local_nodes: source == Some(SourceKind::Local) }
     }
 
     /// Passes a probe result to the Shoots. Returns the consecutive failures, and whether the result counts.
@@ -141,7 +142,9 @@ impl SeedController {
             return (failures, false);
         }
         let probe = probe.clone().map(|(hosting, _)| hosting).map_err(|fault| fault.message);
-        if link.probe.replace(probe.clone()) != Some(probe) {
+        let machines = seed.spec.machines();
+        let has_new_machines = probe.is_ok() && std::mem::replace(&mut link.machines, machines.clone()) != machines;
+        if link.probe.replace(probe.clone()) != Some(probe) || has_new_machines {
             drop(state);
             self.enqueue_shoots(&seed.name_any());
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::catalog::{Shoot, ShootSpec};
+use allotment_core::agent::workers::{PoolPlan, report_pools};
 use allotment_core::agent::{Observed, Outcome, Plan, PlaneState, Record, Site, decide, shoot_status, technical_id};
 use allotment_core::bypass::held_shoot_message;
 use allotment_core::metadata::has_finalizer;
@@ -12,6 +13,7 @@ use kube::{Api, Client, ResourceExt};
 
 use super::cache::{AgentCache, State};
 use super::host::Host;
+use super::pools::Pools;
 use super::records::StoredRecord;
 use super::{FIELD_MANAGER, FINALIZER};
 use crate::admission_check::Trust;
@@ -76,9 +78,11 @@ impl ShootController {
             return Ok(Step::Continue(()));
         }
         let plane = self.observe(&stored.record, &stored.record.site).await;
+        let pools = self.observe_pools(&shoot, &stored.record).await;
+        let pool_plan = pools.as_ref().ok().map(|pools| pools.plan.clone());
         let applied = match is_deleting {
             true => self.delete(key, &shoot, &stored).await,
-            false => self.converge(key, &shoot, &stored, &plane).await,
+            false => self.converge(key, &shoot, &stored, &plane, pools).await,
         };
         let outcome = match applied {
             Ok(None) => return Ok(Step::Continue(())),
@@ -86,7 +90,7 @@ impl ShootController {
             Err(RuntimeError::Api(error)) if is_conflict(&error) => return Err(error.into()),
             Err(error) => Outcome::Blocked(error_chain(&error)),
         };
-        self.report(&shoot, Some(&stored.record), &plane, outcome).await
+        self.report(&shoot, Some(&stored.record), &plane, pool_plan.as_ref(), outcome).await
     }
 
     /// Handles a Shoot that has no record: adds the finalizer and then the record, or releases the Shoot.
@@ -103,7 +107,8 @@ impl ShootController {
         match seed.map(|seed| self.cache.read().reach(seed)) {
             None => Ok(Step::AWAIT_CHANGE),
             Some(Err(message)) => {
-                self.report(shoot, None, &PlaneState::Unreachable(message.clone()), Outcome::Blocked(message)).await
+                self.report(shoot, None, &PlaneState::Unreachable(message.clone()), None, Outcome::Blocked(message))
+                    .await
             }
             Some(Ok((_, hosting))) => {
                 self.save(key, None, &self.new_record(key, shoot, hosting.site)).await?;
@@ -123,7 +128,14 @@ impl ShootController {
         Record { shoot_uid, namespace, name: format!("c-{hash}"), site, initialized, migration: None }
     }
 
-    async fn converge(&self, key: &ObjectKey, shoot: &Shoot, stored: &StoredRecord, plane: &PlaneState) -> Applied {
+    async fn converge(
+        &self,
+        key: &ObjectKey,
+        shoot: &Shoot,
+        stored: &StoredRecord,
+        plane: &PlaneState,
+        pools: Result<Pools, RuntimeError>,
+    ) -> Applied {
         let record = &stored.record;
         if !self.trust.admits_shoot(shoot) {
             return self.hold(key, shoot, stored, plane).await;
@@ -134,7 +146,19 @@ impl ShootController {
             }
             _ => None,
         };
-        match decide(&Observed { shoot, record, plane, target: target.as_ref() }) {
+        let mut plan = decide(&Observed { shoot, record, plane, target: target.as_ref() });
+        // The pools come before the control plane, which would otherwise restart to admit nodes.
+        if matches!((&plan, plane), (Plan::Create(_), _) | (Plan::Report(_), PlaneState::Found(_))) {
+            let pools = pools?;
+            if pools.plan.has_writes() {
+                self.host(&record.site)?.apply_pools(key, record, &pools).await?;
+                return Ok(None);
+            }
+            if let Plan::Report(outcome) = plan {
+                plan = Plan::Report(pools.plan.gate(outcome));
+            }
+        }
+        match plan {
             Plan::Save(new) => self.save(key, Some(stored), &new).await?,
             Plan::Create(version) => self.host(&record.site)?.create(key, record, &version).await?,
             Plan::SetVersion(version) => {
@@ -186,10 +210,12 @@ impl ShootController {
         shoot: &Shoot,
         record: Option<&Record>,
         plane: &PlaneState,
+        pools: Option<&PoolPlan>,
         outcome: Outcome,
     ) -> Result<Step, ReconcileError> {
-        let status = Some(shoot_status(shoot, record, plane, &outcome, self.env.now()));
-        self.write(shoot, Operation::update_status(shoot, &Shoot { status, ..shoot.clone() })?).await?;
+        let mut status = shoot_status(shoot, record, plane, &outcome, self.env.now());
+        report_pools(&mut status, pools, self.env.now());
+        self.write(shoot, Operation::update_status(shoot, &Shoot { status: Some(status), ..shoot.clone() })?).await?;
         Ok(Step::Done(Next::After(match outcome {
             Outcome::Done => RESYNC_INTERVAL,
             Outcome::Waiting { .. } => POLL_INTERVAL,

@@ -5,6 +5,8 @@ mod plan;
 mod protection;
 mod record;
 mod status;
+#[doc(hidden)]
+pub mod workers;
 
 pub use migration::{Hosting, MigrationBlocker, check_migration, check_transfer};
 pub use plan::{Observed, Plan, decide};

@@ -13,7 +13,7 @@ use crate::metadata::whole_seconds;
 use crate::providers::one_line;
 
 /// Maximum length of a message, which can quote a Seed.
-const MAX_MESSAGE_BYTES: usize = 1024;
+pub(super) const MAX_MESSAGE_BYTES: usize = 1024;
 
 /// The result of reading a control plane from its Seed.
 #[derive(Clone, Debug, PartialEq)]
@@ -83,7 +83,7 @@ pub fn shoot_status(
     let type_ = operation_type(shoot, record, &status, outcome);
     status.last_operation = Some(last_operation(type_, outcome, status.last_operation.take(), now));
     status.observed_generation = shoot.metadata.generation;
-    status.workers = Some("NotManaged".to_owned());
+    status.workers.get_or_insert_with(|| super::workers::NOT_MANAGED.to_owned());
     if let Some(record) = record {
         status.seed_name = Some(record.site.seed.clone());
         status.technical_id = Some(record.namespace.clone());

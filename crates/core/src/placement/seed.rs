@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use allotment_api::placement::{
-    NAME_LABEL_PREFIX, PROVIDER_LABEL, REGION_LABEL, SEED_FINALIZER, STRATEGY_ANNOTATION, Seed, USAGE_ANNOTATION,
+    MACHINES_LABEL, NAME_LABEL_PREFIX, PROVIDER_LABEL, REGION_LABEL, SEED_FINALIZER, STRATEGY_ANNOTATION, Seed,
+    USAGE_ANNOTATION,
 };
 use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -36,7 +37,7 @@ pub fn decide_seed(snapshot: &Snapshot, seed: &Seed, now: Timestamp) -> SeedPlan
     }
 }
 
-/// Returns the Seed's labels, with those that mirror its name, provider and region brought up to date.
+/// Returns the Seed's labels, with those that mirror its name, provider, region and machines brought up to date.
 pub fn seed_labels(seed: &Seed) -> BTreeMap<String, String> {
     let mut labels = seed.metadata.labels.clone().unwrap_or_default();
     labels.retain(|key, _| !key.starts_with(NAME_LABEL_PREFIX));
@@ -46,6 +47,7 @@ pub fn seed_labels(seed: &Seed) -> BTreeMap<String, String> {
     for (key, value) in [(PROVIDER_LABEL, &seed.spec.provider.type_), (REGION_LABEL, &seed.spec.provider.region)] {
         replace(&mut labels, key.to_owned(), names::label_value(value).is_empty().then(|| value.clone()));
     }
+    replace(&mut labels, MACHINES_LABEL.to_owned(), seed.spec.machine_source().map(|kind| kind.as_str().to_owned()));
     labels
 }
 

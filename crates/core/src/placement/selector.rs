@@ -1,7 +1,7 @@
 //! Evaluates, validates and formats seed selectors.
 
 use allotment_api::catalog::SeedSelector;
-use allotment_api::placement::{NAME_LABEL_PREFIX, PROVIDER_LABEL, REGION_LABEL, Seed};
+use allotment_api::placement::{MACHINES_LABEL, NAME_LABEL_PREFIX, PROVIDER_LABEL, REGION_LABEL, Seed};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 pub use crate::catalog::entries::selector_errors;
@@ -29,6 +29,7 @@ fn label<'a>(seed: &'a Seed, key: &str) -> Option<&'a str> {
     match (key, key.strip_prefix(NAME_LABEL_PREFIX)) {
         (PROVIDER_LABEL, _) => Some(&seed.spec.provider.type_),
         (REGION_LABEL, _) => Some(&seed.spec.provider.region),
+        (MACHINES_LABEL, _) => Some(seed.spec.machine_source()?.as_str()),
         (_, Some(name)) => (seed.metadata.name.as_deref() == Some(name)).then_some("true"),
         (_, None) => seed.metadata.labels.as_ref()?.get(key).map(String::as_str),
     }

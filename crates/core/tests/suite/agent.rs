@@ -2,7 +2,9 @@
 
 use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::{RuntimeKind, names};
+use allotment_api::nodes::NodePool;
 use allotment_api::placement::Seed;
+use allotment_core::agent::workers::{PoolPlan, decide_pools};
 use allotment_core::agent::{
     MigrationBlocker, MovePhase, Observed, Outcome, Plan, PlaneState, Record, Site, check_migration, decide,
     shoot_status, technical_id,
@@ -163,4 +165,47 @@ fn a_record_holds_the_source_of_a_migration_while_it_is_reachable() {
         assert!(!cleaning.holds(&lost), "{lost:?}");
     }
     assert!(!Record { migration: None, ..cleaning }.holds(&seed("a", "a", "True")));
+}
+
+/// Plans one worker pool on a Seed with the source `offered`.
+fn plan_pool(worker: &Value, selected: Option<&str>, offered: &str, existing: &[NodePool]) -> PoolPlan {
+    let selector = selected.map(|source| json!({"matchLabels": {"seed.allotment.dev/machines": source}}));
+    let spec = decode(json!({"seedSelector": selector, "provider": {"workers": [worker]}}));
+    let record = Record { site: Site { runtime: RuntimeKind::Process, ..site("a") }, ..record() };
+    decide_pools(&spec, &record, Some(&decode(json!({"source": {offered: {}}}))), existing)
+}
+
+#[test]
+fn only_a_shoot_that_selects_local_machines_gets_them() {
+    for (selected, offered, pools) in
+        [(None, "manual", 1), (None, "local", 0), (Some("manual"), "local", 0), (Some("local"), "local", 1)]
+    {
+        assert_eq!(
+            plan_pool(&json!({"name": "a"}), selected, offered, &[]).write.len(),
+            pools,
+            "{selected:?} {offered}"
+        );
+    }
+}
+
+#[test]
+fn shoot_succeeds_only_when_its_pools_are_ready() {
+    let valid = json!({"name": "a", "minimum": 2, "kubernetes": {"version": "1.34.3"}});
+    let (name, spec) = plan_pool(&valid, None, "manual", &[]).write.remove(0);
+    assert_eq!((&*name, &*spec.control_plane, spec.version.as_deref()), ("c-a", "c", Some("1.34.3")));
+    for (worker, observed, status, reason, expected) in [
+        (&valid, 2, "True", "AsExpected", "Done"),
+        (&valid, 1, "True", "AsExpected", "Waiting"),
+        (&valid, 2, "False", "WaitingForNodes", "Waiting"),
+        (&valid, 2, "False", "NoAddress", "Blocked"),
+        (&json!({"name": "b", "taints": "none"}), 2, "True", "AsExpected", "workers[0].taints"),
+        (&json!({"name": "b", "minimum": 251}), 2, "True", "AsExpected", "workers[0].minimum"),
+    ] {
+        let ready = json!({"type": "Ready", "status": status, "reason": reason, "message": "",
+            "lastTransitionTime": NOW.to_string()});
+        let pool = json!({"metadata": {"name": name, "generation": 2}, "spec": spec,
+            "status": {"observedGeneration": observed, "conditions": [ready]}});
+        let plan = plan_pool(worker, None, "manual", &[decode(pool)]);
+        assert!(!plan.has_writes() && format!("{:?}", plan.gate(Outcome::Done)).contains(expected), "{plan:?}");
+    }
 }

@@ -3,17 +3,21 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use allotment_admission::placement::machines;
 use allotment_api::catalog::{self, Shoot};
 use allotment_api::gardener::{self, GardenerConfig};
 use allotment_api::names;
+use allotment_api::nodes::names::LOCAL_NODES_VERB;
 use allotment_apiserver::registry::{Connect, Subresource};
 use allotment_apiserver::server::{self, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::{AdminKubeconfig, AdminKubeconfigError};
+use allotment_core::agent::workers::selects_local_nodes;
 use allotment_core::agent::{bypassed_cleanup, hosting_cluster};
 use allotment_core::fleet::validate_release;
 use allotment_core::providers::gardener::CloudProfileSource;
+use allotment_core::requests::LOCAL_NODES_DENIAL;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -22,7 +26,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kube::{Api, ResourceExt};
 
-use super::context::Context;
+use super::context::{Context, caller, denial_error};
+use super::local_nodes::require_local_nodes;
 use super::lookup::{LookupError, Permission, is_allowed};
 
 const REQUEST_GROUP: &str = "authentication.gardener.cloud";
@@ -89,7 +94,15 @@ impl InProcessAdmission for GardenerAdmission {
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let denial = match (request.resource, request.operation == AdmissionOperation::Delete) {
-            ("providerconfigs", false) => return validate_config(request),
+            ("providerconfigs", false) => {
+                let caller = caller(request.user);
+                let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
+                if let Some(field) = machines::local_nodes_field(&write) {
+                    require_local_nodes(&self.context, request, field).await?;
+                }
+                let warnings = machines::validate_config(&write).map_err(|denial| denial_error(denial, request))?;
+                return Ok([validate_config(request)?, warnings].concat());
+            }
             ("shoots", false) => self.protect_cleanup(request).await?,
             ("clusters", true) => self.protect_host(request),
             _ => None,
@@ -126,9 +139,18 @@ impl Connect for AdminKubeconfigs {
             return Err(ApiError::unavailable(message));
         }
         let subject = || ErrorSubject { group: catalog::GROUP, resource: "shoots", name };
-        let shoot = Api::<Shoot>::namespaced(client.clone(), namespace).get_metadata_opt(name).await;
-        let uid = shoot.map_err(|error| ApiError::internal(error.to_string()))?.and_then(|shoot| shoot.uid());
-        let uid = uid.ok_or_else(|| ApiError::not_found(subject()))?;
+        let shoot = Api::<Shoot>::namespaced(client.clone(), namespace).get_opt(name).await;
+        let shoot = shoot.map_err(|error| ApiError::internal(error.to_string()))?;
+        let shoot = shoot.ok_or_else(|| ApiError::not_found(subject()))?;
+        let group = allotment_api::controlplanes::names::GROUP;
+        let local_nodes = Permission { verb: LOCAL_NODES_VERB, group, resource: "nodepools", namespace: "", name: "" };
+        if selects_local_nodes(&shoot.spec)
+            && !self.0.config.is_platform(&caller(&cx.user))
+            && !is_allowed(client, &cx.user, local_nodes).await?
+        {
+            return Err(ApiError::forbidden(subject(), LOCAL_NODES_DENIAL));
+        }
+        let uid = shoot.uid().unwrap_or_default();
         let issued =
             controllers.admin_kubeconfig(&ObjectKey::new(namespace, name), &uid, &cx.user.name, lifetime).await;
         let AdminKubeconfig { kubeconfig, expires } = issued.map_err(|error| match error {

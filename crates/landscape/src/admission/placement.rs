@@ -8,7 +8,7 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_admission::placement::shoot::{Admitted, MigrationRoute, seed_name};
 use allotment_admission::placement::{
-    Found, Halt, Lookup, LookupResults, check_namespace, misspelled_fields, seed, shoot,
+    Found, Halt, Lookup, LookupResults, check_namespace, machines, misspelled_fields, seed, shoot,
 };
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
@@ -20,7 +20,7 @@ use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProces
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::placement::{BindError, hosts_shoots};
 use allotment_core::bypass::bypass_message;
-use allotment_core::placement::{ShootEntry, Snapshot, bound_status};
+use allotment_core::placement::{Policy, ShootEntry, Snapshot, bound_status};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_machinery::names::dns1123_subdomain;
@@ -31,6 +31,7 @@ use serde::de::DeserializeOwned;
 
 use super::CONTROLLERS;
 use super::context::{Context, caller, denial_error, to_json};
+use super::local_nodes::require_local_nodes;
 use super::locks::{self, KeyedLocks};
 use super::lookup::{
     LookupError, Permission, Resolver, failed, for_each_object, is_allowed, resolve_all, with_timeout,
@@ -75,9 +76,13 @@ impl InProcessAdmission for PlacementAdmission {
         if request.resource == "privatecloudprofiles" {
             return self.run(request, |results| check_namespace(&write, results)).await.map(|()| Vec::new());
         }
+        if let Some(field) = machines::local_nodes_field(&write) {
+            require_local_nodes(&self.context, request, field).await?;
+        }
         if request.resource == "seeds" {
             let mut warnings =
                 self.run(request, |results| seed::validate(&self.context.config, &write, results)).await?;
+            warnings.extend(self.run(request, |results| machines::validate_seed(&write, results)).await?);
             let takeover = |snapshot: &Snapshot| seed::takeover_warning(&snapshot.policy, &write);
             warnings
                 .extend(self.context.controllers.get().and_then(|controllers| controllers.with_placement(takeover)?));
@@ -91,6 +96,10 @@ impl InProcessAdmission for PlacementAdmission {
         }
         self.check_whitelist_is_signed(request).await?;
         let mut warnings = misspelled_fields(&write);
+        let check_pools = |snapshot: &Snapshot| machines::validate_shoot(&write, &snapshot.policy);
+        let verdict = self.context.controllers.get().and_then(|controllers| controllers.with_placement(check_pools));
+        let verdict = verdict.unwrap_or_else(|| machines::validate_shoot(&write, &Policy::default()));
+        warnings.extend(verdict.map_err(|denial| denial_error(denial, request))?);
         match self.run(request, |results| shoot::validate(&write, self.route, results)).await? {
             Admitted::Now(more) => warnings.extend(more),
             Admitted::IfReserved(seed, shoot) => {

@@ -24,7 +24,9 @@ pub(super) async fn run(client: &Client, release: &FleetRelease, steps: &mut Ste
     create_landscape(client, steps).await?;
     reserve_seed(client, steps).await?;
     add_provider(client, release, steps).await?;
-    let traits = json!([{"trait": "infrastructure/vendor/sandbox"}, {"trait": "kubernetes.io/apis/compute"}]);
+    // Only the profile with a worker pool uses the private machine type.
+    let with_workers = json!({"trait": "cluster.openmcp.cloud/workerless", "negated": true});
+    let traits = json!([{"trait": "infrastructure/vendor/sandbox"}, with_workers]);
     let spec = json!({"purposes": ["workload"], "dedicated": true, "traits": traits});
     request_cluster(client, steps, serde_json::from_value(spec)?).await?;
     show_shoot(client, steps).await?;

@@ -5,3 +5,4 @@ pub(crate) mod fixture;
 mod migration;
 mod provider;
 mod seeds;
+mod workers;

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use allotment_api::gardener::{GardenerConfig, GardenerConfigSpec, PACKAGE};
 use allotment_api::requests::SupportedVersion;
+use allotment_core::agent::workers::workers;
+use allotment_core::providers::gardener::machines::{machine_seeds, template_spec};
 use allotment_core::providers::gardener::{CloudProfileSource, offered_versions};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
+use kube::ResourceExt;
 
 use super::Gardener;
 use super::garden::{Address, Garden};
@@ -23,6 +26,8 @@ pub(super) struct Offer {
     /// The versions that were last read. They are kept during an outage, so that the profiles are not withdrawn.
     pub(super) versions: Vec<SupportedVersion>,
     pub(super) problem: Option<String>,
+    /// Whether the garden gives nodes to the template's worker pools.
+    pub(super) runs_workers: bool,
     garden: Option<Arc<Garden>>,
 }
 
@@ -46,8 +51,11 @@ impl Reconcile for GardenerConfigController {
         };
         let mut offer = offers.lock().ignore_poison().get(&key.name).cloned().unwrap_or_default();
         offer.problem = self.probe(&config.spec, &mut offer).await.err();
+        offer.runs_workers = self.runs_workers(&config.spec, &offer.versions);
         let old = offers.lock().ignore_poison().insert(key.name.clone(), offer.clone());
-        if old.is_none_or(|old| old.versions != offer.versions || old.problem != offer.problem) {
+        if old.is_none_or(|old| {
+            old.versions != offer.versions || old.problem != offer.problem || old.runs_workers != offer.runs_workers
+        }) {
             cache.queues.providers.add(ObjectKey::cluster_wide(&config.spec.provider_ref));
         }
         let is_remote = offer.problem.is_none() && config.spec.garden_kubeconfig_ref.is_some();
@@ -62,6 +70,19 @@ impl GardenerConfigController {
         let config = state.gardener_configs.get(key)?;
         let provider = state.providers.get(&ObjectKey::cluster_wide(&config.spec.provider_ref))?;
         (provider.spec.package == PACKAGE).then(|| config.clone())
+    }
+
+    fn runs_workers(&self, config: &GardenerConfigSpec, versions: &[SupportedVersion]) -> bool {
+        if config.garden_kubeconfig_ref.is_some() {
+            return true;
+        }
+        let template = &config.shoot_template;
+        let seeds: Vec<_> = machine_seeds(template, self.0.cache.read().snapshot.placement())
+            .into_iter()
+            .map(ResourceExt::name_any)
+            .collect();
+        let can_run = |seed: &String| versions.iter().any(|it| !self.0.agent.cannot_start_nodes(seed, &it.version));
+        workers(&template_spec(template)).iter().any(|worker| worker.minimum > Some(0)) && seeds.iter().any(can_run)
     }
 
     async fn probe(&self, config: &GardenerConfigSpec, offer: &mut Offer) -> Result<(), String> {

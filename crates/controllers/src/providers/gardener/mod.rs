@@ -12,6 +12,7 @@ use std::time::Duration;
 use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, Profile};
+use allotment_api::traits::COMPUTE;
 use allotment_core::providers::gardener::{profiles, shoot_health};
 use allotment_core::requests::is_provisioned;
 use allotment_machinery::sync::IgnorePoison;
@@ -159,8 +160,12 @@ impl Provider for Gardener {
         let mut by_name = BTreeMap::new();
         for (config, offer) in self.configs(provider) {
             let Some(offer) = offer.filter(|offer| !offer.versions.is_empty()) else { continue };
-            let both = profiles(&config.name_any(), &config.spec, &offer.versions);
-            by_name.extend(both.map(|profile| (profile.name.clone(), profile)));
+            let [mut full, workerless] = profiles(&config.name_any(), &config.spec, &offer.versions);
+            // A ProviderConfig can list the trait itself, if an externally managed Seed runs the workers.
+            if !offer.runs_workers && !config.spec.traits.iter().any(|name| name == COMPUTE) {
+                full.supported_traits.retain(|supported| supported.key() != Some(COMPUTE));
+            }
+            by_name.extend([full, workerless].map(|profile| (profile.name.clone(), profile)));
         }
         by_name.into_values().collect()
     }

@@ -7,11 +7,14 @@ use std::sync::Arc;
 
 use allotment_api::gardener::{ClusterConfig, GROUP, ShootTemplate};
 use allotment_api::names::CLUSTER_UID;
+use allotment_api::placement::MACHINES_LABEL;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::Cluster;
+use allotment_core::agent::workers::{selected_source, selects_local_nodes};
+use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::providers::gardener::{Placeholders, render_shoot, shoot_health, shoot_removal, without_workers};
 use allotment_core::providers::one_line;
-use allotment_core::requests::{SupportedVersions, Version, is_provisioned};
+use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, has_local_nodes, is_provisioned};
 use allotment_core::write::merge_diff;
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::core::v1::Secret;
@@ -138,6 +141,9 @@ impl Gardener {
         let config = config.ok_or_else(missing)?;
         let template = &config.spec.shoot_template;
         let template = if config.name_any() == context.profile { template.clone() } else { without_workers(template) };
+        if selects_local_nodes(&template_spec(&template)) && !has_local_nodes(cluster) {
+            return Err(unusable(format!("profile {}: {LOCAL_NODES_DENIAL}", context.profile)));
+        }
         let sent = self.render(context, cluster, &template, None)?;
         let record = Record { garden: Address::of(&config.spec), template, sent };
         let garden = self.connect(&record.garden).await?;
@@ -170,6 +176,13 @@ impl Gardener {
         let (shoot, version) = (name(context), self.version(context, current_version)?);
         let values = Placeholders { cluster: &key, cluster_uid: &context.uid, shoot: &shoot, version: &version };
         let mut shoot = render_shoot(template, config.as_ref().map(|config| &config.spec), &values);
+        // The provider writes with its own permissions, and the requester was checked only against the profile.
+        let source = shoot["spec"]["seedSelector"]["matchLabels"][MACHINES_LABEL].as_str();
+        if source != selected_source(&template_spec(template)) {
+            return Err(unusable(format!(
+                "spec.clusterConfigRef: only the ProviderConfig may select {MACHINES_LABEL}; remove that change"
+            )));
+        }
         shoot["metadata"]["annotations"][records::CLUSTER] = json!(key.to_string());
         Ok(shoot)
     }

@@ -5,11 +5,15 @@ use std::collections::BTreeSet;
 use allotment_api::catalog::{API_VERSION, KubernetesVersion};
 use allotment_api::gardener::{GardenerConfigSpec, ShootTemplate};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
+use allotment_api::traits::LOCAL_NODES;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::version::Version;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
+
+use super::machines::template_spec;
+use crate::agent::workers::selects_local_nodes;
 
 /// The suffix of the profile whose Shoots have no workers.
 pub const WORKERLESS_SUFFIX: &str = "-workerless";
@@ -76,9 +80,11 @@ pub fn profiles(name: &str, config: &GardenerConfigSpec, versions: &[SupportedVe
     let provider = config.shoot_template.spec.get("provider").unwrap_or(&Value::Null);
     let vendor = format!("infrastructure/vendor/{}", provider["type"].as_str().unwrap_or_default());
     let has_workers = provider["workers"].as_array().is_some_and(|workers| !workers.is_empty());
+    let is_local = selects_local_nodes(&template_spec(&config.shoot_template));
     [("", has_workers), (WORKERLESS_SUFFIX, false)].map(|(suffix, has_workers)| {
         let shape = if has_workers { "kubernetes.io/apis/compute" } else { "cluster.openmcp.cloud/workerless" };
-        let traits: BTreeSet<_> = config.traits.iter().cloned().chain([shape.to_owned(), vendor.clone()]).collect();
+        let mut traits: BTreeSet<_> = config.traits.iter().cloned().chain([shape.to_owned(), vendor.clone()]).collect();
+        traits.extend((is_local && suffix.is_empty()).then(|| LOCAL_NODES.to_owned()));
         Profile {
             name: format!("{name}{suffix}"),
             provider_config_ref: Some(NameRef { name: name.to_owned() }),

@@ -3,14 +3,16 @@
 use allotment_api::catalog::API_VERSION;
 use allotment_api::gardener::{ClusterConfigSpec, ShootTemplate};
 use allotment_api::names::CLUSTER_UID;
+use allotment_api::placement::MACHINES_LABEL;
 use serde_json::{Value, json};
 
 use crate::write::{ObjectKey, merge_apply};
 
-/// The workers, and the fields that Gardener forbids without them, by the JSON pointer to their parent in the spec.
-const WORKER_FIELDS: [(&str, &[&str]); 6] = [
+/// The workers, their source, and what Gardener forbids without them, by the JSON pointer to their parent in the spec.
+const WORKER_FIELDS: [(&str, &[&str]); 7] = [
     ("", &["addons", "credentialsBindingName", "secretBindingName", "systemComponents"]),
     ("/provider", &["workers", "workersSettings", "infrastructureConfig", "controlPlaneConfig"]),
+    ("/seedSelector/matchLabels", &[MACHINES_LABEL]),
     ("/networking", &["type", "providerConfig", "pods", "nodes"]),
     ("/maintenance/autoUpdate", &["machineImageVersion"]),
     ("/kubernetes", &["kubeScheduler", "kubeProxy", "kubelet", "clusterAutoscaler", "verticalPodAutoscaler"]),

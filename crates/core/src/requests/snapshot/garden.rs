@@ -81,6 +81,12 @@ impl Snapshot {
         self.garden.is_dirty |= update(&mut self.garden.policy);
     }
 
+    /// Returns the Seeds, projects, groups and bindings.
+    #[doc(hidden)]
+    pub fn placement(&self) -> &Policy {
+        &self.garden.policy
+    }
+
     /// Stores a ProviderConfig of the provider `gardener`, or removes it.
     #[doc(hidden)]
     pub fn set_gardener_config(&mut self, name: &str, config: Option<&GardenerConfigSpec>) {
