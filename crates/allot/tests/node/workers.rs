@@ -5,7 +5,9 @@
 
 mod cluster_api;
 mod fixture;
+mod landscapes;
 mod laptop;
 mod local;
 mod manual;
 mod pools;
+mod shoots;
