@@ -59,6 +59,11 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              nodes:
+                description: Number of local nodes. The request gets a dedicated Cluster of the provider `nested`, and a later change scales it. It needs the verb `use-local-nodes` on `nodepools`.
+                format: int32
+                nullable: true
+                type: integer
               prefix:
                 description: Preferred prefix for the names of cluster-scoped objects on a shared Cluster. It consists of letters and digits, starts with a letter and ends with one hyphen.
                 maxLength: 20

@@ -273,6 +273,17 @@ spec:
                 description: The running version, which can differ from the requested one.
                 nullable: true
                 type: string
+              versions:
+                description: The form of `version` in Cluster API's v1beta2 contract.
+                items:
+                  properties:
+                    version:
+                      description: The version, with a leading `v`.
+                      type: string
+                  required:
+                  - version
+                  type: object
+                type: array
             type: object
         required:
         - spec

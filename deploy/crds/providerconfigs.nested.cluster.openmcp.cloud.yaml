@@ -144,8 +144,129 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              nodePool:
+                description: The NodePool of each new cluster, with local or manual nodes. It cannot be added or removed later.
+                nullable: true
+                properties:
+                  addOns:
+                    description: The cluster's add-ons. All pools of a control plane that set this must agree.
+                    nullable: true
+                    properties:
+                      disabled:
+                        description: The add-ons that you provide yourself.
+                        items:
+                          type: string
+                        maxItems: 16
+                        type: array
+                      images:
+                        additionalProperties:
+                          type: string
+                        description: Images that replace the upstream ones, by add-on.
+                        type: object
+                    type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of each Node.
+                    type: object
+                  network:
+                    description: The cluster's network. All pools of a control plane that set a field must agree.
+                    nullable: true
+                    properties:
+                      address:
+                        description: The IPv4 address at which nodes reach the control plane. The process runtime listens on it, and needs it unless the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      podCIDR:
+                        description: The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      tunnel:
+                        description: Whether the API server reaches kubelets and webhooks through konnectivity. Defaults to true, unless the nodes are local.
+                        nullable: true
+                        type: boolean
+                    type: object
+                  replicas:
+                    description: Number of nodes. Defaults to 1. A manual pool is ready with this many, and accepts more.
+                    format: int32
+                    maximum: 250.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  source:
+                    description: Where the machines come from. Set exactly one field. The choice is immutable.
+                    properties:
+                      clusterAPI:
+                        description: A MachineDeployment of the Cluster API Cluster that owns the control plane.
+                        nullable: true
+                        properties:
+                          bootstrapTemplate:
+                            description: Name of a KubeadmConfigTemplate in the pool's namespace. By default, the pool creates a minimal one.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          infrastructureRef:
+                            description: The infrastructure provider's machine template, in the pool's namespace.
+                            properties:
+                              apiGroup:
+                                description: API group without a version, such as `infrastructure.cluster.x-k8s.io`.
+                                type: string
+                              kind:
+                                description: Kind, such as `AWSMachineTemplate`.
+                                type: string
+                              name:
+                                description: Name of the template.
+                                type: string
+                            required:
+                            - apiGroup
+                            - kind
+                            - name
+                            type: object
+                        required:
+                        - infrastructureRef
+                        type: object
+                      local:
+                        description: Linux namespaces on the platform's machine. The cluster's administrators are root on that machine.
+                        nullable: true
+                        properties:
+                          disablePodNetwork:
+                            description: If true, the nodes get no Pod network, so that you can install your own. It is immutable.
+                            type: boolean
+                        type: object
+                      manual:
+                        description: Machines that you join with the command from `allot node join-command`.
+                        nullable: true
+                        type: object
+                    type: object
+                  taints:
+                    description: Taints of each Node.
+                    items:
+                      description: A taint of a Node.
+                      properties:
+                        effect:
+                          description: '`NoSchedule`, `PreferNoSchedule` or `NoExecute`.'
+                          type: string
+                        key:
+                          description: The taint's key.
+                          type: string
+                        value:
+                          description: The taint's value.
+                          nullable: true
+                          type: string
+                      required:
+                      - effect
+                      - key
+                      type: object
+                    maxItems: 64
+                    type: array
+                required:
+                - source
+                type: object
               optIn:
-                description: If true, the profile is used only if a request or its Purposes ask for the trait `infrastructure/vendor/nested` or list the profile.
+                description: If true, the profile is used only if a request or its Purposes ask for the trait `infrastructure/vendor/nested` or list the profile. With local nodes, the trait is `allotment.dev/local-nodes`.
                 type: boolean
               providerRef:
                 description: Name of the ClusterProvider that uses this ProviderConfig.
@@ -207,7 +328,7 @@ spec:
                 nullable: true
                 type: string
               traits:
-                description: Traits in addition to `cluster.openmcp.cloud/workerless` and `infrastructure/vendor/nested`.
+                description: Traits in addition to `infrastructure/vendor/nested` and those that describe the nodes.
                 items:
                   maxLength: 253
                   minLength: 1

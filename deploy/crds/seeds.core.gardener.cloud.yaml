@@ -61,6 +61,94 @@ spec:
                 required:
                 - name
                 type: object
+              machines:
+                description: The machines for the worker pools of the Seed's Shoots. Without them, the Shoots have no nodes.
+                nullable: true
+                properties:
+                  addOns:
+                    description: The add-ons of each Shoot.
+                    nullable: true
+                    properties:
+                      disabled:
+                        description: The add-ons that you provide yourself.
+                        items:
+                          type: string
+                        maxItems: 16
+                        type: array
+                      images:
+                        additionalProperties:
+                          type: string
+                        description: Images that replace the upstream ones, by add-on.
+                        type: object
+                    type: object
+                  network:
+                    description: The network of each Shoot.
+                    nullable: true
+                    properties:
+                      address:
+                        description: The IPv4 address at which nodes reach the control plane. The process runtime listens on it, and needs it unless the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      podCIDR:
+                        description: The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      tunnel:
+                        description: Whether the API server reaches kubelets and webhooks through konnectivity. Defaults to true, unless the nodes are local.
+                        nullable: true
+                        type: boolean
+                    type: object
+                  source:
+                    description: Where the machines come from. Set exactly one field. It is immutable while the Seed hosts Shoots.
+                    properties:
+                      clusterAPI:
+                        description: A MachineDeployment of the Cluster API Cluster that owns the control plane.
+                        nullable: true
+                        properties:
+                          bootstrapTemplate:
+                            description: Name of a KubeadmConfigTemplate in the pool's namespace. By default, the pool creates a minimal one.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          infrastructureRef:
+                            description: The infrastructure provider's machine template, in the pool's namespace.
+                            properties:
+                              apiGroup:
+                                description: API group without a version, such as `infrastructure.cluster.x-k8s.io`.
+                                type: string
+                              kind:
+                                description: Kind, such as `AWSMachineTemplate`.
+                                type: string
+                              name:
+                                description: Name of the template.
+                                type: string
+                            required:
+                            - apiGroup
+                            - kind
+                            - name
+                            type: object
+                        required:
+                        - infrastructureRef
+                        type: object
+                      local:
+                        description: Linux namespaces on the platform's machine. The cluster's administrators are root on that machine.
+                        nullable: true
+                        properties:
+                          disablePodNetwork:
+                            description: If true, the nodes get no Pod network, so that you can install your own. It is immutable.
+                            type: boolean
+                        type: object
+                      manual:
+                        description: Machines that you join with the command from `allot node join-command`.
+                        nullable: true
+                        type: object
+                    type: object
+                required:
+                - source
+                type: object
               provider:
                 description: The infrastructure that the Seed runs on.
                 properties:

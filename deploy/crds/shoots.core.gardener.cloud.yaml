@@ -435,7 +435,7 @@ spec:
                 nullable: true
                 type: string
               workers:
-                description: '`NotManaged` if the worker pools are recorded but not run.'
+                description: '`Managed` while the Shoot has NodePools, and otherwise `NotManaged`.'
                 nullable: true
                 type: string
             type: object
