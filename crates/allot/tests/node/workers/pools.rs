@@ -42,7 +42,7 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
         let command = allot(&format!("node join-command --pool {pool}")).expect("a command");
         let holder = Kubectl::connect(&cluster.run("config view --raw"));
         holder.run(&format!("config set-credentials token --token={}", command.split(' ').nth(4).expect("a token")));
-        holder.run("config set-context --current --user=token");
+        holder.run("config set-context --current --user=token --namespace=");
         holder
     });
     request_certificate(&a, "one", "Approved");
