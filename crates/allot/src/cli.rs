@@ -248,6 +248,9 @@ pub(crate) struct Demo {
     /// Start a node on this machine, and run a Pod in a virtual cluster. Needs root and `allot assets install`
     #[arg(long, conflicts_with = "garden")]
     pub(crate) pods: bool,
+    /// Directory that replaces the built-in channels, if they do not list your installed version of Kubernetes
+    #[arg(long, value_name = "DIR", requires = "pods")]
+    pub(crate) channels: Option<PathBuf>,
     /// Keep the platform running until you press Ctrl-C
     #[arg(long)]
     pub(crate) keep: bool,

@@ -118,6 +118,7 @@ fn options(dir: &Path, arguments: &Demo) -> Options {
         ..Options::on_loopback(dir.join(DATA_DIR), cli::check_substitute_flags)
     };
     options.control_planes.local_nodes = arguments.pods;
+    options.control_planes.channels.clone_from(&arguments.channels);
     options
 }
 

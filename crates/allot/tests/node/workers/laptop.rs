@@ -16,6 +16,11 @@ fn command(home: &Path, arguments: &str) -> Command {
     command
 }
 
+/// Appends the flag for the channels that list the sandbox's version of Kubernetes.
+fn with_channels(arguments: &str) -> String {
+    format!("{arguments} --channels={}", std::env::var("NODE_CHANNELS").expect("a sandbox"))
+}
+
 /// Lists the sandbox's links, cgroups and Kubernetes programs.
 fn machine_state() -> String {
     let script = "ip -brief link | cut -d' ' -f1; find /sys/fs/cgroup/pids/ -type d; \
@@ -28,7 +33,10 @@ fn machine_state() -> String {
 fn demo_runs_a_pod_and_leaves_nothing() {
     let Some(_) = Kubectl::host() else { return };
     let (home, before) = (TempDir::new().unwrap(), machine_state());
-    assert_eq!(output(&mut command(home.path(), "demo --pods"), "").as_deref(), Ok("Hello from Pod hello"));
+    assert_eq!(
+        output(&mut command(home.path(), &with_channels("demo --pods")), "").as_deref(),
+        Ok("Hello from Pod hello")
+    );
     assert_eq!((machine_state(), home.path().read_dir().unwrap().count()), (before, 0));
 }
 
@@ -37,7 +45,7 @@ fn demo_runs_a_pod_and_leaves_nothing() {
 fn interrupted_demo_leaves_nothing() {
     let Some(_) = Kubectl::host() else { return };
     let (home, before) = (TempDir::new().unwrap(), machine_state());
-    let mut demo = command(home.path(), "demo --pods").stderr(Stdio::piped()).spawn().unwrap();
+    let mut demo = command(home.path(), &with_channels("demo --pods")).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(demo.stderr.take().unwrap()).lines().map_while(Result::ok);
     assert!(lines.any(|line| line.contains("built the image")));
     assert_ne!(machine_state(), before);
@@ -53,9 +61,11 @@ fn create_cluster_adds_the_flag_and_scales() {
     let Some(_) = Kubectl::host() else { return };
     let (home, before) = (TempDir::new().unwrap(), machine_state());
     let allot = |arguments: &str| output(&mut command(home.path(), arguments), "");
+    let up = with_channels("up --detach");
+    allot(&up).unwrap();
     allot("create cluster plain").unwrap();
     let error = allot("create cluster real --nodes 2").unwrap_err();
-    assert!(error.contains("allot down && allot up --detach --local-nodes"), "{error}");
+    assert!(error.contains(&format!("allot down && allot {up} --local-nodes")), "{error}");
     allot("down").unwrap();
 
     let cluster = Kubectl::with_file(home.path().join(".kube/allot/real.kubeconfig"));
