@@ -19,7 +19,7 @@ const CLUSTER: &str = "clusters.cluster.x-k8s.io web";
 #[test]
 #[ignore = "soak(node): needs Cluster API and a kubelet"]
 fn machines_join_scale_and_leave_with_their_pool() {
-    let Some(platform) = Platform::start_with("") else { return };
+    let Some(platform) = Platform::start_with("--allow-webhook-address=127.0.0.1/32") else { return };
     let admin = platform.admin();
     let _provider = infrastructure::start(&platform);
     let _controllers = ["cluster-api", "cluster-api/bootstrap"].map(|dir| start_controller(&platform, dir));
