@@ -2,6 +2,7 @@
 //!
 //! - `ranges.json`: the cluster's address ranges.
 //! - `router.pid` and `pasta.pid`, with their logs: the processes of the network.
+//! - `resolvers`: the host's name servers when pasta started.
 //! - `images/`: the archives that every machine imports, in the order of their names.
 //! - `machines/<name>/`: the server's record `machine.json`, the machine's input `boot.json`, its PID file and log, the
 //!   list `cgroups.json`, and its root directory `root/`.

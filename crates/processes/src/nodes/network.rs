@@ -21,6 +21,7 @@ use crate::control_planes::child::Child;
 
 const ROUTER: &str = "router";
 const PASTA: &str = "pasta";
+const RESOLVERS: &str = "resolvers";
 /// Configures the new namespace, and keeps it alive. pasta can open it only if the process has no capabilities.
 const ROUTER_SCRIPT: &str = "set -e; cd /proc/sys/net
 echo 1 > ipv4/ip_forward
@@ -32,8 +33,9 @@ const PASTA_SCRIPT: &str = r#""$@"; sleep 10"#;
 const PASTA_FLAGS: &str = "--foreground --runas 0 --no-netns-quit --config-net --ipv4-only --ns-ifname outside --mtu 1500 \
                            --no-map-gw --tcp-ports none --udp-ports none --tcp-ns none --udp-ns none";
 /// pasta serves a single address.
-const MASQUERADE: &str = "flush ruleset; add table nat; add chain nat outside { type nat hook postrouting priority 100; }; \
-                          add rule nat outside oifname outside masquerade";
+const MASQUERADE: &str = "add table allot; flush table allot; \
+                          add chain allot outside { type nat hook postrouting priority 100; }; \
+                          add rule allot outside oifname outside masquerade";
 /// The routes of a complete link: to the router, the nodes and the Pods.
 const ROUTES_PER_LINK: usize = 3;
 /// Shorter prefixes are default routes, such as the two halves that a VPN adds.
@@ -87,11 +89,17 @@ impl Router {
         Ok(router)
     }
 
-    /// Starts pasta if it is installed and not running.
+    /// Starts pasta if it is installed. It reads the host's resolver only once, so a change restarts it.
     pub(super) async fn ensure_outside_access(&self, cluster: &Path, assets: &Assets) -> Result<()> {
-        if Child::adopt(cluster, PASTA)?.is_some() {
-            return Ok(());
+        let (settings, record) = (fs::read_to_string("/etc/resolv.conf").unwrap_or_default(), cluster.join(RESOLVERS));
+        let resolvers = settings.lines().filter(|line| line.starts_with("nameserver")).collect::<Vec<_>>().join("\n");
+        if let Some(mut running) = Child::adopt(cluster, PASTA)? {
+            if fs::read_to_string(&record).is_ok_and(|recorded| recorded == resolvers) {
+                return Ok(());
+            }
+            running.stop().await;
         }
+        layout::write(&record, &resolvers)?;
         let Some((pasta, nft)) = assets.find_tool(PASTA).zip(assets.find_tool("nft")) else { return Ok(()) };
         host::run(self.command(nft).arg(MASQUERADE)).await.context("nft cannot set up address translation")?;
         let address = self.ranges.router_to_pasta();

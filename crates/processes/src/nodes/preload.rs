@@ -20,8 +20,8 @@ use crate::assets::Assets;
 use crate::control_planes::directory;
 
 pub(super) const SANDBOX_IMAGE: &str = "allot.invalid/sandbox:1";
-/// Sorts before the archives that users load, so that theirs win.
-const BUILT_IN_PREFIX: &str = "built-in-";
+/// Distinguishes these archives from those that users load.
+pub(super) const BUILT_IN_PREFIX: &str = "built-in-";
 /// A waiting shell reaps the orphans of a Pod with a shared PID namespace.
 const SANDBOX_SCRIPT: &str = "while :; do sleep 2147483647; done";
 /// The user of upstream's images that do not run as root.

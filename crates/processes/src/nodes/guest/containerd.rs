@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context as _, Result, ensure};
+use futures::future::join_all;
 use rustix::mount::{UnmountFlags, unmount};
 use tokio::net::UnixStream;
 use tokio::time::sleep;
@@ -15,7 +16,7 @@ use super::service;
 use crate::control_planes::directory;
 use crate::nodes::host;
 use crate::nodes::layout::{self, IMPORTS};
-use crate::nodes::preload::SANDBOX_IMAGE;
+use crate::nodes::preload::{BUILT_IN_PREFIX, SANDBOX_IMAGE};
 
 const CONFIG: &str = "/etc/containerd/config.toml";
 const SOCKET: &str = "/run/containerd/containerd.sock";
@@ -51,14 +52,20 @@ impl Containerd {
         }
     }
 
-    /// Imports the new archives, and reports the first one that containerd rejects.
+    /// Imports the new archives. A user's bad archive is no failure of the machine.
     pub(super) async fn import_images(&self) {
-        let mut result = Ok(());
-        for file in layout::archives(Path::new(IMAGE_DIR)).unwrap_or_default() {
-            let imported = self.ensure_imported(&file).await;
-            result = result.and(imported.with_context(|| format!("cannot import the archive {file}")));
+        let archives = layout::archives(Path::new(IMAGE_DIR)).unwrap_or_default();
+        let (built_in, loaded): (Vec<_>, Vec<_>) = archives.iter().partition(|file| file.starts_with(BUILT_IN_PREFIX));
+        let results = join_all(built_in.into_iter().map(|file| self.ensure_imported(file))).await;
+        service::report(
+            "images",
+            results.into_iter().collect::<Result<()>>().context("cannot import a built-in image"),
+        );
+        // A later archive replaces the images of an earlier one.
+        for file in loaded {
+            // The receipt has the error.
+            let _ = self.ensure_imported(file).await;
         }
-        service::report("images", result);
     }
 
     async fn ensure_imported(&self, file: &str) -> Result<()> {
@@ -114,9 +121,15 @@ enable_unprivileged_ports = true
 # AppArmor profiles and low OOM scores would affect the whole host.
 disable_apparmor = true
 restrict_oom_score_adj = true
+# With the default of 3, version 2 pulls through a service that ignores the snapshotter.
+max_concurrent_downloads = 4
 
 [plugins."io.containerd.grpc.v1.cri".containerd]
 snapshotter = "{snapshotter}"
+
+# Without this table, version 2 does not convert the snapshotter.
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+runtime_type = "io.containerd.runc.v2"
 
 [plugins."io.containerd.grpc.v1.cri".registry]
 config_path = "/etc/containerd/certs.d"
