@@ -30,7 +30,7 @@ mod setup;
 pub mod strict_defaults;
 mod tenancy;
 
-pub use agent::{AdminKubeconfig, AdminKubeconfigError};
+pub use agent::{AdminKubeconfig, AdminKubeconfigError, shoot_control_plane_uid};
 pub use contract::records::shoot_name_of;
 #[expect(deprecated, reason = "keeps the former name available")]
 pub use deprecated::take_prefixes_out;

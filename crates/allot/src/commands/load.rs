@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::requests::ClusterRequest;
@@ -9,7 +10,9 @@ use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::explain;
 use allotment_client::request_status;
 use allotment_client::wait::with_timeout;
-use allotment_controllers::MOVED_FROM;
+use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::{MOVED_FROM, shoot_control_plane_uid};
+use allotment_core::agent::workers::selects_local_nodes;
 use allotment_core::nodes::NodeNetwork;
 use allotment_processes::nodes::{Loaded, load_image};
 use allotment_system::daemon::Daemon;
@@ -29,8 +32,7 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
     let LoadImage { file, cluster, namespace, name, data_dir, .. } = arguments;
     let platform = PlatformClient::connect(target).await?;
     let namespace = namespace.as_ref().unwrap_or(&platform.namespace);
-    let ncp = find_control_plane(&platform, namespace, &cluster).await?;
-    let ncp = ncp.filter(|ncp| NodeNetwork::recorded(ncp).is_some_and(|network| network.is_local)).with_context(|| {
+    let uid = find_local_nodes(&platform, namespace, &cluster).await?.with_context(|| {
         format!(
             "cluster {namespace}/{cluster} has no local nodes; push the image to a registry, or create a cluster with \
              --nodes. For a virtual cluster, name the cluster of its host"
@@ -39,7 +41,6 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
     let selected = Daemon::of_kubeconfig(&platform.kubeconfig).filter(|_| data_dir.is_none());
     let daemon = selected.map_or_else(|| Daemon::new(data_dir.as_deref()), Ok)?;
     let file = if file == Path::new("-") { Path::new("/dev/stdin") } else { &file };
-    let uid = ncp.uid().unwrap_or_default();
     let Loaded { images, nodes } = load_image(daemon.data_dir(), &uid, file, name.as_deref()).await?;
     for image in images {
         note(&match nodes {
@@ -52,6 +53,29 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the UID of the control plane behind `name`, if it has local nodes.
+async fn find_local_nodes(platform: &PlatformClient, namespace: &str, name: &str) -> Result<Option<String>> {
+    match find_control_plane(platform, namespace, name).await {
+        Ok(Some(ncp)) => Ok(ncp.uid().filter(|_| NodeNetwork::recorded(&ncp).is_some_and(|network| network.is_local))),
+        missing => match find_shoot(platform, namespace, name).await.filter(|shoot| selects_local_nodes(&shoot.spec)) {
+            Some(shoot) => Ok(shoot_control_plane_uid(&platform.client, &ObjectKey::of(&shoot.metadata)).await?),
+            None => missing.map(|_| None),
+        },
+    }
+}
+
+/// Returns the Shoot of the request `name`, or else the Shoot with that name. The platform may not serve Shoots.
+async fn find_shoot(platform: &PlatformClient, namespace: &str, name: &str) -> Option<Shoot> {
+    let client = || platform.client.clone();
+    let Some(request) = Api::<ClusterRequest>::namespaced(client(), namespace).get_opt(name).await.ok()? else {
+        return Api::<Shoot>::namespaced(client(), namespace).get(name).await.ok();
+    };
+    let uid = request_status::cluster(platform, &request).await?.uid()?;
+    let shoots = Api::<Shoot>::all(client()).list(&ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"))).await;
+    // Another project can copy the label, and must not get the image.
+    <[Shoot; 1]>::try_from(shoots.ok()?.items).ok().map(|[shoot]| shoot)
 }
 
 /// Returns the control plane of the request `name`, if it has one. Without such a request, `name` is a control plane.

@@ -20,6 +20,7 @@ use allotment_core::agent::FINALIZER;
 pub(crate) use cache::AgentCache;
 pub use credentials::{AdminKubeconfig, AdminKubeconfigError};
 pub(crate) use records::is_seed_held;
+pub use records::shoot_control_plane_uid;
 pub(crate) use setup::{register, shared_cache};
 
 const FIELD_MANAGER: &str = "allot-seed-agent";

@@ -7,13 +7,16 @@ use allotment_api::placement::Seed;
 use allotment_core::agent::Record;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, ObjectMeta};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 
 use super::SHOOT_UID_LABEL;
 use super::shoots::ShootController;
 pub(super) use crate::contract::records::shoot_of;
 use crate::contract::records::{self, SHOOT_ANNOTATION};
 use crate::framework::{ObjectKey, Operation, is_not_found, with_timeout};
+
+/// Annotation of a record with the UID of a control plane that has NodePools. Clients cannot read it from the Seed.
+const CONTROL_PLANE_UID: &str = "agent.allotment.dev/control-plane-uid";
 
 /// A record, and the version of the Secret that it was read from.
 pub(super) struct StoredRecord {
@@ -44,6 +47,14 @@ impl ShootController {
         }
     }
 
+    /// Records the UID of the control plane. Returns whether that needed a write.
+    pub(super) async fn save_uid(&self, StoredRecord { secret, .. }: &StoredRecord, uid: String) -> kube::Result<bool> {
+        let mut updated = Secret::clone(secret);
+        updated.annotations_mut().insert(CONTROL_PLANE_UID.to_owned(), uid);
+        let Some(update) = Operation::update(secret.as_ref(), &updated)? else { return Ok(false) };
+        self.executor.write::<Secret>(&ObjectKey::of(&secret.metadata), &update).await.map(|_| true)
+    }
+
     pub(super) async fn delete_record(&self, StoredRecord { secret, .. }: &StoredRecord) -> kube::Result<()> {
         let (key, uid) = (ObjectKey::of(&secret.metadata), secret.metadata.uid.as_deref().unwrap_or_default());
         let delete = Operation::Delete { uid, resource_version: secret.metadata.resource_version.as_deref() };
@@ -53,6 +64,13 @@ impl ShootController {
         }
         Ok(())
     }
+}
+
+/// Returns the UID of a Shoot's control plane, which names the directory of its local nodes.
+#[doc(hidden)]
+pub async fn shoot_control_plane_uid(client: &Client, shoot: &ObjectKey) -> kube::Result<Option<String>> {
+    let record = Api::<Secret>::namespaced(client.clone(), PLANES_NAMESPACE).get_opt(&key(shoot).name).await?;
+    Ok(record.and_then(|record| record.annotations().get(CONTROL_PLANE_UID).cloned()))
 }
 
 /// Returns whether a record holds a terminating Seed, according to the API server.

@@ -154,6 +154,12 @@ impl ShootController {
                 self.host(&record.site)?.apply_pools(key, record, &pools).await?;
                 return Ok(None);
             }
+            if let PlaneState::Found(plane) = plane
+                && pools.plan.is_managed
+                && self.save_uid(stored, plane.uid().unwrap_or_default()).await?
+            {
+                return Ok(None);
+            }
             if let Plan::Report(outcome) = plan {
                 plan = Plan::Report(pools.plan.gate(outcome));
             }
