@@ -99,7 +99,10 @@ async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
     match start(daemon, arguments).await {
         Ok(Start::Started) => {
             let action = if is_new { "Started a local platform" } else { "Restarted the local platform" };
-            let settings = if flags.is_empty() { "" } else { ", with its previous flags" };
+            let settings =
+                Vec::from_iter((!flags.is_empty()).then_some("its previous flags").into_iter().chain(extra_flag));
+            let settings =
+                if settings.is_empty() { String::new() } else { format!(", with {}", settings.join(" and ")) };
             note(&format!("{action} in the background{settings}. To stop it, run `allot down`."));
             Ok(())
         }

@@ -95,6 +95,8 @@ fn local_host_runs_pods_and_is_removed_with_its_cluster() {
     let cluster = Kubectl::connect(&platform.allot("create cluster dev --pods --static --write-kubeconfig -"));
     cluster.run("create job hello --image localhost/busybox:allot -- busybox echo hello");
     cluster.wait_for("logs job/hello", "hello");
+    // CoreDNS becomes ready once it has reached its cluster through the listener.
+    cluster.wait_for("get deployment coredns -n kube-system -o jsonpath={.status.readyReplicas}", "1");
     assert!(platform.try_allot("host remove local").unwrap_err().contains("allot delete cluster dev"));
     platform.allot("delete cluster dev");
     platform.allot("host remove local");
