@@ -48,8 +48,10 @@ fn hosted_profile_omits_control_plane_operators_and_runs_the_others_on_workers()
     let release = json!({"payload": format!("{ROOT}/examples/fleet/payload"), "clusterProfile": "ibm-cloud-managed"});
     let landscape = include_str!("../../../../../examples/landscape.yaml")
         .replace("  providerRef: existing\n", &format!("  providerRef: existing\n  release: {release}\n"));
-    for manifests in [kubeconfig_secret(&node), landscape] {
-        admin.try_run("apply --namespace= -f -", &manifests).expect("the manifests are valid");
+    // The example's last request could take the only cluster.
+    let (landscape, _) = landscape.rsplit_once("---\n").expect("several documents");
+    for manifests in [kubeconfig_secret(&node).as_str(), landscape] {
+        admin.try_run("apply --namespace= -f -", manifests).expect("the manifests are valid");
     }
     let is_ready =
         r#"get clusterrequest platform -n landscape -o jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
