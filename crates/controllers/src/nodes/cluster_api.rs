@@ -10,7 +10,7 @@ use allotment_core::nodes::cluster_api::{
     BOOTSTRAP_API, CORE_API, contains, decide_replicas, render_bootstrap_template, render_machine_deployment,
 };
 use allotment_core::nodes::rollout::ObservedPool;
-use allotment_core::nodes::{NodeProblem, items, text};
+use allotment_core::nodes::{NodeNetwork, NodeProblem, items, text};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use serde_json::{Value, json};
@@ -21,7 +21,11 @@ use crate::controlplanes::Progress;
 use crate::framework::{Operation, error_chain, is_not_found};
 
 impl Pass<'_> {
-    pub(super) async fn ensure_machine_deployment(&mut self, observed: &ObservedPool<'_>) -> Result<(), NodeProblem> {
+    pub(super) async fn ensure_machine_deployment(
+        &mut self,
+        observed: &ObservedPool<'_>,
+        network: &NodeNetwork,
+    ) -> Result<(), NodeProblem> {
         let (controller, pool) = (self.controller, observed.pool);
         let Some(source) = &pool.spec.template.source.cluster_api else { return Ok(()) };
         let Some(cluster) = owning_cluster(self.ncp) else {
@@ -31,7 +35,8 @@ impl Pass<'_> {
         };
         if source.bootstrap_template.is_none() {
             let api = controller.collection(pool, BOOTSTRAP_API, "kubeadmconfigtemplates");
-            apply(&api, &get_owned(&api, pool).await?, &render_bootstrap_template(pool, &cluster.name)).await?;
+            apply(&api, &get_owned(&api, pool).await?, &render_bootstrap_template(pool, &cluster.name, network))
+                .await?;
         }
         let api = controller.collection(pool, CORE_API, "machinedeployments");
         let live = get_owned(&api, pool).await?;

@@ -35,7 +35,7 @@ impl Pass<'_> {
             result = result.and(self.apply(cluster, &observed, action).await);
         }
         if pool.metadata.deletion_timestamp.is_none() {
-            result = result.and(self.ensure_machine_deployment(&observed).await);
+            result = result.and(self.ensure_machine_deployment(&observed, &cluster.settings.network).await);
         } else {
             self.hurry();
             let is_empty = observed.nodes.is_empty() && observed.machines.is_empty();

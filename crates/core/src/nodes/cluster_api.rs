@@ -5,6 +5,7 @@ use allotment_api::nodes::names::POOL_LABEL;
 use allotment_api::nodes::{ClusterApiSource, NodePool};
 use serde_json::{Value, json};
 
+use super::NodeNetwork;
 use super::pool::name;
 
 pub const CORE_API: &str = "cluster.x-k8s.io/v1beta2";
@@ -49,8 +50,13 @@ pub fn decide_replicas(desired: u64, current: Option<u64>, machines: u64) -> u64
 }
 
 /// Returns the default KubeadmConfigTemplate, with which a Node has the pool's taints from the start.
-pub fn render_bootstrap_template(pool: &NodePool, cluster: &str) -> Value {
-    let join = json!({"nodeRegistration": {"taints": pool.spec.template.taints}});
+///
+/// It names the API server, because the Cluster's endpoint can be one that only the platform reaches.
+pub fn render_bootstrap_template(pool: &NodePool, cluster: &str, network: &NodeNetwork) -> Value {
+    let join = json!({
+        "nodeRegistration": {"taints": pool.spec.template.taints},
+        "discovery": {"bootstrapToken": {"apiServerEndpoint": network.api_server}},
+    });
     json!({
         "apiVersion": BOOTSTRAP_API,
         "kind": "KubeadmConfigTemplate",

@@ -53,7 +53,8 @@ impl<'a> ObservedPool<'a> {
         for machine in self.machines.iter().filter(|machine| !actions.contains(&Action::Remove(&machine.name))) {
             upkeep.extend(self.ensure_node(&machine.name));
             // A node that is not ready serves nothing, so its upgrade needs no drain.
-            let version = self.version.filter(|_| !self.is_ready(&machine.name)).map(Version::to_string);
+            let is_down = self.node(&machine.name).is_none_or(|node| !node.is_ready);
+            let version = self.version.filter(|_| is_down).map(Version::to_string);
             let version = version.unwrap_or_else(|| machine.version.clone());
             upkeep.push(Action::Run { name: machine.name.clone(), version });
         }
