@@ -20,6 +20,9 @@ const LIB_DIR: &str = "usr/local/lib";
 /// ldd omits the loader for some Go programs that need it.
 const LOADERS: [&str; 2] = ["/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1"];
 
+/// Without these names, nft lists numbers, and a restarted kube-proxy deletes the rules of all Services as unknown.
+const PROTOCOLS: &[u8] = b"icmp 1 ICMP\ntcp 6 TCP\nudp 17 UDP\nsctp 132 SCTP\n";
+
 /// An image without a base image.
 #[derive(Clone, Debug)]
 pub struct ProgramImage {
@@ -112,6 +115,8 @@ fn write_layer(output: &File, files: &BTreeMap<PathBuf, PathBuf>) -> Result<()> 
         tar.append_data(&mut header(EntryType::Directory, 0o755, 0), dir, io::empty())?;
     }
     tar.append_data(&mut header(EntryType::Directory, 0o1777, 0), "tmp", io::empty())?;
+    tar.append_data(&mut header(EntryType::Directory, 0o755, 0), "etc", io::empty())?;
+    tar.append_data(&mut header(EntryType::Regular, 0o644, PROTOCOLS.len() as u64), "etc/protocols", PROTOCOLS)?;
     for (path, source) in files {
         let file = File::open(source).with_context(|| format!("cannot read {}", source.display()))?;
         tar.append_data(&mut header(EntryType::Regular, 0o755, file.metadata()?.len()), path, file)?;
