@@ -3,6 +3,7 @@
 mod artifacts;
 mod assets;
 mod bench;
+mod cgroup_v2;
 mod checks;
 mod clients;
 mod conformance;
@@ -127,6 +128,8 @@ enum Task {
         #[arg(trailing_var_arg = true)]
         command: Vec<std::ffi::OsString>,
     },
+    /// Test a local node on cgroup v2, in a virtual machine (needs root)
+    CgroupV2,
     /// Run the Kubernetes conformance tests against a virtual cluster, local nodes, and the test node as the reference
     Conformance(conformance::Options),
     /// Build an OCI image of `allot` without Docker
@@ -203,6 +206,7 @@ fn main() -> Result<ExitCode> {
         Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
         Task::Node { command, empty: true, .. } => node::exec(node::empty_command()?, &command),
         Task::Node { command, .. } => node::exec(node::command()?, &command),
+        Task::CgroupV2 => cgroup_v2::check(),
         Task::Conformance(options) => conformance::check(&options),
         Task::Image(options) => release::image::build(options),
         Task::Dist(options) => release::dist::build(options),

@@ -8,9 +8,9 @@ use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
 use crate::checks::{cargo_job, compiling_task, task};
-use crate::conformance;
 use crate::runner::{Job, Plan, Weight};
 use crate::rust_tests::{self, Mode, Programs, Test, add_node_tests};
+use crate::{cgroup_v2, conformance};
 
 const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
 const JOB_TIMEOUT_MINUTES: u64 = 180;
@@ -41,6 +41,8 @@ pub(crate) enum Part {
     Node,
     /// All conformance tests, in a virtual cluster, on local nodes and on the test node
     Conformance,
+    /// A local node on cgroup v2, in a virtual machine
+    CgroupV2,
     /// Injects each fault 20 times into three replicas on etcd
     Faults,
     /// Compares 10,000 request sequences and 4,000 CEL rules with kube-apiserver
@@ -81,6 +83,7 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
         Part::Seeds4 => seeds(3),
         Part::Node => add_node_jobs(plan, tests).map(|()| Vec::new())?,
         Part::Conformance => conformance::add_job(plan, &[]).map(|()| Vec::new())?,
+        Part::CgroupV2 => cgroup_v2::add_job(plan).map(|()| Vec::new())?,
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?],
         Part::Comparison => comparison_jobs()?,
         Part::Stacks => stack_jobs(),

@@ -78,7 +78,7 @@ pub(crate) fn registry() -> Result<PathBuf> {
     Ok(dir.join("usr/bin/docker-registry"))
 }
 
-pub(super) fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, &[&str]) -> Result<()>) -> Result<()> {
+pub(crate) fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, &[&str]) -> Result<()>) -> Result<()> {
     let (stamp, expected) = (dir.join("packages"), packages.join(", "));
     if fs::read_to_string(&stamp).is_ok_and(|installed| installed == expected) {
         return Ok(());

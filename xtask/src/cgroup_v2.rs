@@ -1,0 +1,28 @@
+//! `cargo xtask cgroup-v2`: tests a local node on cgroup v2, with and without systemd, in QEMU with Debian's kernel.
+
+use anyhow::Result;
+
+use crate::assets::assets_dir;
+use crate::assets::node::{ensure_installed, unpack_debian_root};
+use crate::checks::task;
+use crate::run::{root, run};
+use crate::runner::{Plan, Weight};
+use crate::{node, server};
+
+const JOB: &str = "cgroup-v2";
+const PACKAGES: &str = "base-files base-passwd bash containerd containernetworking-plugins coreutils dash findutils grep \
+                        iproute2 libc-bin linux-image-cloud-amd64 nftables qemu-system-x86 systemd util-linux";
+
+pub(crate) fn check() -> Result<()> {
+    let (mut sandbox, debian) = (node::empty_command()?, assets_dir()?.join("qemu"));
+    ensure_installed(&debian, &PACKAGES.split(' ').collect::<Vec<_>>(), unpack_debian_root)?;
+    run(sandbox.arg(root().join("tests/node/qemu.sh")).arg(debian).arg(server::build()?))
+}
+
+pub(crate) fn add_job(plan: &mut Plan) -> Result<()> {
+    match node::check_machine() {
+        Ok(()) => plan.jobs.push(task(JOB, Weight::Core, &[JOB])?.lock("node")),
+        Err(reason) => plan.skipped.push((JOB.to_owned(), format!("no sandbox can run here: {reason:#}"))),
+    }
+    Ok(())
+}
