@@ -40,10 +40,9 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
     assert!(allot("node join-command").expect_err("two pools").contains("--pool"));
     let [a, b] = ["a", "b"].map(|pool| {
         let command = allot(&format!("node join-command --pool {pool}")).expect("a command");
-        let holder = Kubectl::connect(&cluster.run("config view --raw"));
-        holder.run(&format!("config set-credentials token --token={}", command.split(' ').nth(4).expect("a token")));
-        holder.run("config set-context --current --user=token --namespace=");
-        holder
+        let mut config: Value = serde_json::from_str(&cluster.run("config view --raw -o json")).expect("JSON");
+        config["users"][0]["user"] = json!({"token": command.split(' ').nth(4)});
+        Kubectl::connect(&config.to_string())
     });
     request_certificate(&a, "one", "Approved");
     request_certificate(&b, "one", "Denied");
