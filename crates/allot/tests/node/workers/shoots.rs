@@ -1,5 +1,7 @@
 //! A request for compute becomes a Shoot with a local node.
 
+use serde_json::json;
+
 use super::fixture::{BUSYBOX, Platform, VERSION, image_archive};
 use crate::harness::Kubectl;
 
@@ -30,6 +32,23 @@ fn shoot_runs_a_pod_on_its_worker_pool() {
     admin.run(&format!(r#"patch {shoot} -n garden-blog --type merge -p {{"spec":{{"provider":{{"workers":null}}}}}}"#));
     admin.wait_for(STATE, "Succeeded,NotManaged");
     cluster.wait_for("get nodes -o name", "");
+    migrate_and_add_a_pool(&platform, &shoot);
     platform.allot("delete cluster web");
     admin.wait_for("get shoots -n garden-blog -o name", "");
+}
+
+fn migrate_and_add_a_pool(platform: &Platform, shoot: &str) {
+    let admin = platform.admin();
+    let seed = include_str!("../../../../../examples/gardener/second-seed.yaml")
+        .replace("logical}", "process}\n  machines: {source: {local: {}}}");
+    admin.try_run("apply --namespace= -f -", &seed).expect("a valid Seed");
+    admin.run("wait seed/annex --for=condition=Ready --timeout=2m");
+    let (_, name) = shoot.split_once('/').expect("a kind and a name");
+    platform.allot(&format!("shoot migrate {name} -n garden-blog --seed annex"));
+    admin.wait_for(&format!("{STATE},{{..status.seedName}}"), "Succeeded,NotManaged,annex");
+    let pool = json!({"name": "new", "minimum": 1, "maximum": 1,
+        "machine": {"type": "small", "image": {"name": "linux", "version": "1.0"}}});
+    let patch = json!({"spec": {"provider": {"workers": [pool]}}});
+    admin.run(&format!("patch {shoot} -n garden-blog --type merge -p {patch}"));
+    admin.wait_for(STATE, "Succeeded,Managed");
 }

@@ -50,7 +50,9 @@ async fn worker_pools_become_node_pools_once_the_seed_has_machines() {
     set(worker("a", 3)).await.expect("a valid pool");
     let updated = wait_for(&pools, &a, |pool| pool.spec.template.replicas() == 3).await.spec.template;
     assert!(updated.taints.is_empty() && !updated.labels.contains_key("tier"), "{updated:?}");
-    wait_for_deletion(&pools, &b).await;
+    let is_kept = |pool: NodePool| pool.metadata.deletion_timestamp.is_none();
+    let is_removed = async || !pools.get_opt(&b).await.expect("a response").is_some_and(is_kept);
+    eventually(async || is_removed().await.then_some(()).ok_or("the pool is kept")).await;
 
     garden.add_second_seed().await;
     let refusal = migrate(&env, "blog", "web", "annex").expect_err("the Shoot has pools");
