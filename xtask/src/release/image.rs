@@ -81,6 +81,10 @@ fn write_layer(staging: &Path, program: &Path, options: &Options) -> Result<Path
     let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.exists());
     let bundle = bundle.context("this machine has no CA certificates; install the package ca-certificates")?;
     stage(&files, Path::new(CA_BUNDLES[0]).strip_prefix("/")?, bundle)?;
+    if options.with.iter().any(|program| program.ends_with("nft")) {
+        // Without these names, nft lists its rules in a form that a restarted kube-proxy does not recognize.
+        fs::write(files.join("etc/protocols"), "tcp 6\nudp 17\nsctp 132\n")?;
+    }
     run(tar(&files, &layer).args(["--create", "."]))?;
 
     let owner = [format!("--owner={}", options.user), format!("--group={}", options.user)];
