@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Usage: qemu.sh DEBIAN ALLOT
+# Usage: qemu.sh DEBIAN ALLOT TESTS
 # Boots a virtual machine with cgroup v2 and without a network, and runs qemu-guest.sh in it. DEBIAN is a directory with the
 # unpacked packages of the guest, its kernel and QEMU. `cargo xtask cgroup-v2` runs this in an empty sandbox.
 set -euo pipefail
 HERE=$(dirname "$(realpath "$0")")
-readonly HERE DEBIAN=$1 ALLOT=$2 GUEST=${ALLOTMENT_NODE:?run cargo xtask cgroup-v2}/guest VERSION=1.34.3
+readonly HERE DEBIAN=$1 ALLOT=$2 TESTS=$3 GUEST=${ALLOTMENT_NODE:?run cargo xtask cgroup-v2}/guest VERSION=1.34.3
 KERNEL=$(ls "$DEBIAN/lib/modules")
 cd "$ALLOTMENT_NODE"
 
@@ -13,11 +13,11 @@ add_programs() {
     mkdir -p "$GUEST"/{dev,proc,run,sys,tmp,root,test/programs/$VERSION}
     chroot "$GUEST" /sbin/depmod "$KERNEL"
     cp "$GUEST/usr/share/base-passwd/passwd.master" "$GUEST/etc/passwd"
-    strip -o "$GUEST/usr/bin/allot" "$ALLOT"
-    cp "$(command -v kubectl)" "$GUEST/usr/bin"
-    cp "$NODE_PROGRAMS"/etcd{,utl} "$GUEST/test/programs"
-    cp "$NODE_PROGRAMS/$VERSION"/kube{let,-apiserver,-controller-manager,-proxy,-scheduler} "$GUEST/test/programs/$VERSION"
-    cp --recursive "$NODE_CHANNELS" "$HERE/qemu-guest.sh" "$("$HERE/stand-ins.sh" busybox)" "$GUEST/test"
+    install -D --strip "$ALLOT" "$GUEST$ALLOT"
+    install --strip "$TESTS" "$GUEST/test/node"
+    cp /usr/bin/busybox "$GUEST/usr/bin"
+    cp "$NODE_PROGRAMS/$VERSION/kubelet" "$GUEST/test/programs/$VERSION"
+    cp "$HERE/qemu-guest.sh" "$GUEST/test"
 }
 
 # The kernel needs modules to read its disk.
@@ -32,7 +32,7 @@ create_initrd() {
             echo "insmod /${module##*/}"
         done
         echo 'mount -t devtmpfs dev /dev && mount -t ext4 /dev/vda /root && mount --move /dev /root/dev'
-        echo 'exec switch_root /root /test/qemu-guest.sh without_systemd'
+        echo 'exec switch_root /root /test/qemu-guest.sh'
     } | sed -E 's,\b(insmod|mount|switch_root) ,/busybox &,g' > initrd/init
     chmod +x initrd/init
     (cd initrd && find . | busybox cpio -o -H newc) > "$GUEST/initrd"
@@ -44,7 +44,7 @@ mke2fs -q -t ext4 -d "$GUEST" disk 6G
 mv disk "$GUEST"
 mount --bind /dev "$GUEST/dev"
 # Software emulation also works inside another virtual machine.
-chroot "$GUEST" qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 2 -m 4G -nodefaults -nic none -display none -serial stdio \
+chroot "$GUEST" qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 2 -m 2G -nodefaults -nic none -display none -serial stdio \
     -no-reboot -drive file=/disk,format=raw,if=virtio,cache=unsafe -kernel "/boot/vmlinuz-$KERNEL" -initrd /initrd \
     -append 'console=ttyS0 quiet panic=-1 mitigations=off' < /dev/null | tee /var/log/console.log
-grep --quiet '^PASS' /var/log/console.log
+[[ $(grep --text --count 'test result: ok. [1-9]' /var/log/console.log) == 2 ]]

@@ -1,13 +1,13 @@
 //! `cargo xtask cgroup-v2`: tests a local node on cgroup v2, with and without systemd, in QEMU with Debian's kernel.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use crate::assets::assets_dir;
 use crate::assets::node::{ensure_installed, unpack_debian_root};
 use crate::checks::task;
 use crate::run::{root, run};
 use crate::runner::{Plan, Weight};
-use crate::{node, server};
+use crate::{artifacts, node, server};
 
 const JOB: &str = "cgroup-v2";
 const PACKAGES: &str = "base-files base-passwd bash containerd containernetworking-plugins coreutils dash findutils grep \
@@ -16,7 +16,9 @@ const PACKAGES: &str = "base-files base-passwd bash containerd containernetworki
 pub(crate) fn check() -> Result<()> {
     let (mut sandbox, debian) = (node::empty_command()?, assets_dir()?.join("qemu"));
     ensure_installed(&debian, &PACKAGES.split(' ').collect::<Vec<_>>(), unpack_debian_root)?;
-    run(sandbox.arg(root().join("tests/node/qemu.sh")).arg(debian).arg(server::build()?))
+    let tests =
+        artifacts::tests()?.into_iter().find(|it| it.label() == "allot/node").context("no node tests were built")?;
+    run(sandbox.arg(root().join("tests/node/qemu.sh")).arg(debian).arg(server::build()?).arg(&tests.executable))
 }
 
 pub(crate) fn add_job(plan: &mut Plan) -> Result<()> {

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use serde_json::{Value, json};
 
-use super::layout::{CA_BUNDLE, SERVING_PAIR};
+use super::layout::{CA_BUNDLE, SERVING_PAIR, STATIC_PODS};
 
 pub(super) fn render_kubelet(cluster_dns: Ipv4Addr) -> Value {
     json!({
@@ -16,6 +16,7 @@ pub(super) fn render_kubelet(cluster_dns: Ipv4Addr) -> Value {
         "tlsPrivateKeyFile": format!("/{SERVING_PAIR}"),
         "clusterDomain": "cluster.local",
         "clusterDNS": [cluster_dns],
+        "staticPodPath": format!("/{STATIC_PODS}"),
         "serializeImagePulls": false,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
         // Accept the host as it is, and claim no priority over its other processes.

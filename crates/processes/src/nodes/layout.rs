@@ -38,6 +38,7 @@ pub(super) const IMPORTS: &str = "var/lib/allot/imports";
 /// The kubelet restarts when this file changes.
 pub(super) const KUBECONFIG: &str = "etc/kubernetes/kubelet.conf";
 pub(super) const KUBELET_CONFIG: &str = "etc/kubernetes/kubelet.json";
+pub(super) const STATIC_PODS: &str = "etc/kubernetes/manifests";
 pub(super) const CA_BUNDLE: &str = "etc/kubernetes/pki/ca.crt";
 pub(super) const SERVING_PAIR: &str = "etc/kubernetes/pki/kubelet.pem";
 

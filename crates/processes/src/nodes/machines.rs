@@ -63,6 +63,12 @@ impl NamespaceMachines {
         }
     }
 
+    /// Sets the path of `allot`, for a caller that is another program.
+    #[must_use]
+    pub fn with_executable(self, executable: PathBuf) -> Self {
+        NamespaceMachines { executable: Some(executable), ..self }
+    }
+
     fn check_host(&self) -> Result<(), NodeProblem> {
         if !self.is_enabled {
             return Err(host::unavailable(

@@ -12,7 +12,7 @@ use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
 use super::cgroup;
 use super::mounts::{bind, bind_read_only, make_read_only, mount, overlay};
 use crate::nodes::host::LIBRARY_VARIABLES;
-use crate::nodes::layout::{self, Boot, IMAGES, ROOT};
+use crate::nodes::layout::{self, Boot, IMAGES, ROOT, STATIC_PODS};
 
 pub(super) const BIN_DIR: &str = "/run/allot/bin";
 pub(super) const IMAGE_DIR: &str = "/run/allot/images";
@@ -67,6 +67,7 @@ fn write_files(boot: &Boot) -> Result<()> {
         fs::create_dir_all(inside(dir))?;
         fs::set_permissions(inside(dir), Permissions::from_mode(mode))?;
     }
+    fs::create_dir_all(inside(STATIC_PODS))?;
     link(Path::new("../run"), &inside("/var/run"))?;
     for name in ["containerd.log", "kubelet.log"] {
         link(&inside("/var/log").join(name), Path::new(name))?;
