@@ -70,15 +70,19 @@ impl Pass<'_> {
 }
 
 impl PoolController {
-    /// Deletes the pool's MachineDeployment, if it has one. Cluster API keeps that until its Machines are gone.
+    /// Deletes the pool's MachineDeployment, which stays until its Machines are gone, and then its bootstrap template.
     pub(super) async fn delete_machine_deployment(&self, pool: &NodePool) -> Result<Progress, NodeProblem> {
         if pool.spec.template.source.cluster_api.is_none() {
             return Ok(Progress::Done);
         }
-        let api = self.collection(pool, CORE_API, "machinedeployments");
-        let live = api.get(&pool.name_any()).await.map_err(failed)?;
-        let Some(live) = live.filter(|live| is_owned(live, pool)) else { return Ok(Progress::Done) };
-        api.delete(&live["metadata"]).await.map(|()| Progress::Pending).map_err(failed)
+        // The Cluster also owns the template, so the garbage collector would keep it.
+        for (version, resource) in [(CORE_API, "machinedeployments"), (BOOTSTRAP_API, "kubeadmconfigtemplates")] {
+            let api = self.collection(pool, version, resource);
+            if let Some(live) = api.get(&pool.name_any()).await.map_err(failed)?.filter(|live| is_owned(live, pool)) {
+                return api.delete(&live["metadata"]).await.map(|()| Progress::Pending).map_err(failed);
+            }
+        }
+        Ok(Progress::Done)
     }
 
     fn collection(&self, pool: &NodePool, api: &str, resource: &str) -> Rest<'_> {

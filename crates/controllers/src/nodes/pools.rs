@@ -127,7 +127,8 @@ impl Pass<'_> {
         let machines: Vec<_> = self.machines.iter().filter(|it| it.pool == pool.name_any()).cloned().collect();
         let phase = self.ncp.status.as_ref().and_then(|status| status.common.phase.as_deref());
         let network = NodeNetwork::recorded(self.ncp);
-        let is_down = self.is_last() || network.is_none() || phase == Some(ControlPlanePhase::Sleeping.as_str());
+        let never_ran = network.is_none() || !self.plane.initialized;
+        let is_down = self.is_last() || never_ran || phase == Some(ControlPlanePhase::Sleeping.as_str());
         let is_empty = pool.metadata.deletion_timestamp.is_some() || pool.spec.template.replicas() == 0;
         if is_down && is_empty {
             let mut progress = self.controller.delete_machine_deployment(pool).await?;
