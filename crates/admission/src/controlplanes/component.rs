@@ -88,7 +88,7 @@ pub(super) fn dry_run(
     at: &Path,
 ) -> Option<FieldError> {
     let role = role.into();
-    let packaged = || channels.versions(role).map(|(packaged, _)| packaged.to_string());
+    let packaged = || channels.versions_for(role).map(|(packaged, _)| packaged.to_string());
     let version = packaged().find(|packaged| Some(packaged.as_str()) == version).or_else(|| packaged().next_back())?;
     let input =
         RenderInput { plane, kind: role.rules(), version: &version, spec, etcd_servers: &[], image_registry: None };

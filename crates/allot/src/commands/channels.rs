@@ -36,7 +36,7 @@ pub(crate) fn templates(arguments: &CpTemplates) -> Outcome {
     };
     let (mut items, mut names, mut rows) = (Vec::new(), Vec::new(), Vec::new());
     for kind in Role::all() {
-        for (version, listed) in channels.versions(kind) {
+        for (version, listed) in channels.versions_for(kind) {
             let (component, listed) = (kind.program(), listed.iter().map(String::as_str).collect::<Vec<_>>());
             items.push(json!({"component": component, "version": version.to_string(), "channels": listed}));
             names.push(format!("{component}/{version}"));

@@ -85,13 +85,23 @@ impl ControlPlane {
     }
 
     /// Returns the name of a component's StatefulSet and Service.
-    pub fn workload_name(&self, role: impl Into<Role>) -> String {
-        format!("{}-{}", self.cluster_name, role.into().suffix())
+    pub fn workload_name(&self, kind: ComponentKind) -> String {
+        self.workload_name_for(kind.into())
+    }
+
+    /// Works like [`Self::workload_name`] for any role.
+    pub fn workload_name_for(&self, role: Role) -> String {
+        format!("{}-{}", self.cluster_name, role.suffix())
     }
 
     /// Returns the name of a Secret.
-    pub fn secret_name(&self, secret: impl Into<SecretId>) -> String {
-        secret.into().name(&self.cluster_name)
+    pub fn secret_name(&self, kind: SecretKind) -> String {
+        self.secret_name_for(kind.into())
+    }
+
+    /// Works like [`Self::secret_name`] for any Secret.
+    pub fn secret_name_for(&self, secret: SecretId) -> String {
+        secret.name(&self.cluster_name)
     }
 
     /// Returns the TLS server name that identifies the control plane on a shared listener.
@@ -106,12 +116,17 @@ impl ControlPlane {
     }
 
     /// Returns the labels of a component's objects, which also select its Pods.
-    pub fn labels(&self, role: impl Into<Role>) -> BTreeMap<String, String> {
+    pub fn labels(&self, kind: ComponentKind) -> BTreeMap<String, String> {
+        self.labels_for(kind.into())
+    }
+
+    /// Works like [`Self::labels`] for any role.
+    pub fn labels_for(&self, role: Role) -> BTreeMap<String, String> {
         let labels = [
             (names::CLUSTER_NAME_LABEL, self.cluster_name.as_str()),
             (names::CONTROL_PLANE_NAME_LABEL, &self.name),
             (names::CONTROL_PLANE_UID_LABEL, &self.uid),
-            (names::COMPONENT_LABEL, role.into().suffix()),
+            (names::COMPONENT_LABEL, role.suffix()),
         ];
         labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
     }

@@ -161,8 +161,12 @@ impl ComponentReport {
 
 impl Report {
     /// Returns the report of one component.
-    pub fn get(&self, role: impl Into<Role>) -> Option<&ComponentReport> {
-        let role = role.into();
+    pub fn get(&self, kind: ComponentKind) -> Option<&ComponentReport> {
+        self.get_for(kind.into())
+    }
+
+    /// Works like [`Self::get`] for any role.
+    pub fn get_for(&self, role: Role) -> Option<&ComponentReport> {
         self.components.iter().find(|report| report.role() == role)
     }
 
@@ -188,13 +192,13 @@ impl Report {
 
     /// Returns the planned workload of a component.
     pub fn workload(&self, role: Role) -> Option<&Workload> {
-        self.get(role)?.update.target.as_ref().map(|(_, workload)| workload)
+        self.get_for(role)?.update.target.as_ref().map(|(_, workload)| workload)
     }
 
     /// Returns the version of the API server's planned template, or the one that an external API server reports.
     pub fn apiserver_version(&self) -> Option<&str> {
         let planned = self.workload(Role::ApiServer).map(|workload| workload.version.as_str());
-        planned.or_else(|| Some(reached_version(&self.get(Role::ApiServer)?.component)?.trim_start_matches('v')))
+        planned.or_else(|| Some(reached_version(&self.get_for(Role::ApiServer)?.component)?.trim_start_matches('v')))
     }
 
     /// Returns whether the first start is complete. A sleeping controller manager does not delay this, because the

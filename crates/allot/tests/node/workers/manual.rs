@@ -135,7 +135,7 @@ fn scheduler_and_listeners_follow_the_control_plane() {
 #[ignore = "soak(node): runs a second control plane on the full test node"]
 fn kubeadm_joins_a_control_plane_in_pods() {
     let Some(host) = Kubectl::host() else { return };
-    let etcd = Channels::embedded().head(Role::Etcd, "stable").expect("a version");
+    let etcd = Channels::embedded().head_for(Role::Etcd, "stable").expect("a version");
     import_image(&format!("registry.k8s.io/etcd:{etcd}-0"), &go_program("etcd"));
     for program in Role::all().skip(1).map(Role::program) {
         let path = Path::new(&variable("NODE_PROGRAMS")).join(VERSION).join(program);

@@ -197,7 +197,7 @@ fn server_names(
         qualified.into_iter().chain([name.to_owned()])
     };
     let mut names = Vec::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-    names.extend(service(&plane.workload_name(kind.role()), &plane.namespace));
+    names.extend(service(&plane.workload_name_for(kind.role()), &plane.namespace));
     if kind == Base(SecretKind::ApiServer) {
         names.extend(service("kubernetes", "default").chain(network.extra_sans.iter().cloned()));
         names.extend([plane.server_name(), network.endpoint.host.clone()]);

@@ -178,7 +178,7 @@ impl<'a> Planner<'a> {
             }
         }
         for (issuer, leaves) in unissued {
-            let name = |kind: &SecretId| self.input.plane.secret_name(*kind);
+            let name = |kind: &SecretId| self.input.plane.secret_name_for(*kind);
             let (reason, cause) = match self.authorities.get(&issuer) {
                 None => (Reason::CAMissing, "was deleted; restore it"),
                 Some(_) if issuer == SecretKind::EtcdCa && !self.is_needed(issuer) => {
@@ -311,7 +311,8 @@ impl<'a> Planner<'a> {
 
     fn reject(&mut self, kind: impl Into<SecretId>, fault: impl Display) {
         let kind = kind.into();
-        let message = format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name(kind));
+        let message =
+            format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name_for(kind));
         self.faults.insert(kind, Problem::new(Reason::CAInvalid, message));
     }
 

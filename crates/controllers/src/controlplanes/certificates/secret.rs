@@ -25,7 +25,7 @@ pub(super) fn render_secret(
     let plane = input.plane;
     let new = || {
         let metadata = ObjectMeta {
-            name: Some(plane.secret_name(kind)),
+            name: Some(plane.secret_name_for(kind)),
             namespace: Some(plane.namespace.clone()),
             owner_references: Some(vec![plane.owner_reference()]),
             ..ObjectMeta::default()

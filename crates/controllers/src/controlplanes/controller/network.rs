@@ -61,7 +61,7 @@ impl Pass<'_> {
             return vec![FIRST_SERVICE_IP.to_owned()];
         };
         // The last good spec keeps running if the program rejects new patches.
-        let changed = self.report.get(role).filter(|report| has_untried_patches(&report.component));
+        let changed = self.report.get_for(role).filter(|report| has_untried_patches(&report.component));
         let previous = changed.and_then(|report| last_good(&report.component, |spec| self.render(role, spec)));
         previous.iter().map(|(_, workload)| workload).chain([planned]).flat_map(first_service_ips).collect()
     }

@@ -135,7 +135,7 @@ impl<'a> Pass<'a> {
     async fn decide_plan(&self) -> Result<NetworkPlan, NodeProblem> {
         let runtime = self.node_runtime()?;
         let unsupported = |message: &str| Err(NodeProblem::new(NodeReason::RuntimeUnsupported, message));
-        if self.report.get(Role::ApiServer).is_some_and(|report| report.is_external) {
+        if self.report.get_for(Role::ApiServer).is_some_and(|report| report.is_external) {
             return unsupported("an external controller runs the API server; add nodes through that controller");
         }
         let ca = self.secrets.get(&SecretKind::Ca.into());

@@ -32,7 +32,7 @@ impl Pass<'_> {
         }
         let api = &Api::<Secret>::namespaced(controller.client.clone(), &plane.namespace);
         let reads = SecretId::all().map(|kind| async move {
-            let key = ObjectKey::new(&plane.namespace, plane.secret_name(kind));
+            let key = ObjectKey::new(&plane.namespace, plane.secret_name_for(kind));
             let mut secret = controller.cache.read().secrets.get(&key).cloned();
             let is_expected = match kind {
                 SecretId::Base(SecretKind::EtcdClient | SecretKind::EtcdServer | SecretKind::EtcdPeer) => {
@@ -55,12 +55,12 @@ impl Pass<'_> {
 
     /// Completes [`Self::read_secrets`] once it is known which Secrets the nodes need, and deletes the others.
     pub(super) async fn sync_node_secrets(&mut self) -> Result<(), kube::Error> {
-        let has_scheduler = self.report.get(Role::Scheduler).is_some();
+        let has_scheduler = self.report.get_for(Role::Scheduler).is_some();
         let has_tunnel = self.nodes.network.as_ref().is_some_and(|network| network.tunnel.is_some());
         for (id, is_needed) in [(SecretId::Scheduler, has_scheduler), (SecretId::Tunnel, has_tunnel)] {
             if is_needed && !self.secrets.contains_key(&id) {
                 let api = Api::<Secret>::namespaced(self.controller.client.clone(), &self.plane.namespace);
-                if let Some(secret) = with_timeout(api.get_opt(&self.plane.secret_name(id))).await? {
+                if let Some(secret) = with_timeout(api.get_opt(&self.plane.secret_name_for(id))).await? {
                     self.secrets.insert(id, Arc::new(secret));
                     self.requeue_after(POLL_INTERVAL);
                 }
@@ -125,7 +125,7 @@ impl Pass<'_> {
     async fn write_secrets(&mut self, desired: Vec<Secret>) -> Result<(), kube::Error> {
         let (writes, mut pending) = (&self.controller.writes, Vec::new());
         for kind in SecretId::all() {
-            let (name, existing) = (Some(self.plane.secret_name(kind)), self.secrets.get(&kind));
+            let (name, existing) = (Some(self.plane.secret_name_for(kind)), self.secrets.get(&kind));
             let Some(secret) = desired.iter().find(|secret| secret.metadata.name == name) else { continue };
             pending.push(async move {
                 let written = match existing {

@@ -34,7 +34,7 @@ impl Pass<'_> {
     /// Returns the version for a component that names none.
     fn head(&self, component: &Component) -> Result<String, Problem> {
         if !follows_apiserver(component) {
-            return self.controller.options.channels.head(Role::of(component), component.spec.channel());
+            return self.controller.options.channels.head_for(Role::of(component), component.spec.channel());
         }
         let version = self.report.apiserver_version().map(str::to_owned);
         version.ok_or_else(|| Problem::new(Reason::WaitingForAPIServer, "waiting for the API server's version"))
@@ -201,7 +201,7 @@ impl Pass<'_> {
     }
 
     pub(super) fn is_apiserver_asleep(&self) -> bool {
-        let apiserver = self.report.get(Role::ApiServer).map(|report| &report.component);
+        let apiserver = self.report.get_for(Role::ApiServer).map(|report| &report.component);
         apiserver.is_some_and(|component| component.spec.replicas() == 0 && !is_paused(&component.metadata))
     }
 

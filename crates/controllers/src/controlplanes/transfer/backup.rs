@@ -50,7 +50,7 @@ impl Backup {
         let mut backup = Backup { control_plane, components, secrets: Vec::new(), scheduler: None, pools: Vec::new() };
         let (plane, api) = (backup.plane(), location.api::<Secret>());
         for kind in SecretId::all() {
-            backup.secrets.extend(with_timeout(api.get_opt(&plane.secret_name(kind))).await?);
+            backup.secrets.extend(with_timeout(api.get_opt(&plane.secret_name_for(kind))).await?);
         }
         // These kinds may not be installed, so they are read only if the control plane has them.
         let mut summaries = backup.control_plane.status.iter().flat_map(|status| &status.components);

@@ -56,7 +56,7 @@ impl Objects<'_> {
     }
 
     pub(super) fn observe(&self, kind: Role) -> Observed {
-        let name = self.plane.workload_name(kind);
+        let name = self.plane.workload_name_for(kind);
         Observed {
             stateful_set: self.get(&name),
             pods: self.by_ordinal(&format!("{name}-")),
@@ -129,7 +129,7 @@ impl Objects<'_> {
     }
 
     fn claim_prefix(&self, kind: Role) -> String {
-        format!("data-{}-", self.plane.workload_name(kind))
+        format!("data-{}-", self.plane.workload_name_for(kind))
     }
 
     fn by_ordinal<K: Managed>(&self, prefix: &str) -> BTreeMap<u32, Arc<K>> {

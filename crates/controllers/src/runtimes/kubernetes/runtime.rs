@@ -49,7 +49,7 @@ impl KubernetesRuntime {
     }
 
     async fn remove_role(&self, plane: &ControlPlane, kind: Role) -> Result<Progress, RuntimeError> {
-        let (objects, name) = (self.objects(plane).await, plane.workload_name(kind));
+        let (objects, name) = (self.objects(plane).await, plane.workload_name_for(kind));
         let mut gone = objects.delete_named::<StatefulSet>(&name).await?;
         gone &= objects.delete_named::<PodDisruptionBudget>(&name).await?;
         if kind == Role::Etcd {
@@ -76,7 +76,7 @@ impl Runtime for KubernetesRuntime {
         if let Some(service) = service {
             objects.apply(&self.exposure.render_service(plane, service)).await?;
         }
-        let service = objects.get::<Service>(&plane.workload_name(Role::ApiServer));
+        let service = objects.get::<Service>(&plane.workload_name_for(Role::ApiServer));
         Ok(self.exposure.network(plane, service.as_deref())?)
     }
 
@@ -88,12 +88,12 @@ impl Runtime for KubernetesRuntime {
             render_stateful_set(plane, workload, kind.owner_reference(component), secrets_revision, &observed);
         if kind != Role::Etcd {
             apply_stateful_set(&objects, &set).await?;
-            return Ok(objects.observe(kind).state(plane, kind));
+            return Ok(objects.observe(kind).state_for(plane, kind));
         }
 
         objects.check_claims(kind)?;
         if let Some(service) = &workload.service {
-            let metadata = owned_metadata(plane, kind, kind.owner_reference(component), &service.metadata);
+            let metadata = owned_metadata(plane, workload.kind, kind.owner_reference(component), &service.metadata);
             objects.apply(&Service { metadata, ..service.clone() }).await?;
         }
         let stored = objects.get::<ConfigMap>(&MemberConfig::name(plane));
@@ -108,7 +108,7 @@ impl Runtime for KubernetesRuntime {
         if config.bootstrapped || observed.stateful_set.is_none() {
             observed = objects.observe(kind);
         }
-        let mut state = observed.state(plane, kind);
+        let mut state = observed.state_for(plane, kind);
         state.not_applied.extend(overridden);
         report.add_to(&mut state);
         Ok(state)
@@ -133,7 +133,7 @@ impl Runtime for KubernetesRuntime {
             }
         }
         let objects = self.objects(plane).await;
-        let mut gone = objects.delete_named::<Service>(&plane.workload_name(Role::ApiServer)).await?;
+        let mut gone = objects.delete_named::<Service>(&plane.workload_name_for(Role::ApiServer)).await?;
         gone &= objects.delete_named::<ConfigMap>(&MemberConfig::name(plane)).await?;
         for claim in objects.observe(Role::Etcd).claims.values() {
             gone &= objects.delete(Some(claim)).await?;
@@ -145,7 +145,7 @@ impl Runtime for KubernetesRuntime {
 #[async_impl]
 impl NodeRuntime for KubernetesRuntime {
     async fn addresses(&self, plane: &ControlPlane, plan: &NetworkPlan) -> Result<Addresses, NodeProblem> {
-        let name = plane.workload_name(Role::ApiServer);
+        let name = plane.workload_name_for(Role::ApiServer);
         let service = self.objects(plane).await.get::<Service>(&name);
         service.and_then(|service| plan.addresses_of(&service, self.exposure.node_address.as_deref())).ok_or_else(
             || {
@@ -157,7 +157,7 @@ impl NodeRuntime for KubernetesRuntime {
     }
 
     async fn observe_scheduler(&self, plane: &ControlPlane) -> Result<WorkloadState, RuntimeError> {
-        Ok(self.objects(plane).await.observe(Role::Scheduler).state(plane, Role::Scheduler))
+        Ok(self.objects(plane).await.observe(Role::Scheduler).state_for(plane, Role::Scheduler))
     }
 
     async fn remove_scheduler(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {

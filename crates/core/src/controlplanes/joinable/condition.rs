@@ -17,7 +17,7 @@ pub fn check_components(report: &Report, revision: Option<&str>) -> Result<(), N
     if let Some(problem) = stopped.find_map(|it| it.not_ready().filter(is_missing)) {
         return Err(problem.into());
     }
-    let apiserver = report.get(Role::ApiServer);
+    let apiserver = report.get_for(Role::ApiServer);
     let serving = apiserver.filter(|it| it.as_dependency().is_serving);
     // Without a revision, a rollout is in progress or a Secret is invalid.
     if revision.is_some() && serving.and_then(|it| it.state.secrets_revision.as_deref()) == revision {

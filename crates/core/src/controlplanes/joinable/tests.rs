@@ -25,7 +25,7 @@ fn plane() -> ControlPlane {
 fn workload(role: Role, args: &[&str]) -> Workload {
     let (plane, pod) = (&plane(), json!({"containers": [{"name": role.program(), "args": args}]}));
     let patch = json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": plane.workload_name(role)},
+        "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": plane.workload_name_for(role)},
         "spec": {"template": {"spec": pod}},
     });
     let spec = &ComponentSpec { patches: vec![patch], replicas: Some(3), ..ComponentSpec::default() };
@@ -167,6 +167,6 @@ fn channels_without_a_scheduler_offer_the_versions_of_the_api_server() {
     files.retain(|path, _| !path.contains("kube-scheduler"));
     files.get_mut("edge").unwrap().push_str("- {name: kube-scheduler, version: 1.35.1}\n");
     let channels = Channels::from_files(files).unwrap();
-    assert_eq!(channels.head(Role::Scheduler, "stable"), channels.head(Role::ApiServer, "stable"));
-    assert_eq!(channels.head(Role::Scheduler, "edge").unwrap(), "1.35.1");
+    assert_eq!(channels.head_for(Role::Scheduler, "stable"), channels.head_for(Role::ApiServer, "stable"));
+    assert_eq!(channels.head_for(Role::Scheduler, "edge").unwrap(), "1.35.1");
 }

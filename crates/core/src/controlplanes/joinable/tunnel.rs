@@ -123,7 +123,7 @@ pub(super) fn add_sidecar(apiserver: &mut Workload, plane: &ControlPlane, regist
             {"name": egress.name, "downwardAPI": {"items": [{"path": EGRESS_FILE, "fieldRef": annotation}]}},
             {
                 "name": credentials.name,
-                "secret": {"secretName": plane.secret_name(SecretId::Tunnel), "defaultMode": 0o440},
+                "secret": {"secretName": plane.secret_name_for(SecretId::Tunnel), "defaultMode": 0o440},
             },
         ],
     });

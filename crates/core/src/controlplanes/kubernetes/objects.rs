@@ -1,5 +1,6 @@
 //! Completes a component's rendered objects for the hosting cluster.
 
+use allotment_api::controlplanes::ComponentKind;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -11,13 +12,17 @@ use crate::controlplanes::{ControlPlane, Role, Workload};
 /// Adds the owner, and the labels that the runtime's watches select, to rendered metadata.
 pub fn owned_metadata(
     plane: &ControlPlane,
-    role: impl Into<Role>,
+    kind: ComponentKind,
     owner: OwnerReference,
     rendered: &ObjectMeta,
 ) -> ObjectMeta {
+    owned_metadata_for(plane, kind.into(), owner, rendered)
+}
+
+fn owned_metadata_for(plane: &ControlPlane, role: Role, owner: OwnerReference, rendered: &ObjectMeta) -> ObjectMeta {
     let mut metadata = rendered.clone();
     metadata.namespace = Some(plane.namespace.clone());
-    metadata.labels.get_or_insert_default().extend(plane.labels(role));
+    metadata.labels.get_or_insert_default().extend(plane.labels_for(role));
     metadata.owner_references = Some(vec![owner]);
     metadata
 }
@@ -30,7 +35,7 @@ pub fn render_stateful_set(
     secrets_revision: &str,
     observed: &Observed,
 ) -> StatefulSet {
-    let mut metadata = owned_metadata(plane, workload.role(), owner, &workload.stateful_set.metadata);
+    let mut metadata = owned_metadata_for(plane, workload.role(), owner, &workload.stateful_set.metadata);
     if let Some(version) = observed.running_version() {
         metadata.annotations.get_or_insert_default().insert(VERSION.to_owned(), version.to_owned());
     }

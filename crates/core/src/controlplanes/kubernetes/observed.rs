@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use allotment_api::controlplanes::{EtcdAddress, Exit, Member};
+use allotment_api::controlplanes::{ComponentKind, EtcdAddress, Exit, Member};
 use allotment_api::reasons::ControlPlaneReason::{DataLoss, ProbeFailed, Starting};
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetStatus};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PersistentVolumeClaim, Pod};
@@ -31,8 +31,12 @@ impl Observed {
     }
 
     /// Returns the state to report.
-    pub fn state(&self, plane: &ControlPlane, role: impl Into<Role>) -> WorkloadState {
-        let kind = role.into();
+    pub fn state(&self, plane: &ControlPlane, kind: ComponentKind) -> WorkloadState {
+        self.state_for(plane, kind.into())
+    }
+
+    /// Works like [`Self::state`] for any role.
+    pub fn state_for(&self, plane: &ControlPlane, kind: Role) -> WorkloadState {
         let version = self.running_version();
         let mut state = WorkloadState {
             readiness: self.readiness(plane, kind),
@@ -54,7 +58,7 @@ impl Observed {
         {
             let message = format!(
                 "all volumes of StatefulSet {} are empty, so etcd does not start; restore the volumes, or run `allot cp restore BACKUP`",
-                plane.workload_name(kind)
+                plane.workload_name_for(kind)
             );
             state.readiness = Readiness::NotReady(Problem::new(DataLoss, &message));
             state.data_loss = Some(message);
@@ -93,7 +97,7 @@ impl Observed {
         if self.replicas() == 0 && self.pods.is_empty() {
             return Readiness::Stopped;
         }
-        let (namespace, name) = (&plane.namespace, plane.workload_name(kind));
+        let (namespace, name) = (&plane.namespace, plane.workload_name_for(kind));
         let problem = self.pods.values().find_map(|pod| pod_problem(pod, kind, namespace));
         Readiness::NotReady(problem.unwrap_or_else(|| {
             Problem::new(Starting, format!("waiting for StatefulSet {name}; run `kubectl describe -n {namespace} statefulset/{name}` for details"))

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, OnceLock};
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::reasons::ControlPlaneReason;
 use allotment_machinery::version::Version;
 use allotment_machinery::yaml;
@@ -98,8 +99,12 @@ impl Channels {
     }
 
     /// Returns the versions of a component, oldest first, each with the channels that list it.
-    pub fn versions(&self, kind: impl Into<Role>) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
-        let kind = kind.into();
+    pub fn versions(&self, kind: ComponentKind) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
+        self.versions_for(kind.into())
+    }
+
+    /// Works like [`Self::versions`] for any role.
+    pub fn versions_for(&self, kind: Role) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
         let packages = self.index().packages.iter().filter(move |((of, _), _)| *of == kind);
         packages.map(|((_, version), package)| (version, &package.channels))
     }
@@ -108,9 +113,16 @@ impl Channels {
     ///
     /// # Errors
     /// Returns `TemplateNotFound` if the channel does not exist or does not list the component.
-    pub fn head(&self, kind: impl Into<Role>, channel: &str) -> Result<String, Problem> {
-        let kind = kind.into();
-        let head = self.versions(kind).rfind(|(_, channels)| channels.contains(channel));
+    pub fn head(&self, kind: ComponentKind, channel: &str) -> Result<String, Problem> {
+        self.head_for(kind.into(), channel)
+    }
+
+    /// Works like [`Self::head`] for any role.
+    ///
+    /// # Errors
+    /// Returns `TemplateNotFound`.
+    pub fn head_for(&self, kind: Role, channel: &str) -> Result<String, Problem> {
+        let head = self.versions_for(kind).rfind(|(_, channels)| channels.contains(channel));
         head.map(|(version, _)| version.to_string()).ok_or_else(|| self.not_found(kind, "channel", channel))
     }
 
@@ -121,11 +133,11 @@ impl Channels {
 
     fn not_found(&self, kind: Role, field: &str, value: &str) -> Problem {
         let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
-        let channels: BTreeSet<_> = self.versions(kind).flat_map(|(_, channels)| channels).collect();
+        let channels: BTreeSet<_> = self.versions_for(kind).flat_map(|(_, channels)| channels).collect();
         let message = format!(
             "spec.{field}: there is no {} template for {field} {value:?}; use an available version ({}) or channel ({})",
             kind.program(),
-            list(self.versions(kind).map(|(version, _)| version.to_string()).collect()),
+            list(self.versions_for(kind).map(|(version, _)| version.to_string()).collect()),
             list(channels.into_iter().cloned().collect()),
         );
         Problem::new(ControlPlaneReason::TemplateNotFound, message)
