@@ -6,6 +6,7 @@ use ipnet::Ipv4Net;
 use serde_json::{Value, json};
 
 use super::layout::{CA_BUNDLE, SERVING_PAIR, STATIC_PODS};
+use super::network::MTU;
 
 pub(super) fn render_kubelet(cluster_dns: Ipv4Addr) -> Value {
     json!({
@@ -42,6 +43,9 @@ pub(super) fn render_pod_network(range: Ipv4Net) -> Value {
     json!({
         "cniVersion": "0.4.0",
         "name": "allot",
-        "plugins": [{"type": "ptp", "ipam": ipam}, {"type": "portmap", "capabilities": {"portMappings": true}}],
+        "plugins": [
+            {"type": "ptp", "mtu": MTU, "ipam": ipam},
+            {"type": "portmap", "capabilities": {"portMappings": true}},
+        ],
     })
 }

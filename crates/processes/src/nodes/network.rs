@@ -19,6 +19,8 @@ use super::{host, layout};
 use crate::assets::Assets;
 use crate::control_planes::child::Child;
 
+/// The MTU of nodes and Pods, which is pasta's default. With 1500, uploads stall in some versions of pasta.
+pub(super) const MTU: u16 = 65520;
 const ROUTER: &str = "router";
 const PASTA: &str = "pasta";
 const RESOLVERS: &str = "resolvers";
@@ -30,7 +32,7 @@ exec setpriv --bounding-set=-all --inh-caps=-all sleep 2147483647";
 /// pasta exits while the host is offline. The delay limits the rate of restarts.
 const PASTA_SCRIPT: &str = r#""$@"; sleep 10"#;
 /// By default, pasta would forward ports in both directions, and map the gateway to the host's loopback address.
-const PASTA_FLAGS: &str = "--foreground --runas 0 --no-netns-quit --config-net --ipv4-only --ns-ifname outside --mtu 1500 \
+const PASTA_FLAGS: &str = "--foreground --runas 0 --no-netns-quit --config-net --ipv4-only --ns-ifname outside \
                            --no-map-gw --tcp-ports none --udp-ports none --tcp-ns none --udp-ns none";
 /// pasta serves a single address.
 const MASQUERADE: &str = "add table allot; flush table allot; \
@@ -107,6 +109,7 @@ impl Router {
         command.envs(host::environment(&[])).args(["-c", PASTA_SCRIPT, "sh"]).arg(pasta);
         command.args(PASTA_FLAGS.split_whitespace()).args([
             format!("--netns={}", self.namespace),
+            format!("--mtu={MTU}"),
             format!("--address={}", address.addr()),
             format!("--netmask={}", address.netmask()),
             format!("--gateway={}", self.ranges.pasta()),

@@ -13,7 +13,7 @@ use super::containerd::Containerd;
 use super::{cgroup, root, service};
 use crate::control_planes::directory;
 use crate::nodes::layout::{self, BOOT, BOOTING, Boot, FAILURES, KUBECONFIG, KUBELET_CONFIG};
-use crate::nodes::network::{self, Router};
+use crate::nodes::network::{self, MTU, Router};
 
 /// The shell stays the first process, and reaps orphans. When it exits, the kernel kills the whole machine.
 const INIT_SCRIPT: &str = r#""$0" local-node; exit"#;
@@ -67,7 +67,7 @@ async fn connect(boot: &Boot) -> Result<()> {
     let (mac, gateway, namespace) = (network::mac(address), boot.ranges.bridge().addr(), &router.namespace);
     let lines = format!(
         "link set lo up
-         link add eth0 address {mac} up type veth peer name {port} netns {namespace}
+         link add eth0 address {mac} mtu {MTU} up type veth peer name {port} mtu {MTU} netns {namespace}
          address add {address} dev eth0
          route add default via {gateway}"
     );
