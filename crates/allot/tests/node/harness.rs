@@ -71,7 +71,7 @@ impl Kubectl {
     /// Runs kubectl with space-separated arguments and this standard input.
     pub(crate) fn try_run(&self, arguments: &str, input: &str) -> Result<String, String> {
         let mut command = self.configure(Command::new("kubectl"));
-        output(command.args(["--request-timeout=30s", "-n", self.namespace]).args(arguments.split(' ')), input)
+        output(command.args(["--request-timeout=30s", "--namespace", self.namespace]).args(arguments.split(' ')), input)
     }
 
     /// Runs kubectl, which must succeed at the first attempt.
