@@ -24,6 +24,7 @@ add_programs() {
 create_initrd() {
     local module
     install -D /usr/bin/busybox initrd/busybox
+    mkdir initrd/guest
     {
         echo '#!/busybox sh'
         for module in $(chroot "$GUEST" /sbin/modprobe --set-version "$KERNEL" --show-depends --all virtio_pci virtio_blk ext4 |
@@ -31,8 +32,8 @@ create_initrd() {
             cp "$GUEST$module" initrd
             echo "insmod /${module##*/}"
         done
-        echo 'mount -t devtmpfs dev /dev && mount -t ext4 /dev/vda /root && mount --move /dev /root/dev'
-        echo 'exec switch_root /root /test/qemu-guest.sh'
+        echo 'mount -t devtmpfs dev /dev && mount -t ext4 /dev/vda /guest && mount --move /dev /guest/dev'
+        echo 'exec switch_root /guest /test/qemu-guest.sh'
     } | sed -E 's,\b(insmod|mount|switch_root) ,/busybox &,g' > initrd/init
     chmod +x initrd/init
     (cd initrd && find . | busybox cpio -o -H newc) > "$GUEST/initrd"
