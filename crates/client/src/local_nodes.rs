@@ -6,7 +6,7 @@ use allotment_api::nodes::names::{MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::nodes::{ExtendedClusterRequest, ExtendedClusterRequestSpec};
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_core::providers::node_pool::NodesSummary;
-use allotment_core::requests::{has_local_nodes, requested_nodes};
+use allotment_core::requests::requested_nodes;
 use allotment_system::exit::Failure;
 use anyhow::{anyhow, ensure};
 use kube::ResourceExt;
@@ -70,23 +70,7 @@ pub async fn wait(scope: &Scope, request: &ClusterRequest) -> Result<(), Failure
     })?;
     let has_add_ons =
         |cluster: &Cluster| pending("add-ons", NodesSummary::of(cluster).and_then(|it| it.add_on_problem));
-    // The cluster is usable without them, and `notes` reports the problem.
+    // The cluster is usable without them, and `request_status::notes` reports the problem.
     let _ = until(api, &name, ADD_ON_TIMEOUT.min(scope.remaining() / 2), has_add_ons).await;
     Ok(())
-}
-
-/// Returns what the users of a Cluster must know about its nodes. `namespace` is that of their request.
-pub(crate) fn notes(cluster: &Cluster, namespace: &str) -> Vec<String> {
-    let mut notes = Vec::new();
-    if let Some(NodesSummary { ready_replicas, problem, add_on_problem, .. }) = NodesSummary::of(cluster) {
-        notes.push(format!("Ready nodes: {ready_replicas}."));
-        notes.extend(problem.or(add_on_problem).map(|problem| format!("warning: {problem}")));
-    }
-    if has_local_nodes(cluster) {
-        notes.push(format!(
-            "Local nodes give root on the platform's machine to this cluster's administrators, and so to all who can \
-             read Secrets in the platform's namespace {namespace}."
-        ));
-    }
-    notes
 }

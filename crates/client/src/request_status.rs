@@ -6,13 +6,15 @@ use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
 use allotment_core::conditions;
+use allotment_core::providers::node_pool::NodesSummary;
+use allotment_core::requests::has_local_nodes;
 use allotment_system::exit::{Code, Failure, Outcome};
 use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
+use crate::hosts;
 use crate::wait::{WaitStatus, until_with};
-use crate::{hosts, local_nodes};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
@@ -107,7 +109,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
             ));
         }
         let Some(cluster) = cluster(platform, request).await else { return notes };
-        notes.extend(local_nodes::notes(&cluster, &request.namespace().unwrap_or_default()));
+        notes.extend(node_notes(&cluster, &request.namespace().unwrap_or_default()));
         if is_workerless(platform, &cluster).await == Some(true) {
             notes.push(
                 "This cluster has no nodes and runs no Pods. For workloads, use `allot create cluster NAME --pods`, or as root `--nodes 1`.".to_owned(),
@@ -115,6 +117,22 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
         }
         notes
     })
+}
+
+/// Returns what the users of a Cluster must know about its nodes. `namespace` is that of their request.
+fn node_notes(cluster: &Cluster, namespace: &str) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(NodesSummary { ready_replicas, problem, add_on_problem, .. }) = NodesSummary::of(cluster) {
+        notes.push(format!("Ready nodes: {ready_replicas}."));
+        notes.extend(problem.or(add_on_problem).map(|problem| format!("warning: {problem}")));
+    }
+    if has_local_nodes(cluster) {
+        notes.push(format!(
+            "Local nodes give root on the platform's machine to this cluster's administrators, and so to all who can \
+             read Secrets in the platform's namespace {namespace}."
+        ));
+    }
+    notes
 }
 
 /// Returns the Cluster that the request is bound to.
