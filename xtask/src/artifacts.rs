@@ -3,6 +3,7 @@
 //! Cargo resolves features for each selection of packages and targets, so a separate `cargo build` or `cargo test` for
 //! each task would compile most crates again. Running the executables directly also leaves Cargo's lock to the lints.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -14,11 +15,16 @@ use serde::Deserialize;
 use crate::run::{cargo, executable, output, root};
 use crate::runner::results_dir;
 
-/// The tests, and the programs that tasks run. Only Clippy compiles the other targets, such as the benchmarks.
-const TARGETS: [&str; 5] =
-    ["--tests", "--bin=allot", "--bin=live", "--example=client_certificate", "--example=generate"];
+/// No test runs the benchmarks, and Clippy checks them.
+const WORKSPACE: [&str; 3] = ["build", "--workspace", "--exclude=allotment-bench"];
+/// The programs that tasks run.
+const PROGRAMS: [&str; 4] = ["--bin=allot", "--bin=live", "--example=client_certificate", "--example=generate"];
+/// Together, these packages enable the features of a workspace build. They have no library and no integration tests.
+const ALL_FEATURES: [&str; 2] = ["--package=allotment-bench", "--package=xtask"];
 /// Names the file with Cargo's messages in an xtask that another one has started.
 const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
+
+static BUILT: OnceLock<Vec<Artifact>> = OnceLock::new();
 
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
@@ -54,9 +60,15 @@ impl Artifact {
     }
 }
 
-/// Returns the path of a binary or an example in [`TARGETS`].
+/// Returns the path of one of the [`PROGRAMS`]. This builds no tests.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
-    let program = build()?.iter().find(|artifact| !artifact.profile.test && artifact.target.name == name);
+    static WITHOUT_TESTS: OnceLock<Vec<Artifact>> = OnceLock::new();
+    let built = if is_prebuilt() || BUILT.get().is_some() {
+        build()?
+    } else {
+        parse_once(&WITHOUT_TESTS, || compile(cargo().args(WORKSPACE).args(PROGRAMS)))?
+    };
+    let program = built.iter().find(|artifact| !artifact.profile.test && artifact.target.name == name);
     Ok(program.with_context(|| format!("the test build has no program {name}"))?.executable.clone())
 }
 
@@ -77,33 +89,75 @@ pub(crate) fn is_prebuilt() -> bool {
     std::env::var_os(PARENT_BUILD).is_some()
 }
 
-/// Builds the [`TARGETS`] on the first call.
+/// Builds the tests and the [`PROGRAMS`] on the first call.
 pub(crate) fn build() -> Result<&'static [Artifact]> {
-    static BUILT: OnceLock<Vec<Artifact>> = OnceLock::new();
-    if let Some(artifacts) = BUILT.get() {
+    build_for(&[])
+}
+
+/// Works like [`build`]. If every filter starts with the [label](Artifact::label) of an executable, it builds only those.
+pub(crate) fn build_for(filters: &[String]) -> Result<&'static [Artifact]> {
+    parse_once(&BUILT, || {
+        if let Some(file) = std::env::var_os(PARENT_BUILD) {
+            return fs::read_to_string(file).context("cannot read the messages of the build");
+        }
+        let targets: Option<BTreeSet<[String; 2]>> = filters.iter().map(|filter| test_target(filter)).collect();
+        let build_one = |target| compile(cargo().args(["test", "--no-run"]).args(ALL_FEATURES).args(target));
+        let messages = match targets.filter(|targets| !targets.is_empty()) {
+            Some(targets) => targets.into_iter().map(build_one).collect::<Result<_>>()?,
+            None => compile(cargo().args(WORKSPACE).arg("--tests").args(PROGRAMS))?,
+        };
+        fs::write(messages_file()?, &messages)?;
+        Ok(messages)
+    })
+}
+
+/// Returns Cargo's arguments for the executable whose label, followed by a space, starts `filter`.
+fn test_target(filter: &str) -> Option<[String; 2]> {
+    let label = filter.split_once(' ')?.0;
+    let (dir, target) = match label.split_once('/') {
+        Some((dir, test)) => (dir, format!("--test={test}")),
+        None => (label, if label == "allot" { "--bin=allot" } else { "--lib" }.to_owned()),
+    };
+    let manifest = fs::read_to_string(root().join("crates").join(dir).join("Cargo.toml")).ok()?;
+    let package = manifest.lines().find_map(|line| line.strip_prefix("name = "))?.trim_matches('"');
+    Some([format!("--package={package}"), target])
+}
+
+/// Runs Cargo and returns its messages.
+fn compile(cargo: &mut Command) -> Result<String> {
+    output(cargo.args(["--locked", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit()))
+}
+
+fn parse_once(cache: &OnceLock<Vec<Artifact>>, messages: impl FnOnce() -> Result<String>) -> Result<&[Artifact]> {
+    if let Some(artifacts) = cache.get() {
         return Ok(artifacts);
     }
-    let messages = if let Some(file) = std::env::var_os(PARENT_BUILD) {
-        fs::read_to_string(file).context("cannot read the messages of the build")?
-    } else {
-        let arguments = ["build", "--locked", "--workspace", "--message-format=json-render-diagnostics"];
-        // No test runs the benchmarks, and clippy checks them.
-        let exclude = ["--exclude", "allotment-bench"];
-        let messages = output(cargo().args(arguments).args(exclude).args(TARGETS).stderr(Stdio::inherit()))?;
-        fs::write(messages_file()?, &messages)?;
-        messages
-    };
     let mut artifacts = Vec::new();
-    for line in messages.lines() {
+    for line in messages()?.lines() {
         let message: serde_json::Value = serde_json::from_str(line)?;
         if message["executable"].is_string() {
             artifacts.push(Artifact::deserialize(message)?);
         }
     }
     artifacts.sort_by(|a, b| a.target.src_path.cmp(&b.target.src_path));
-    Ok(BUILT.get_or_init(|| artifacts))
+    Ok(cache.get_or_init(|| artifacts))
 }
 
 fn messages_file() -> Result<PathBuf> {
     Ok(results_dir()?.join("build.json"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::test_target;
+
+    #[test]
+    fn only_a_whole_label_narrows_the_build() {
+        let arguments = |filter| test_target(filter).map(|arguments| arguments.join(" "));
+        assert_eq!(arguments("store etcd::").unwrap(), "--package=allotment-store --lib");
+        assert_eq!(arguments("allot/suite ").unwrap(), "--package=allot --test=suite");
+        assert_eq!(arguments("allot cli::").unwrap(), "--package=allot --bin=allot");
+        assert_eq!(arguments("store"), None);
+        assert_eq!(arguments("guides offline"), None);
+    }
 }

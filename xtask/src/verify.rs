@@ -36,7 +36,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         step("tidy", tidy::check)?;
         step("edges", edges::check)?;
     }
-    let (tests, programs) = prepare(options.quick)?;
+    let (tests, programs) = prepare(options.quick, &[])?;
     if parts.contains(&Part::Slow) {
         step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
     }
@@ -62,14 +62,14 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
 /// Runs the tests and checks of `verify` whose names contain one of `filters`. Returns whether all of them passed.
 pub(crate) fn test(filters: &[String], quick: bool) -> Result<bool> {
     let is_selected = |name: &str| filters.iter().any(|filter| name.contains(filter));
-    let (tests, programs) = prepare(quick)?;
+    let (tests, programs) = prepare(quick, filters)?;
     let tests: Vec<&Test> = tests.iter().filter(|test| is_selected(&test.id())).collect();
     runner::run(regular_plan(&tests, programs.as_ref(), is_selected)?)
 }
 
 /// Runs the tests and guides of external mode. Returns whether all of them passed.
 pub(crate) fn external() -> Result<bool> {
-    let (tests, programs) = prepare(false)?;
+    let (tests, programs) = prepare(false, &[])?;
     let mut plan = regular_plan(&tests.iter().collect::<Vec<_>>(), programs.as_ref(), |_| true)?;
     plan.jobs.retain(|job| job.name.ends_with(rust_tests::EXTERNAL));
     plan.skipped.clear();
@@ -79,7 +79,7 @@ pub(crate) fn external() -> Result<bool> {
 /// Formats the code and updates generated files, with the build of `verify`.
 pub(crate) fn fix() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all"])))?;
-    let (tests, _) = prepare(true)?;
+    let (tests, _) = prepare(true, &[])?;
     step("CRDs and API references", || run(Command::new(artifacts::program("generate")?).current_dir(root())))?;
     step("other generated files", || {
         // With this variable, a test of a generated file writes it.
@@ -91,7 +91,7 @@ pub(crate) fn fix() -> Result<()> {
 }
 
 /// Builds and lists the tests. Unless `quick` is set, it also installs every program, because jobs that did so would race.
-fn prepare(quick: bool) -> Result<(Vec<Test>, Option<Programs>)> {
+fn prepare(quick: bool, filters: &[String]) -> Result<(Vec<Test>, Option<Programs>)> {
     let mut programs = None;
     let install = || {
         programs = Some(Programs::install()?);
@@ -102,7 +102,7 @@ fn prepare(quick: bool) -> Result<(Vec<Test>, Option<Programs>)> {
         conformance::install_if_supported()
     };
     let install = || if quick { Ok(()) } else { step("test programs", install) };
-    concurrently(install, || step("build", || artifacts::build().map(drop)))?;
+    concurrently(install, || step("build", || artifacts::build_for(filters).map(drop)))?;
     let tests = rust_tests::list()?;
     soak::check_parts(&tests)?;
     Ok((tests, programs))
