@@ -20,7 +20,7 @@ use super::fixture::VERSION;
 use crate::harness::{ALLOT, Kubectl};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// A static Pod that records its address and serves its own cgroup.
+/// A static Pod that records its address and serves its memory limit. httpd would serve the cgroup's own file as empty.
 const POD: &str = r#"
 apiVersion: v1
 kind: Pod
@@ -29,7 +29,10 @@ spec:
   containers:
   - name: web
     image: web:1
-    args: [sh, -c, "hostname -i > /node/address; exec httpd -f -h /sys/fs/cgroup"]
+    args:
+    - sh
+    - -c
+    - cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes > /node/limit; hostname -i > /node/address; exec httpd -f -h /node
     resources: {limits: {memory: 64Mi}}
     volumeMounts: [{name: node, mountPath: /node}]
   volumes: [{name: node, hostPath: {path: /tmp}}]
@@ -89,9 +92,7 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
 
 fn memory_limit(root: &Path) -> Option<u64> {
     let address = fs::read_to_string(root.join("tmp/address")).ok()?;
-    let get =
-        |file: &str| shell(&format!("timeout 10 busybox wget -qO- http://{}/{file}", address.trim())).parse().ok();
-    get("memory.max").or_else(|| get("memory/memory.limit_in_bytes"))
+    shell(&format!("timeout 10 busybox wget -qO- http://{}/limit", address.trim())).parse().ok()
 }
 
 fn new_ca() -> Secret {
