@@ -122,6 +122,8 @@ fn api_server_gets_a_tunnel_or_direct_routing() {
     let flag = |name| [direct.flag(name), tunneled.flag(name)];
     assert_eq!(flag("enable-aggregator-routing"), [Some("true"), None]);
     assert_eq!(flag("kubelet-certificate-authority"), [Some(""), Some("/etc/kubernetes/pki/ca/tls.crt")]);
+    assert_eq!(flag("service-account-jwks-uri"), [Some("https://kubernetes.default.svc/openid/v1/jwks"); 2]);
+    assert_eq!(adapted(false, &["--external-hostname=api.example"]).flag("service-account-jwks-uri"), None);
     assert_eq!(flag(tunnel::EGRESS_FLAG).map(|value| value.is_some()), [false, true]);
     assert!(json!(tunneled.stateful_set).to_string().contains("--server-count=3"));
 }

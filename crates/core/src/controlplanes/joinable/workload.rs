@@ -4,12 +4,18 @@ use super::tunnel;
 use crate::controlplanes::{ControlPlane, Role, Workload};
 use crate::nodes::NodeNetwork;
 
+const JWKS_URI: &str = "https://kubernetes.default.svc/openid/v1/jwks";
+
 /// Adds flags and the tunnel. A flag that the template or a patch sets stays as it is.
 pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &NodeNetwork, registry: Option<&str>) {
     match workload.role() {
         Role::ApiServer => {
             if let Some(ca) = workload.flag("client-ca-file").map(str::to_owned) {
                 default_flag(workload, "kubelet-certificate-authority", &ca);
+            }
+            if workload.flag("external-hostname").is_none() {
+                // The default has the advertised address, which the cluster's Pods may not reach.
+                default_flag(workload, "service-account-jwks-uri", JWKS_URI);
             }
             if network.tunnel.is_none() {
                 // No kube-proxy translates Service addresses where the API server runs.
