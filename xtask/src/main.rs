@@ -164,6 +164,12 @@ enum Generate {
         #[arg(long)]
         check: bool,
     },
+    /// Generate the table of the resources and fields that each minor version of Kubernetes added
+    Versions {
+        /// Only check that the committed table is up to date
+        #[arg(long)]
+        check: bool,
+    },
 }
 
 impl Task {
@@ -213,6 +219,7 @@ fn main() -> Result<ExitCode> {
         Task::Package { soak } => release::package::check(soak),
         Task::Semver(options) => semver::check(&options),
         Task::Generate(Generate::Types { check }) => generate::types(check),
+        Task::Generate(Generate::Versions { check }) => generate::versions(check),
         Task::Openapi => openapi::check(),
         Task::Edges => edges::check(),
         Task::Tidy => tidy::check(),

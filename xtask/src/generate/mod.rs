@@ -1,11 +1,11 @@
 //! Generates committed files from the Kubernetes Go modules.
 //!
-//! This module selects the sources and versions. [`go`] parses them, and [`table`] and [`descriptions`] render the
-//! output.
+//! This module selects the sources and versions. [`go`] parses them, and the other modules render the output.
 
 mod descriptions;
 mod go;
 mod table;
+mod versions;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,6 +19,10 @@ const KUBERNETES: &str = "v0.36.3";
 const TYPES: &str = "crates/apiserver/src/builtin/types/types.txt";
 /// Path of the table of descriptions.
 const DESCRIPTIONS: &str = "crates/apiserver/src/openapi/descriptions.txt";
+/// Path of the table of what each minor version added.
+const ADDITIONS: &str = "crates/apiserver/src/builtin/additions.txt";
+/// The oldest minor version whose API the server can serve.
+const OLDEST_MINOR: u8 = 30;
 
 /// Go packages to include: module, directory within it, and short name in the table.
 const PACKAGES: &[(&str, &str, &str)] = &[
@@ -66,13 +70,24 @@ pub(crate) fn types(check: bool) -> anyhow::Result<()> {
     update(DESCRIPTIONS, &descriptions::render(&swagger, &packages, KUBERNETES)?, check)
 }
 
+/// Regenerates the table of what each minor version added. It downloads the source of every version.
+pub(crate) fn versions(check: bool) -> anyhow::Result<()> {
+    let newest = KUBERNETES.split('.').nth(1).context("the release has no minor version")?.parse()?;
+    let mut releases = Vec::new();
+    for minor in OLDEST_MINOR..newest {
+        releases.push(versions::Api::read(minor, &download_version("k8s.io/kubernetes", &format!("v1.{minor}.0"))?)?);
+    }
+    releases.push(versions::Api::read(newest, &kubernetes_sources()?)?);
+    update(ADDITIONS, &versions::render(&releases)?, check)
+}
+
 /// Writes a generated file. With `check`, only compares it.
 fn update(file: &str, text: &str, check: bool) -> anyhow::Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
     if check {
         let committed = std::fs::read_to_string(&path).unwrap_or_default();
         if committed != text {
-            bail!("{file} is out of date; run `cargo xtask generate types`");
+            bail!("{file} is out of date; run the command in its header");
         }
         return Ok(());
     }
