@@ -260,7 +260,7 @@ fn paths(cx: &Context) -> Value {
     .map(str::to_owned)
     .to_vec();
     paths.retain(|path| path != "/metrics" || cx.tenant.tenant.is_platform());
-    for kind in registry.kinds().filter(|kind| !kind.group.is_empty()) {
+    for kind in registry.kinds().filter(|kind| !kind.group.is_empty() && kind.is_served()) {
         paths.push(format!("/apis/{}", kind.group));
         let served = kind.versions.iter().filter(|version| version.served);
         paths.extend(served.map(|version| format!("/apis/{}/{}", kind.group, version.name)));

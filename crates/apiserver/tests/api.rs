@@ -26,6 +26,7 @@ mod shares;
 mod streams;
 mod tenants;
 mod tokens;
+mod versions;
 mod workloads;
 
 use std::io::Read as _;

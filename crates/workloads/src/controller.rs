@@ -35,6 +35,8 @@ pub enum Related {
     Released(Kind, fn(&Object) -> Vec<String>),
     /// A change reconciles nothing.
     Read(Kind),
+    /// Like `Read`, but only if the function accepts the reconciled object.
+    ReadIf(Kind, fn(&Object) -> bool),
 }
 
 impl Related {
@@ -45,6 +47,7 @@ impl Related {
             | Related::Any(kind)
             | Related::SameName(kind)
             | Related::Released(kind, _)
+            | Related::ReadIf(kind, _)
             | Related::Read(kind) => kind,
         }
     }

@@ -12,6 +12,7 @@ mod core;
 pub(crate) mod devices;
 mod flowcontrol;
 pub(crate) mod limits;
+mod minor;
 mod networking;
 pub(crate) mod pod_security;
 mod policy;
@@ -33,14 +34,17 @@ pub(crate) use self::core::service::allocation::{
     Allocation, AllocationError, AllocationPool, NODE_PORTS, allocate, allocations,
 };
 pub(crate) use apiregistration::local_condition as local_api_service_condition;
+pub use minor::Minor;
+pub(crate) use minor::{ADDITIONS_TABLE, Additions};
 pub(crate) use policy::system_priority;
 pub(crate) use print::cells::since;
+pub(crate) use resources::earlier::kind_as_of;
 pub use resources::kinds;
 pub(crate) use rules::Errors;
 pub(crate) use rules::accessors;
 pub(crate) use rules::checks::validate_domain_prefixed_path;
-pub(crate) use types::canonical::decode_with_metadata;
-pub(crate) use types::expand::schema as message_schema;
+pub(crate) use types::canonical::{decode_as_of, decode_with_metadata};
+pub(crate) use types::expand::{schema as message_schema, schema_as_of};
 pub(crate) use types::{Field, List, Message, SCHEMA_PROPS, Type, message, message_for_kind, table};
 
 /// Returns the schema of `autoscaling/v1` Scale, which the `/scale` subresources of all groups use.

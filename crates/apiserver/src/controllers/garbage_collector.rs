@@ -82,7 +82,8 @@ pub(super) async fn reconcile_dependent(
 async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -> Result<OwnerState, ReconcileError> {
     let (group, _) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
     let registry = client.tenant().registry();
-    let Some(kind) = registry.kinds().find(|kind| kind.group == group && kind.kind == owner.kind) else {
+    let found = registry.kinds().find(|kind| kind.group == group && kind.kind == owner.kind);
+    let Some(kind) = found.filter(|kind| kind.custom || kind.is_served()) else {
         return Ok(OwnerState::Unknown);
     };
     // A cluster-scoped object cannot have a namespaced owner.

@@ -106,7 +106,7 @@ pub(super) fn object(
     if media == BodyMedia::Json && !resource.kind.custom && strict_errors.len() > 1 {
         sort_by_position(body, &mut strict_errors);
     }
-    match validation {
+    match effective_validation(media, validation) {
         FieldValidation::Ignore => {}
         FieldValidation::Warn => strict_errors.into_iter().for_each(|text| cx.warn(text)),
         FieldValidation::Strict if strict_errors.is_empty() => {}
@@ -115,6 +115,11 @@ pub(super) fn object(
         }
     }
     Ok(object)
+}
+
+/// Protobuf has no strict decoding, so it drops the fields of a later Kubernetes version silently.
+fn effective_validation(media: BodyMedia, requested: FieldValidation) -> FieldValidation {
+    if media == BodyMedia::Protobuf { FieldValidation::Ignore } else { requested }
 }
 
 /// Type-checks, prunes and defaults a parsed object. Returns the strict decoding errors, including `duplicates`.
@@ -278,12 +283,13 @@ pub(super) fn subresource_object(
     object.insert("kind", kind);
     let unknown = match builtin::message_for_kind(&api_version, kind) {
         Some(message) => {
-            builtin::decode_with_metadata(message, &mut object).map_err(|error| decode_error(&error.message))?.unknown
+            let decoded = builtin::decode_as_of(message, call.cx.tenant.registry().minor(), &mut object);
+            decoded.map_err(|error| decode_error(&error.message))?.unknown
         }
         None => Vec::new(),
     };
     let strict_errors = collect_strict_errors(false, duplicates, &unknown);
-    match validation {
+    match effective_validation(media, validation) {
         FieldValidation::Strict if !strict_errors.is_empty() => {
             return Err(decode_error(&format!("strict decoding error: {}", strict_errors.join(", "))));
         }

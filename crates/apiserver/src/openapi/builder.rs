@@ -14,7 +14,7 @@ use super::names::{self, META, SpecVersion};
 use super::operations::{self, PathItem, ResourceInfo};
 use super::types::{self, Leaf};
 use super::{custom, render};
-use crate::builtin::{self, Message};
+use crate::builtin::{self, Additions, Message, Minor};
 use crate::registry::{Kind, Published, Version};
 use crate::server::Meter;
 
@@ -29,6 +29,7 @@ enum Source<'a> {
 /// The unrendered paths and schemas of a document.
 pub(super) struct Builder<'a> {
     spec: SpecVersion,
+    minor: Minor,
     paths: BTreeMap<String, PathItem>,
     schemas: BTreeMap<String, Source<'a>>,
     group_versions: Vec<(String, String)>,
@@ -42,7 +43,8 @@ impl<'a> Builder<'a> {
         group_versions.push((String::new(), "v1".to_owned()));
         group_versions.sort();
         group_versions.dedup();
-        let mut builder = Builder { spec, paths: BTreeMap::new(), schemas: BTreeMap::new(), group_versions, meter };
+        let (paths, schemas) = Default::default();
+        let mut builder = Builder { spec, minor: document.minor, paths, schemas, group_versions, meter };
         builder.add_discovery(document);
         for served in &document.kinds {
             builder.add_kind(*served);
@@ -198,7 +200,9 @@ impl<'a> Builder<'a> {
             self.schemas.insert(name, Source::Message(message, kinds));
             let mut leaves = Vec::new();
             types::visit_fields(message, &mut |field| {
-                types::visit_references(&field.ty, &mut |found| pending.push(found), &mut |leaf| leaves.push(leaf));
+                if !message.additions.is_later(field.name, self.minor) {
+                    types::visit_references(&field.ty, &mut |found| pending.push(found), &mut |leaf| leaves.push(leaf));
+                }
             });
             for leaf in leaves {
                 self.add_leaf(leaf);
@@ -231,11 +235,24 @@ impl<'a> Builder<'a> {
 
     fn schema(&self, source: &Source<'_>) -> Value {
         match source {
-            Source::Message(message, kinds) => types::message_schema(self.spec, message, kinds.clone()),
+            Source::Message(message, kinds) => {
+                self.without_later(message.additions, types::message_schema(self.spec, message, kinds.clone()))
+            }
+            Source::Leaf(leaf @ Leaf::VersionInfo) => {
+                self.without_later(Additions::of("pkg/version.Info"), leaf.schema(self.spec))
+            }
             Source::Leaf(leaf) => leaf.schema(self.spec),
             Source::List((kind, version), object) => self.list(kind, version, object),
             Source::Custom((kind, version)) => self.custom(kind, version),
         }
+    }
+
+    /// Removes the properties that later versions of Kubernetes added.
+    fn without_later(&self, additions: Additions, mut schema: Value) -> Value {
+        if let Some(Value::Object(properties)) = schema.as_object_mut().and_then(|it| it.get_mut("properties")) {
+            properties.retain(|name, _| !additions.is_later(name, self.minor));
+        }
+        schema
     }
 
     fn list(&self, kind: &Kind, version: &Version, object: &str) -> Value {

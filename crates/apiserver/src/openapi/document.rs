@@ -11,7 +11,7 @@ use allotment_pki::token_digest;
 use super::builder::Builder;
 use super::descriptions;
 use super::names::SpecVersion;
-use crate::builtin;
+use crate::builtin::{self, Minor};
 use crate::registry::{Kind, Registry, Version};
 use crate::server::Meter;
 
@@ -61,11 +61,14 @@ pub(super) struct Document<'a> {
     pub(super) subject: Subject,
     /// The server version, without a leading `v`.
     pub(super) version: &'a str,
+    /// The version of the built-in types.
+    pub(super) minor: Minor,
     pub(super) kinds: Vec<Served<'a>>,
 }
 
 /// Returns the OpenAPI v3 documents, by path below `/openapi/v3`.
 pub(super) fn documents<'a>(registry: &'a Registry, version: &'a str) -> BTreeMap<String, Document<'a>> {
+    let empty = |subject| Document { subject, version, minor: registry.minor(), kinds: Vec::new() };
     let mut by_path = BTreeMap::new();
     let fixed = [
         ("api", Subject::Core),
@@ -75,18 +78,18 @@ pub(super) fn documents<'a>(registry: &'a Registry, version: &'a str) -> BTreeMa
         ("openid/v1/jwks", Subject::Keys),
     ];
     for (path, subject) in fixed {
-        by_path.insert(path.to_owned(), Document { subject, version, kinds: Vec::new() });
+        by_path.insert(path.to_owned(), empty(subject));
     }
-    for kind in registry.kinds() {
+    for kind in registry.kinds().filter(|kind| kind.is_served()) {
         if !kind.group.is_empty() && !kind.custom {
             let subject = Subject::Group(kind.group.clone());
-            by_path.insert(format!("apis/{}", kind.group), Document { subject, version, kinds: Vec::new() });
+            by_path.insert(format!("apis/{}", kind.group), empty(subject));
         }
         for kind_version in kind.versions.iter().filter(|version| version.served) {
             let (group, name) = (kind.group.clone(), kind_version.name.clone());
             let path = base(&group, &name);
             let subject = Subject::GroupVersion { group, version: name };
-            let document = by_path.entry(path).or_insert_with(|| Document { subject, version, kinds: Vec::new() });
+            let document = by_path.entry(path).or_insert_with(|| empty(subject));
             document.kinds.push((kind.as_ref(), kind_version));
         }
     }
@@ -100,7 +103,7 @@ pub(super) fn v2_document<'a>(registry: &'a Registry, version: &'a str) -> Docum
         versions.map(move |version| (kind, version))
     };
     let kinds = registry.kinds().flat_map(|kind| served(kind)).collect();
-    Document { subject: Subject::All, version, kinds }
+    Document { subject: Subject::All, version, minor: registry.minor(), kinds }
 }
 
 /// Returns the path of a group version, without a leading slash.
@@ -108,10 +111,10 @@ pub(super) fn base(group: &str, version: &str) -> String {
     if group.is_empty() { format!("api/{version}") } else { format!("apis/{group}/{version}") }
 }
 
-/// The digest of the type table and the descriptions.
+/// The digest of the generated tables.
 static TABLES_DIGEST: LazyLock<String> = LazyLock::new(|| {
     let digest = |text: &str| hexadecimal(&token_digest(text.as_bytes()));
-    digest(builtin::table()) + &digest(descriptions::TABLE)
+    digest(builtin::table()) + &digest(builtin::ADDITIONS_TABLE) + &digest(descriptions::TABLE)
 });
 
 fn hexadecimal(bytes: &[u8]) -> String {
@@ -125,7 +128,8 @@ impl Document<'_> {
     /// Returns a digest of the document's inputs, so that the index can be served without rendering any document.
     /// Tenants with identical documents get the same digest.
     pub(super) fn digest(&self) -> String {
-        let mut text = format!("{FORMAT_VERSION} {} {} {:?}\n", *TABLES_DIGEST, self.version, self.subject);
+        let mut text =
+            format!("{FORMAT_VERSION} {} {} {} {:?}\n", *TABLES_DIGEST, self.version, self.minor, self.subject);
         for (kind, version) in &self.kinds {
             let _ = writeln!(
                 text,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Connect, Schema, Strategy};
 
 /// One kind, in all its versions.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Kind {
     /// API group; empty for the core group.
     pub group: String,
@@ -38,7 +38,7 @@ pub struct Kind {
 }
 
 /// One version of a kind.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Version {
     /// The version name, such as `v1`.
     pub name: String,
@@ -135,6 +135,11 @@ impl Kind {
             Some(resource) => resource.as_str().split_once('.').map_or("", |(_, group)| group),
             None => &self.group,
         }
+    }
+
+    /// Returns whether any version is served.
+    pub(crate) fn is_served(&self) -> bool {
+        self.versions.iter().any(|version| version.served)
     }
 
     /// Returns the version `name` if it is served.

@@ -1,10 +1,13 @@
-//! Resource lookup. All tenants share the built-in kinds. Custom kinds are per tenant and are replaced as a set when a
-//! CRD changes.
+//! Resource lookup. The tenants of a Kubernetes version share the built-in kinds. Custom kinds are per tenant and are
+//! replaced as a set when a CRD changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use allotment_machinery::json::{Map, Value};
+
 use super::{Kind, Version};
+use crate::builtin::{self, Minor};
 use crate::discovery::RegistryDocuments;
 
 /// Kinds by group and plural name. Kinds under one name are representations of the same objects, with the stored one
@@ -14,6 +17,7 @@ type KindIndex = BTreeMap<String, BTreeMap<String, Vec<Arc<Kind>>>>;
 /// All kinds of one tenant.
 #[derive(Clone, Debug)]
 pub struct Registry {
+    minor: Minor,
     builtin: Arc<KindIndex>,
     custom: Arc<KindIndex>,
     documents: Arc<RegistryDocuments>,
@@ -42,7 +46,35 @@ impl RegisteredResource {
 impl Registry {
     /// Creates a registry with only built-in kinds.
     pub fn new(builtin: impl IntoIterator<Item = Arc<Kind>>) -> Self {
-        Registry { builtin: Arc::new(index_kinds(builtin)), custom: Arc::default(), documents: Arc::default() }
+        let builtin = Arc::new(index_kinds(builtin));
+        Registry { minor: Minor::NEWEST, builtin, custom: Arc::default(), documents: Arc::default() }
+    }
+
+    /// Returns this registry as an earlier version of Kubernetes has it.
+    pub(crate) fn as_of(&self, minor: Minor) -> Self {
+        let kinds = self.builtin.values().flat_map(BTreeMap::values).flatten();
+        let builtin = Arc::new(index_kinds(kinds.map(|kind| Arc::new(builtin::kind_as_of(kind, minor)))));
+        Registry { minor, builtin, custom: Arc::clone(&self.custom), documents: Arc::default() }
+    }
+
+    /// Returns the Kubernetes version of the built-in kinds.
+    pub(crate) fn minor(&self) -> Minor {
+        self.minor
+    }
+
+    /// Removes the fields of later Kubernetes versions from the status of a built-in kind. A controller would otherwise
+    /// find that the stored status differs, and write it again.
+    #[doc(hidden)]
+    pub fn prune_status(&self, api_version: &str, kind: &str, status: &mut Value) {
+        if self.minor < Minor::NEWEST
+            && let Some(message) = builtin::message_for_kind(api_version, kind)
+        {
+            let mut object = Map::from_iter([("status".to_owned(), status.clone())]);
+            // The write reports an invalid status.
+            if builtin::decode_as_of(message, self.minor, &mut object).is_ok() {
+                *status = object.remove("status").unwrap_or_default();
+            }
+        }
     }
 
     /// Returns a registry with the same built-in kinds and these custom kinds. A built-in kind takes precedence over a
@@ -50,6 +82,7 @@ impl Registry {
     #[must_use]
     pub fn with_custom(&self, custom: impl IntoIterator<Item = Arc<Kind>>) -> Self {
         Registry {
+            minor: self.minor,
             builtin: Arc::clone(&self.builtin),
             custom: Arc::new(index_kinds(custom)),
             documents: Arc::default(),
@@ -105,7 +138,7 @@ impl Registry {
 
     /// Returns whether any kind of `group` is served.
     pub fn has_group(&self, group: &str) -> bool {
-        self.kinds().any(|kind| kind.group == group && kind.versions.iter().any(|version| version.served))
+        self.kinds().any(|kind| kind.group == group && kind.is_served())
     }
 
     /// Returns whether any kind is served in `group/version`.

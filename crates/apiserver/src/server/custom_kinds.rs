@@ -16,7 +16,7 @@ use super::cpu::{INLINE_STEPS, run_blocking};
 use super::{ApiServer, Context, TenantState};
 use crate::crd;
 use crate::endpoints::api_error;
-use crate::registry::Kind;
+use crate::registry::{Kind, Registry};
 use crate::status::ApiError;
 
 /// The work of building a kind, for each byte of its CRD.
@@ -108,6 +108,13 @@ impl TenantState {
             self.publish_kinds(&state);
         };
         if entry.body_len() * STEPS_PER_BYTE < INLINE_STEPS { apply() } else { run_blocking(apply) }
+    }
+
+    /// Replaces the built-in kinds and keeps the custom ones.
+    pub(super) fn set_builtin_kinds(&self, builtin: &Registry) {
+        // The lock keeps a concurrent change of a CRD from restoring the previous kinds.
+        let _state = self.custom_kinds.state.lock().ignore_poison();
+        self.set_registry(Arc::new(builtin.with_custom(self.registry().custom_kinds().cloned())));
     }
 
     fn publish_kinds(&self, state: &State) {

@@ -128,6 +128,7 @@ impl ApiServer {
         let old_signer = signer();
         state.access.set_service_account_issuer(config.access.service_accounts);
         let has_new_ca = state.current_root_ca() != config.root_ca_pem;
+        self.upgrade_registry(state, &config.version);
         state.publish(Arc::from(config.version), config.root_ca_pem);
         // The front proxy's CA is derived from the signing key.
         if has_new_ca || signer() != old_signer {

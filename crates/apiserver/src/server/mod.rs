@@ -18,6 +18,7 @@ mod service_allocator;
 mod template;
 mod tenant;
 mod tenant_locks;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -111,6 +112,7 @@ struct Shared {
     tenants: RwLock<BTreeMap<Tenant, Arc<TenantState>>>,
     tenant_locks: tenant_locks::TenantLocks,
     lifecycle: lifecycle::Lifecycle,
+    earlier_registries: versions::EarlierRegistries,
     ledger: Arc<Ledger>,
     storage: Storage,
     flow_control: FlowControl,
@@ -162,6 +164,7 @@ impl ApiServer {
                 tenants: RwLock::default(),
                 tenant_locks: tenant_locks::TenantLocks::default(),
                 lifecycle: lifecycle::Lifecycle::default(),
+                earlier_registries: versions::EarlierRegistries::default(),
                 ledger: Arc::default(),
                 storage: Storage::default(),
                 flow_control: FlowControl::default(),
@@ -378,7 +381,7 @@ impl ApiServer {
     async fn start_serving(&self, config: TenantConfig) -> Result<Arc<TenantState>, ApiError> {
         let tenant = config.tenant.clone();
         self.storage().set_template(&config.template);
-        let registry = Arc::new(self.shared.config.builtin.clone());
+        let registry = Arc::new(self.initial_registry(&config).await?);
         let state = Arc::new(TenantState::new(config, registry, self));
         let state = {
             let mut tenants = self.shared.tenants.write().ignore_poison();

@@ -28,8 +28,9 @@ impl ServerOptions {
     pub fn bootstrap_template(&self, created: Timestamp) -> Template {
         let mut entries = bootstrap_policy(created);
         entries.extend(service_cidr(self.service_range, created));
+        entries.extend(super::versions::marker());
         // The store keeps templates by ID, so other entries need another prefix.
-        Template { id: format!("defaults-{}", created.as_second()), entries }
+        Template { id: format!("versioned-{}", created.as_second()), entries }
     }
 }
 

@@ -27,7 +27,8 @@ use crate::webhook::TenantCalls;
 pub struct TenantConfig {
     /// The storage tenant.
     pub tenant: Tenant,
-    /// The Kubernetes version that `/version` reports, without a leading `v`, such as `1.36.0`.
+    /// The Kubernetes version that `/version` reports, without a leading `v`, such as `1.36.0`. It also selects the
+    /// built-in API of a key space that was created from [`super::bootstrap_template`].
     pub version: String,
     /// The external URL, without a trailing slash, such as `https://127.0.0.1:6443/clusters/ID`.
     pub server_url: String,

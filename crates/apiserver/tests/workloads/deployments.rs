@@ -62,6 +62,24 @@ async fn recreate_waits_for_terminating_pods() {
     assert_eq!(cluster.images().await, "v2 v2");
 }
 
+#[tokio::test(start_paused = true)]
+async fn recreate_waits_in_a_version_that_does_not_count_terminating_pods() {
+    let cluster = Cluster(Fixture::with_pod_host_as(Memory::default(), "1.30.14").await);
+    cluster.create(KIND, workload(json!({"strategy": {"type": "Recreate"}}))).await;
+    cluster.settle().await;
+    let held = cluster.names(Kind::Pod).await.remove(0);
+    cluster.patch(Kind::Pod, &held, json!({"metadata": {"finalizers": ["example.com/hold"]}})).await;
+    cluster.set_image(KIND, "v2").await;
+    let revision = cluster.0.revision().await;
+    wait(10).await;
+    assert_eq!((cluster.images().await.as_str(), cluster.0.revision().await), ("v1", revision));
+    assert!(!cluster.get(KIND, "web").await.has("status.terminatingReplicas"));
+    cluster.patch(Kind::Pod, &held, json!({"metadata": {"finalizers": null}})).await;
+    wait(3).await;
+    cluster.settle().await;
+    assert_eq!((cluster.images().await.as_str(), progress(&cluster).await.as_str()), ("v2", "NewReplicaSetAvailable"));
+}
+
 /// The numbers are the example in the Kubernetes documentation.
 #[tokio::test(start_paused = true)]
 async fn stuck_rollout_scales_proportionally_and_times_out() {

@@ -1,7 +1,7 @@
 //! Measures the creation latency and memory cost of empty logical clusters, without the platform's controllers.
 //!
 //! Run it with `cargo run --release -p allotment-bench -- empty-tenants 1000`. It writes to a temporary
-//! directory and syncs once per cluster.
+//! directory and syncs once per cluster. A further argument, such as `1.30.14`, sets the clusters' Kubernetes version.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -42,6 +42,7 @@ fn resident_kib() -> Option<u64> {
 #[tokio::main]
 pub(crate) async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let count: usize = std::env::args().nth(2).map_or(Ok(1000), |count| count.parse())?;
+    let version = std::env::args().nth(3).unwrap_or_else(|| "1.36.0".to_owned());
     let dir = tempfile::Builder::new().prefix("allot-tenants-").tempdir()?;
     let store: Arc<dyn Store> = Arc::new(Embedded::open(dir.path(), Options::default()).await?);
     let server = ApiServer::start(ServerConfig {
@@ -58,7 +59,7 @@ pub(crate) async fn run() -> Result<(), Box<dyn std::error::Error>> {
     for number in 0..count {
         let config = TenantConfig {
             tenant: Tenant::logical(&format!("t{number}")),
-            version: "1.36.0".to_owned(),
+            version: version.clone(),
             server_url: format!("https://127.0.0.1:1/clusters/t{number}"),
             root_ca_pem: "-----BEGIN CERTIFICATE-----".into(),
             access: AccessConfig::default(),

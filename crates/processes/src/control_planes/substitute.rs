@@ -60,7 +60,7 @@ pub(super) fn ignored_flags(kind: Role) -> Vec<String> {
 /// Returns the entry of the `NotApplied` condition that reports the substitute.
 pub(super) fn note(kind: Role, version: &str) -> String {
     let difference = match kind {
-        Role::ApiServer => format!("serves the APIs of Kubernetes {KUBERNETES_VERSION}"),
+        Role::ApiServer => format!("validates objects like Kubernetes {KUBERNETES_VERSION}"),
         _ => "has no workload controllers".to_owned(),
     };
     format!(

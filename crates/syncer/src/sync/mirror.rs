@@ -65,6 +65,9 @@ impl Scope<'_> {
     /// Makes the default ServiceCIDR report the range from which the host allocates cluster IPs.
     async fn sync_service_range(&self) -> Result<()> {
         const KIND: Kind = Kind::ServiceCIDR;
+        if self.registry().is_some_and(|registry| registry.find(KIND.group(), "v1", KIND.plural()).is_none()) {
+            return Ok(());
+        }
         let fetch = || async {
             match self.syncer.connection.api.get(KIND, "", DEFAULT_SERVICE_CIDR).await {
                 Err(error) if code(&error) == Some(403) => Ok(Value::Null),

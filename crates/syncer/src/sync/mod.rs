@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
+use allotment_apiserver::registry::Registry;
 use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::Controllers;
 use allotment_controllers::framework::{Env, Next, ObjectKey, Queue, ReconcileError};
@@ -219,6 +220,11 @@ impl Syncer {
 }
 
 impl Scope<'_> {
+    /// Returns the kinds of the cluster, if it is served.
+    fn registry(&self) -> Option<Arc<Registry>> {
+        Some(self.syncer.leader.replica.server()?.tenant(&self.cluster.tenant)?.registry())
+    }
+
     async fn read(&self, source: &Source) -> Result<Option<Object>> {
         let entry = self.syncer.leader.replica.sources.entry(&self.cluster.tenant, source).await;
         let Some(entry) = entry.map_err(ReconcileError::other)? else { return Ok(None) };

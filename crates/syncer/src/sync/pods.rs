@@ -187,7 +187,10 @@ impl Scope<'_> {
         }
         let can_change = !pod.is_terminating() && !is_finished(&copy);
         let update = if can_change { self.next_update(&pod, &copy).await } else { Ok(None) };
-        let status = status::of_running(&pod, &copy, matches!(update, Ok(None)), &restore);
+        let mut status = status::of_running(&pod, &copy, matches!(update, Ok(None)), &restore);
+        if let Some(registry) = self.registry() {
+            registry.prune_status(Kind::Pod.api_version(), Kind::Pod.name(), &mut status);
+        }
         pod = self.tenant.set_status(Kind::Pod, &pod, status).await?;
 
         let grace = pod.int(GRACE).map(|grace| grace.clamp(1, MAX_GRACE_SECONDS));

@@ -155,12 +155,12 @@ impl Fixture {
         server.set_share_limits(limits);
         replica.set_server(&server);
         let template = Arc::new(bootstrap_template(seams.now()));
-        for id in ["host", "v-busy", "v-quiet"] {
+        for (id, version) in [("host", "1.36.0"), ("v-busy", "1.36.0"), ("v-quiet", "1.30.0")] {
             let keys = ServiceAccountKeys::new(RandomKeys.generate().unwrap(), &[]).unwrap();
             let issuer = ServiceAccountIssuer { issuer: id.to_owned(), keys, audiences: Vec::new() };
             let config = TenantConfig {
                 tenant: Tenant::logical(id),
-                version: "1.36.0".to_owned(),
+                version: version.to_owned(),
                 server_url: "https://127.0.0.1:1".to_owned(),
                 root_ca_pem: "ca".into(),
                 access: AccessConfig { service_accounts: Some(issuer), ..AccessConfig::default() },
@@ -446,4 +446,17 @@ async fn namespace_of_a_missing_cluster_stays_only_for_its_volumes() {
     assert_eq!(find("v-quiet"), None);
     assert!(find("v-busy").unwrap().annotation(crate::names::DELETE_AFTER).unwrap().starts_with("2026-07-08"));
     assert!(!fixture.has_copy("v-busy", "first"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_status_has_only_the_fields_of_the_clusters_version() {
+    let fixture = Fixture::new(1 << 30).await;
+    let (host, name) = (fixture.api("host"), Source::new(Kind::Pod, "default", "first").host_name());
+    for (id, generation) in [("v-busy", Some(1)), ("v-quiet", None)] {
+        let copy = host.get(Kind::Pod, &namespace(id), &name).await.unwrap().unwrap();
+        host.set_status(Kind::Pod, &copy, json!({"phase": "Running", "observedGeneration": 1_i64})).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let pod = fixture.api(id).get(Kind::Pod, "default", "first").await.unwrap().unwrap();
+        assert_eq!((pod.text("status.phase"), pod.int("status.observedGeneration")), ("Running", generation));
+    }
 }

@@ -7,7 +7,7 @@ mod revisions;
 mod scaling;
 
 use allotment_machinery::json::Value;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{Action, Controller, Event, Failure, Fields, Kind, Object, Observed, Plan, Related, Write};
 use crate::{int_or_percent, ownership, pods};
@@ -16,7 +16,7 @@ use progress::Progress;
 pub(crate) const DEPLOYMENT: Controller = Controller {
     name: "deployment-controller",
     kind: Kind::Deployment,
-    related: &[Related::Owned(Kind::ReplicaSet)],
+    related: &[Related::Owned(Kind::ReplicaSet), Related::ReadIf(Kind::Pod, recreates)],
     decide,
 };
 
@@ -24,6 +24,8 @@ const ANNOTATIONS: &str = "metadata.annotations";
 /// The annotations of a ReplicaSet with the Deployment's limits at the time of its last resize.
 const DESIRED_REPLICAS: &str = "deployment.kubernetes.io/desired-replicas";
 const MAX_REPLICAS: &str = "deployment.kubernetes.io/max-replicas";
+/// How often a Deployment checks for terminating Pods whose ReplicaSet cannot report them.
+const TERMINATION_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
 
 /// A Deployment and its ReplicaSets during one decision.
 struct Rollout<'a> {
@@ -83,6 +85,10 @@ fn decide(observed: &Observed<'_>) -> Plan {
         return rollout.into_plan(false);
     }
     if rollout.limits.is_rolling || rollout.stop_old_sets() {
+        if !rollout.limits.is_rolling && rollout.has_unreported_pods(observed.all(Kind::Pod)) {
+            let requeue_at = observed.now.checked_add(TERMINATION_POLL_INTERVAL).ok();
+            return Plan { requeue_at, ..rollout.into_plan(true) };
+        }
         let Some(new) = rollout.new.or_else(|| rollout.create_new_set(observed)) else {
             return Plan { status: Some(rollout.progress.into_collision_status()), ..Plan::default() };
         };
@@ -92,6 +98,10 @@ fn decide(observed: &Observed<'_>) -> Plan {
         }
     }
     rollout.into_plan(true)
+}
+
+fn recreates(deployment: &Object) -> bool {
+    deployment.text("spec.strategy.type") == "Recreate"
 }
 
 fn report_failure(deployment: &Object, failure: &Failure, now: Timestamp) -> Plan {
@@ -146,7 +156,7 @@ impl<'a> Rollout<'a> {
 impl Limits {
     fn new(deployment: &Object) -> Self {
         let desired = deployment.int("spec.replicas").unwrap_or(1);
-        let is_rolling = deployment.text("spec.strategy.type") != "Recreate";
+        let is_rolling = !recreates(deployment);
         let strategy = deployment.field("spec.strategy.rollingUpdate");
         let surge = int_or_percent::ceil(strategy.field("maxSurge"), desired);
         // Rounding must not leave a rolling update without any room.

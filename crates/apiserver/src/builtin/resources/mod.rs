@@ -2,6 +2,7 @@
 
 mod access;
 mod base;
+pub(super) mod earlier;
 mod infrastructure;
 mod reviews;
 mod workloads;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 
 use allotment_store::Resource;
 
+use crate::builtin::Minor;
 use crate::builtin::print::columns;
 use crate::builtin::rules::Rules;
 use crate::builtin::types::schema::TypeSchema;
@@ -98,7 +100,7 @@ impl ResourceSpec {
             columns: columns::for_resource(self.plural, self.group),
             subresources: self.subresources,
             verbs: self.verbs,
-            schema: Arc::new(TypeSchema::new(self.message)),
+            schema: Arc::new(TypeSchema::new(self.message, Minor::NEWEST)),
             selectable_fields: owned(self.selectable),
         };
         Kind {

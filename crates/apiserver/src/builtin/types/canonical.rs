@@ -12,6 +12,7 @@ use base64::alphabet::STANDARD;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use jiff::Timestamp;
 
+use crate::builtin::Minor;
 use crate::builtin::types::{self, Field, Message, SCHEMA_PROPS, Type};
 use crate::registry::{DecodeError, Decoded};
 
@@ -19,12 +20,12 @@ use crate::registry::{DecodeError, Decoded};
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&STANDARD, GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true));
 
-/// Canonicalizes an object in place, except for its top-level `metadata`.
+/// Canonicalizes an object in place, except for its top-level `metadata`. Fields added after `minor` are unknown.
 ///
 /// # Errors
 /// Returns Go's error for the first value that does not match its type.
-pub(crate) fn decode(message: &'static Message, object: &mut Map) -> Result<Decoded, DecodeError> {
-    Decoder::new(message).run(object, true)
+pub(crate) fn decode(message: &'static Message, minor: Minor, object: &mut Map) -> Result<Decoded, DecodeError> {
+    Decoder::new(message, minor).run(object, true)
 }
 
 /// Canonicalizes an object including its metadata. Also accepts messages that are not kinds.
@@ -32,7 +33,12 @@ pub(crate) fn decode(message: &'static Message, object: &mut Map) -> Result<Deco
 /// # Errors
 /// See [`decode`].
 pub(crate) fn decode_with_metadata(message: &'static Message, object: &mut Map) -> Result<Decoded, DecodeError> {
-    Decoder::new(message).run(object, false)
+    decode_as_of(message, Minor::NEWEST, object)
+}
+
+/// Like [`decode_with_metadata`], but fields added after `minor` are unknown.
+pub(crate) fn decode_as_of(message: &'static Message, minor: Minor, object: &mut Map) -> Result<Decoded, DecodeError> {
+    Decoder::new(message, minor).run(object, false)
 }
 
 /// Replaces the remaining empty lists and maps of a decoded object with null. Kubernetes stores built-in kinds as
@@ -87,6 +93,7 @@ fn drop_empty_nested(ty: &'static Type, value: &mut Value) {
 }
 
 struct Decoder {
+    minor: Minor,
     unknown: Vec<String>,
     /// The current path, as field names and `[index]` segments.
     path: Vec<String>,
@@ -117,8 +124,8 @@ fn format_path(segments: &[String]) -> String {
 }
 
 impl Decoder {
-    fn new(message: &'static Message) -> Decoder {
-        Decoder { unknown: Vec::new(), path: Vec::new(), owner: message, first_error: None }
+    fn new(message: &'static Message, minor: Minor) -> Decoder {
+        Decoder { minor, unknown: Vec::new(), path: Vec::new(), owner: message, first_error: None }
     }
 
     fn run(mut self, object: &mut Map, root: bool) -> Result<Decoded, DecodeError> {
@@ -138,8 +145,9 @@ impl Decoder {
                 out.push((name, value));
                 continue;
             }
+            let field = find_field(message, &name).filter(|_| !message.additions.is_later(&name, self.minor));
             self.path.push(name);
-            match find_field(message, self.path.last().map_or("", String::as_str)) {
+            match field {
                 None => record_path(&mut self.unknown, || format_path(&self.path)),
                 Some(field) => {
                     if let Some(value) = self.field(field, value)? {
@@ -430,7 +438,7 @@ mod tests {
     fn check(name: &str, input: &str, expect: &str) {
         let mut object = parse(input.as_bytes()).expect(input).as_object().expect("an object").clone();
         let message = types::message(name).expect(name);
-        let decoded = decode(message, &mut object);
+        let decoded = decode(message, Minor::NEWEST, &mut object);
         drop_empty(message, &mut object);
         let actual = match decoded {
             Ok(decoded) if decoded.unknown.is_empty() => Value::Object(object).to_string(),
@@ -475,7 +483,7 @@ mod tests {
             ("core/v1.ConfigMap", r#"{"data":{}}"#, "{}"),
         ] {
             let mut object = parse(input.as_bytes()).expect(input).as_object().expect("an object").clone();
-            decode(types::message(name).expect(name), &mut object).expect(input);
+            decode(types::message(name).expect(name), Minor::NEWEST, &mut object).expect(input);
             assert_eq!(Value::Object(object).to_string(), expect, "{input}");
         }
     }
@@ -574,10 +582,10 @@ mod tests {
             let names = types::names();
             let message = types::message(names[index % names.len()]).expect("exists");
             if let Value::Object(mut object) = value
-                && decode(message, &mut object).is_ok()
+                && decode(message, Minor::NEWEST, &mut object).is_ok()
             {
                 let once = object.clone();
-                prop_assert_eq!(decode(message, &mut object), Ok(Decoded::default()));
+                prop_assert_eq!(decode(message, Minor::NEWEST, &mut object), Ok(Decoded::default()));
                 prop_assert_eq!(object, once);
             }
         }

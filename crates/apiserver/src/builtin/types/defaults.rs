@@ -127,7 +127,7 @@ mod tests {
     fn check(name: &str, input: &str, expect: &str) {
         let message = types::message(name).expect(name);
         let mut object = json::parse(input.as_bytes()).expect(input).as_object().expect("an object").clone();
-        crate::builtin::types::canonical::decode(message, &mut object).expect("object matches its type");
+        crate::builtin::types::canonical::decode_with_metadata(message, &mut object).expect("object matches its type");
         apply(message, &mut object);
         assert_eq!(Value::Object(object.clone()).to_string(), expect, "{input}");
         let once = object.clone();

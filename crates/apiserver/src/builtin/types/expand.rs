@@ -9,27 +9,40 @@ use allotment_machinery::json::Value;
 use allotment_machinery::schema::{ListType, MapType, NamedSchema, Patch, Schema, SchemaRef, Shape};
 use allotment_machinery::sync::IgnorePoison;
 
+use crate::builtin::Minor;
 use crate::builtin::types::{self, Field, List, Message, Type};
 
-/// Schemas built so far, by message name. Types can be recursive, so an entry is added before it is defined.
-static CACHE: LazyLock<Mutex<BTreeMap<&'static str, NamedSchema>>> = LazyLock::new(Mutex::default);
+static CACHES: Mutex<BTreeMap<Minor, Cache>> = Mutex::new(BTreeMap::new());
+
+/// The schemas built so far for one version of Kubernetes.
+struct Cache {
+    minor: Minor,
+    /// By message name. Types can be recursive, so an entry is added before it is defined.
+    schemas: BTreeMap<&'static str, NamedSchema>,
+}
 
 /// Returns the schema of a message. The schema of an unknown message accepts any value.
 pub(crate) fn schema(name: &'static str) -> NamedSchema {
-    let mut cache = CACHE.lock().ignore_poison();
-    message_schema(name, &mut cache)
+    schema_as_of(name, Minor::NEWEST)
 }
 
-fn message_schema(name: &'static str, cache: &mut BTreeMap<&'static str, NamedSchema>) -> NamedSchema {
-    if let Some(cached) = cache.get(name) {
+/// Like [`schema`], without the fields added after `minor`.
+pub(crate) fn schema_as_of(name: &'static str, minor: Minor) -> NamedSchema {
+    let mut caches = CACHES.lock().ignore_poison();
+    message_schema(name, caches.entry(minor).or_insert(Cache { minor, schemas: BTreeMap::new() }))
+}
+
+fn message_schema(name: &'static str, cache: &mut Cache) -> NamedSchema {
+    if let Some(cached) = cache.schemas.get(name) {
         return cached.clone();
     }
     let node = NamedSchema::new(name);
-    cache.insert(name, node.clone());
+    cache.schemas.insert(name, node.clone());
     if let Some(message) = types::message(name) {
         let mut properties = Vec::new();
         let mut required = Vec::new();
         collect_properties(message, cache, &mut properties, &mut required);
+        properties.retain(|(name, _)| !message.additions.is_later(name, cache.minor));
         let mut schema = Schema::object(properties);
         schema.required = required.into();
         schema.map_type = if message.atomic { MapType::Atomic } else { MapType::Granular };
@@ -42,7 +55,7 @@ type Properties = Vec<(Box<str>, SchemaRef)>;
 
 fn collect_properties(
     message: &'static Message,
-    cache: &mut BTreeMap<&'static str, NamedSchema>,
+    cache: &mut Cache,
     properties: &mut Properties,
     required: &mut Vec<Box<str>>,
 ) {
@@ -64,7 +77,7 @@ fn collect_properties(
 }
 
 /// Returns the schema of the field's type, with the field's markers applied.
-fn property(field: &'static Field, cache: &mut BTreeMap<&'static str, NamedSchema>) -> SchemaRef {
+fn property(field: &'static Field, cache: &mut Cache) -> SchemaRef {
     let base = type_schema(&field.ty, cache);
     let has_markers = field.list.is_some()
         || field.atomic.is_some()
@@ -128,7 +141,7 @@ fn zero_default_schema(field: &'static Field) -> Option<SchemaRef> {
     Some(node.clone())
 }
 
-fn type_schema(ty: &'static Type, cache: &mut BTreeMap<&'static str, NamedSchema>) -> SchemaRef {
+fn type_schema(ty: &'static Type, cache: &mut Cache) -> SchemaRef {
     let string = |format: &str| Schema::of(Shape::String).with_format(format);
     // Atomic, so a field manager cannot own part of the value.
     let any_object = || Schema { preserve_unknown: true, map_type: MapType::Atomic, ..Schema::of(Shape::Object) };

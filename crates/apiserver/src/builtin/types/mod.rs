@@ -14,6 +14,8 @@ use std::sync::{LazyLock, OnceLock};
 
 use allotment_machinery::json::{self, Value};
 
+use super::Additions;
+
 const TABLE: &str = include_str!("types.txt");
 
 /// A protobuf message, which corresponds to a Go struct.
@@ -27,6 +29,8 @@ pub(crate) struct Message {
     pub(crate) atomic: bool,
     /// The fields, in the order of the Go source.
     pub(crate) fields: Box<[Field]>,
+    /// The fields that earlier versions lack, including those of embedded messages.
+    pub(crate) additions: Additions,
 }
 
 /// A field of a message.
@@ -158,7 +162,13 @@ fn parse_message(text: &'static str) -> Message {
     let name = head.next().unwrap_or_default();
     let flags: Vec<&str> = head.collect();
     let fields = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).filter_map(parse_field).collect();
-    Message { name, is_kind: flags.contains(&"kind"), atomic: flags.contains(&"atomic"), fields }
+    Message {
+        name,
+        is_kind: flags.contains(&"kind"),
+        atomic: flags.contains(&"atomic"),
+        fields,
+        additions: Additions::of(name),
+    }
 }
 
 fn parse_field(line: &'static str) -> Option<Field> {

@@ -7,28 +7,30 @@ use allotment_machinery::json::Map;
 use allotment_machinery::patch::strategic;
 use allotment_machinery::schema::NamedSchema;
 
+use crate::builtin::Minor;
 use crate::builtin::types::canonical;
 use crate::builtin::types::defaults;
 use crate::builtin::types::expand;
 use crate::builtin::types::{self, Message};
 use crate::registry::{DecodeError, Decoded, PatchError, Published, Schema};
 
-/// The schema of one built-in kind.
+/// The schema of one built-in kind in one version of Kubernetes.
 #[derive(Debug)]
 pub(crate) struct TypeSchema {
     name: &'static str,
+    minor: Minor,
     message: OnceLock<Option<&'static Message>>,
     expanded: OnceLock<NamedSchema>,
 }
 
 impl TypeSchema {
     /// Creates the schema for a message such as `core/v1.ConfigMap`.
-    pub(crate) fn new(name: &'static str) -> Self {
-        TypeSchema { name, message: OnceLock::new(), expanded: OnceLock::new() }
+    pub(crate) fn new(name: &'static str, minor: Minor) -> Self {
+        TypeSchema { name, minor, message: OnceLock::new(), expanded: OnceLock::new() }
     }
 
     fn expanded(&self) -> &NamedSchema {
-        self.expanded.get_or_init(|| expand::schema(self.name))
+        self.expanded.get_or_init(|| expand::schema_as_of(self.name, self.minor))
     }
 
     fn message(&self) -> Result<&'static Message, DecodeError> {
@@ -42,7 +44,7 @@ impl TypeSchema {
 
 impl Schema for TypeSchema {
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError> {
-        canonical::decode(self.message()?, object)
+        canonical::decode(self.message()?, self.minor, object)
     }
 
     fn drop_empty(&self, object: &mut Map) {

@@ -58,8 +58,11 @@ impl ParseCache {
         key: &ObjectKey,
     ) -> Result<Option<Inputs>, ReconcileError> {
         let Some(entry) = client.entry(key).await? else { return Ok(None) };
-        let mut related = BTreeMap::new();
+        let (object, mut related) = (parse(&entry), BTreeMap::new());
         for relation in controller.related {
+            if matches!(relation, Related::ReadIf(_, is_needed) if !is_needed(&object)) {
+                continue;
+            }
             let kind = relation.kind();
             let namespace = if kind.is_namespaced() { key.namespace.clone() } else { "".into() };
             let objects = if let Related::SameName(_) = relation {
@@ -74,7 +77,7 @@ impl ParseCache {
         }
         // The object must hold for all the lists. A deleted owner could otherwise adopt the Pods that it has orphaned.
         match client.entry(key).await? {
-            Some(current) if current.revision == entry.revision => Ok(Some(Inputs { object: parse(&entry), related })),
+            Some(current) if current.revision == entry.revision => Ok(Some(Inputs { object, related })),
             _ => Err(ReconcileError::Conflict),
         }
     }

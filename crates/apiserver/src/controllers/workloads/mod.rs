@@ -91,7 +91,7 @@ impl Runner {
                 Some(Related::Released(_, names)) if event.kind == EventKind::Deleted || may_be_deleting(entry) => {
                     names(&inputs::parse(entry)).iter().for_each(|name| add(Some(name)));
                 }
-                Some(Related::Released(..) | Related::Read(_)) | None => {}
+                Some(Related::Released(..) | Related::Read(_) | Related::ReadIf(..)) | None => {}
             }
         }
     }

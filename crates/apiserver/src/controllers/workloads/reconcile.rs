@@ -144,7 +144,10 @@ impl Reconcile<'_> {
         let Some(Inputs { object, related }) = inputs else { return Ok(None) };
         self.objects_read = related.values().map(Vec::len).sum();
         let now = client.context().server.clock().now();
-        let plan = (controller.decide)(&Observed { object: &object, related: &related, now, failure });
+        let mut plan = (controller.decide)(&Observed { object: &object, related: &related, now, failure });
+        if let Some(status) = &mut plan.status {
+            client.tenant().registry().prune_status(controller.kind.api_version(), controller.kind.name(), status);
+        }
         Ok(Some((object, plan)))
     }
 

@@ -34,11 +34,11 @@ pub(super) fn update_status(admission: &Admission<'_>, policy: &mut Map) {
     let spec = spec(policy);
     let params = object(spec, "paramKind").map(|kind| {
         let resource = ParamKind::new(kind).resolve(admission.cx).ok();
-        resource.and_then(|resource| schema_of(&resource)).unwrap_or_else(|| Schema::of(Shape::Any).into())
+        resource.and_then(|resource| schema_of(admission, &resource)).unwrap_or_else(|| Schema::of(Shape::Any).into())
     });
     let mut findings: BTreeMap<(usize, &str), Vec<String>> = BTreeMap::new();
     for resource in named_resources(policy, &admission.cx.tenant.registry()) {
-        let Some(schema) = schema_of(&resource) else { continue };
+        let Some(schema) = schema_of(admission, &resource) else { continue };
         let mut compiler = Compiler::typed(schema.get(), params.as_ref().map(SchemaRef::get));
         for (_, variable) in items(spec, "variables") {
             compiler.define(string(variable, "name"), string(variable, "expression"));
@@ -94,10 +94,11 @@ fn named_resources(policy: &Map, registry: &Registry) -> Vec<RegisteredResource>
         .collect()
 }
 
-fn schema_of(resource: &RegisteredResource) -> Option<SchemaRef> {
+fn schema_of(admission: &Admission<'_>, resource: &RegisteredResource) -> Option<SchemaRef> {
+    let minor = admission.cx.tenant.registry().minor();
     let declared = match resource.version().schema.published() {
         Published::Nothing => return None,
-        Published::Message(name) => return Some(builtin::message_schema(name).into()),
+        Published::Message(name) => return Some(builtin::schema_as_of(name, minor).into()),
         Published::Structural(schema) => parse_structural(&schema, &Path::root()).ok()?,
     };
     // A CRD need not declare these fields.

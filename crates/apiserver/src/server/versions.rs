@@ -1,0 +1,73 @@
+//! Gives each tenant the built-in API of the Kubernetes version that it reports (ADR 71).
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use allotment_machinery::json;
+use allotment_machinery::object::Encoded;
+use allotment_machinery::sync::IgnorePoison;
+use allotment_store::{Key, Resource, TemplateEntry};
+
+use super::{ApiServer, TenantConfig, TenantState};
+use crate::builtin::Minor;
+use crate::endpoints::api_error;
+use crate::registry::Registry;
+use crate::status::ApiError;
+
+/// The storage resource of the marker. It is in the core group, where no CRD can serve it.
+const MARKER_RESOURCE: &str = "tenantsettings";
+const MARKER_NAME: &str = "versioned-api";
+
+/// The registries of the earlier versions that are in use. All tenants of a version share one.
+pub(super) type EarlierRegistries = Mutex<BTreeMap<Minor, Registry>>;
+
+/// Returns the object that marks a tenant whose API depends on its version. The tenants of Allotment 0.2 and earlier
+/// lack it. They keep the newest API, because they may have stored any of its objects.
+pub(super) fn marker() -> Option<TemplateEntry> {
+    let object = json!({"metadata": {"name": MARKER_NAME, "uid": "5c1d6f0e-7b0a-8c55-9d3e-0a0000007100"}});
+    let (resource, body) = (Resource::new(MARKER_RESOURCE, ""), Encoded::of(object.as_object()?)?);
+    Some(TemplateEntry { resource, namespace: "".into(), name: MARKER_NAME.into(), body })
+}
+
+impl ApiServer {
+    /// Returns the built-in kinds of a tenant whose key space exists.
+    pub(super) async fn initial_registry(&self, config: &TenantConfig) -> Result<Registry, ApiError> {
+        let minor = Minor::closest(&config.version);
+        if minor < Minor::NEWEST {
+            let (tenant, resource) = (config.tenant.clone(), Resource::new(MARKER_RESOURCE, ""));
+            let key = Key { tenant, resource, namespace: "".into(), name: MARKER_NAME.into() };
+            if self.store().get(&key).await.map_err(|error| api_error(&error))?.is_none() {
+                tracing::warn!(
+                    tenant = config.tenant.as_str(),
+                    "this cluster reports Kubernetes {minor} but keeps the API of {}, because an earlier release \
+                     created it; create a new cluster to get the API of {minor}",
+                    Minor::NEWEST
+                );
+                return Ok(self.registry_of(Minor::NEWEST));
+            }
+        }
+        Ok(self.registry_of(minor))
+    }
+
+    /// Extends a tenant's API to that of `version`. It never removes anything, because objects may depend on it.
+    pub(super) fn upgrade_registry(&self, tenant: &TenantState, version: &str) {
+        let minor = Minor::closest(version);
+        if minor > tenant.registry().minor() {
+            tenant.set_builtin_kinds(&self.registry_of(minor));
+        }
+    }
+
+    fn registry_of(&self, minor: Minor) -> Registry {
+        let newest = &self.shared.config.builtin;
+        if minor == Minor::NEWEST {
+            return newest.clone();
+        }
+        self.shared
+            .earlier_registries
+            .lock()
+            .ignore_poison()
+            .entry(minor)
+            .or_insert_with(|| newest.as_of(minor))
+            .clone()
+    }
+}
