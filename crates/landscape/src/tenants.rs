@@ -121,7 +121,11 @@ impl Tenants for LogicalTenants {
         let keys = ServiceAccountKeys::new(tenant.service_account_key.clone(), &[]).map_err(failed)?;
         let access = access(tenant.authority.bundle(), keys, &self.server_url(&tenant.id));
         let config = self.config(&tenant.id, tenant.version.clone(), access);
-        self.server.ensure_tenant(config).await.map(drop).map_err(failed)
+        // Reconfiguring a cluster makes it verify all credentials again, so only an upgraded one does it.
+        if self.server.tenant(&config.tenant).is_some_and(|served| served.version == config.version) {
+            return Ok(());
+        }
+        self.server.apply_tenant(config).await.map_err(failed)
     }
 
     fn home(&self) -> &str {

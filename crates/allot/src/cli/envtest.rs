@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use allotment_apiserver::builtin::Minor;
 use allotment_apiserver::server::ServiceRange;
 use allotment_machinery::version::Version;
 use allotment_processes::control_planes::substitute_flags::{IGNORED_BY_APISERVER, KUBERNETES_VERSION};
@@ -27,12 +28,23 @@ const IGNORED_BY_ETCD: &[&str] = &[
 #[command(after_help = "\
 Examples:
   allot envtest bin/envtest
+  allot envtest bin/envtest-1.30 --version 1.30
 
 Prints the directory's absolute path, which is the value for KUBEBUILDER_ASSETS. Its `kube-apiserver` and `etcd` run \
 this executable, so repeat the command if you move it.")]
 pub(crate) struct Envtest {
     /// Directory to create or update
     pub(crate) dir: PathBuf,
+    /// Kubernetes version whose API to serve, such as 1.33 or 1.33.2 [default: the newest]
+    #[arg(long, value_parser = served_version)]
+    pub(crate) version: Option<String>,
+}
+
+/// Parses a full or partial version, also in the form `1.33.x` that setup-envtest takes.
+fn served_version(text: &str) -> Result<String, String> {
+    let version = Version::parse_short(text.trim_start_matches('v').trim_end_matches(".x")).map(|it| it.to_string());
+    let served = version.ok().filter(|version| version.starts_with(&format!("{}.", Minor::closest(version))));
+    served.ok_or_else(|| format!("expected a version from {} to {}", Minor::OLDEST, Minor::NEWEST))
 }
 
 /// `allot apiserver`
@@ -107,7 +119,7 @@ pub(crate) struct Apiserver {
     /// Ignored with a warning: the default API versions are served
     #[arg(long, value_name = "APIS")]
     pub(crate) runtime_config: Vec<String>,
-    /// Version that /version reports. It does not change the APIs
+    /// Kubernetes version to report, and whose API to serve
     #[arg(long, value_name = "VERSION", default_value = KUBERNETES_VERSION, value_parser = version)]
     pub(crate) kubernetes_version: String,
     /// Run the built-in controllers while an `allot controller-manager` is connected

@@ -23,7 +23,9 @@ pub(super) fn run(arguments: &Envtest) -> Outcome {
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     PROGRAMS.iter().try_for_each(|(name, _)| check_replaceable(&dir.join(name)))?;
     for (name, command) in PROGRAMS {
-        let script = format!("{HEADER}exec {} {command} \"$@\"\n", quote_path(&allot));
+        let version = arguments.version.as_ref().filter(|_| command == "apiserver");
+        let flags = version.map(|version| format!(" --kubernetes-version={version}")).unwrap_or_default();
+        let script = format!("{HEADER}exec {} {command}{flags} \"$@\"\n", quote_path(&allot));
         write_script(&dir, name, &script).with_context(|| format!("cannot write {}", dir.join(name).display()))?;
     }
     link_kubectl(&dir.join("kubectl")).with_context(|| format!("cannot link kubectl in {}", dir.display()))?;

@@ -54,6 +54,21 @@ async fn start_once(command: &mut Command) -> String {
 }
 
 #[tokio::test]
+async fn passes_a_served_version_to_the_api_server() {
+    embedded_only!("it needs no platform");
+    let env = TestEnv::new();
+    let dir = env.path().to_str().expect("a UTF-8 path");
+    for (given, full) in [("1.30", "1.30.0"), ("1.33.x", "1.33.0"), ("v1.36.2", "1.36.2")] {
+        check(&run(&env, &["envtest", dir, "--version", given]), 0, &[dir]);
+        let script = std::fs::read_to_string(env.path().join("kube-apiserver")).expect("the file exists");
+        assert!(script.contains(&format!(" apiserver --kubernetes-version={full} ")), "{script}");
+    }
+    for given in ["1.29", "1.3", "1.300", "1.37.0", "2.30", "latest", "1.30.0-a b"] {
+        check(&run(&env, &["envtest", dir, "--version", given]), 64, &["expected a version from 1.30 to 1.36"]);
+    }
+}
+
+#[tokio::test]
 async fn replaces_only_its_own_programs() {
     embedded_only!("it needs no platform");
     let env = TestEnv::new();

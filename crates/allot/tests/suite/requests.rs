@@ -4,7 +4,7 @@ use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
@@ -59,6 +59,28 @@ async fn sample_request_is_granted_and_released() {
         cluster.spec.tenants.iter().all(|tenant| tenant.released)
     })
     .await;
+}
+
+#[tokio::test]
+async fn cluster_serves_the_api_of_its_version_before_and_after_an_upgrade() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let kubeconfig = env.path().join("old.kubeconfig");
+    let flag = format!("--write-kubeconfig={}", kubeconfig.display());
+    let created = run(&env, &["create", "cluster", "old", "--version", "1.30", &flag]);
+    assert!(created.status.success(), "{created:?}");
+    let (admin, old) = (client(&env.kubeconfig()).await, client(&kubeconfig).await);
+    assert_eq!(code(old.list_api_group_resources("resource.k8s.io/v1").await), 404);
+
+    let grant = Api::<ClusterRequestGrant>::namespaced(admin.clone(), "default").get("old").await.expect("a grant");
+    let (clusters, name) =
+        (Api::<Cluster>::namespaced(admin, &grant.spec.cluster_ref.namespace), grant.spec.cluster_ref.name);
+    let upgrade = Patch::Merge(json!({"spec": {"kubernetes": {"version": "1.34.5"}}}));
+    clusters.patch(&name, &PatchParams::default(), &upgrade).await.expect("an administrator may upgrade");
+    wait_for(&clusters, &name, |cluster| json!(cluster.status)["kubernetes"]["version"] == "1.34.5").await;
+    assert_eq!(old.apiserver_version().await.expect("a version").git_version, "v1.34.5");
+    old.list_api_group_resources("resource.k8s.io/v1").await.expect("Kubernetes 1.34 serves it");
 }
 
 #[tokio::test]

@@ -63,7 +63,13 @@ impl Provider for Local {
                 return Ok(Health::Unhealthy { reason: ClusterConditionReason::VersionNotOffered, message });
             }
         };
-        self.runtime.ensure(&ClusterContext { version, ..context.clone() }).await
+        let resolved = ClusterContext { version, ..context.clone() };
+        match self.runtime.ensure(&resolved).await? {
+            Health::Healthy { version } if versions::is_upgrade(&version, &context.version) => {
+                self.runtime.upgrade(&resolved).await
+            }
+            health => Ok(health),
+        }
     }
 
     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {

@@ -2,6 +2,7 @@
 
 use allotment_api::requests::SupportedVersion;
 use allotment_core::requests::{SupportedVersions, Version};
+use allotment_machinery::version::{self, VersionRequest};
 
 use crate::providers::OfferedVersion;
 
@@ -29,6 +30,13 @@ pub(super) fn resolve(text: &str) -> Result<String, String> {
     })
 }
 
+/// Returns whether `requested` excludes the running version and resolves to a later one.
+pub(super) fn is_upgrade(running: &str, requested: &str) -> bool {
+    let Ok(running) = running.parse::<version::Version>() else { return false };
+    requested.parse::<VersionRequest>().is_ok_and(|requested| !requested.matches(&running))
+        && resolve(requested).is_ok_and(|target| target.parse::<version::Version>().is_ok_and(|it| it > running))
+}
+
 fn parse_line(line: &str) -> Option<OfferedVersion> {
     let mut words = line.split_whitespace();
     let version = words.next().filter(|word| !word.starts_with('#'))?;
@@ -39,6 +47,12 @@ fn parse_line(line: &str) -> Option<OfferedVersion> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn upgrades_only_on_request_and_only_forward() {
+        let requests = ["", "1.31", "1.31.13", "1.30", "1.99", "1.31.14", "1.34"];
+        assert_eq!(requests.map(|it| is_upgrade("1.31.13", it)), [false, false, false, false, false, true, true]);
+    }
 
     #[test]
     fn resolves_to_an_offered_version() {

@@ -110,6 +110,14 @@ impl LogicalRuntime {
         Ok(Health::Healthy { version: tenant.version })
     }
 
+    /// Records `context.version` for an existing control plane, and serves it.
+    pub(crate) async fn upgrade(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        let version = serde_json::json!({"stringData": {record::VERSION: context.version}});
+        self.secrets.patch(&record_name(&context.uid), &params, &Patch::Merge(version)).await?;
+        self.ensure(context).await
+    }
+
     /// Returns the health of the Cluster's control plane.
     pub async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let Some((tenant, is_marked)) = self.read_marked_record(context).await? else {
