@@ -110,7 +110,7 @@ impl Programs {
             ("ALLOTMENT_REGISTRY", assets::node::registry()?),
             ("ALLOTMENT_KUBERNETES", assets::kubernetes()?),
         ];
-        if cfg!(all(target_os = "linux", target_arch = "x86_64")) && node::is_installed("micromamba") {
+        if assets::node::has_packaged_kubernetes() {
             paths.push(("ALLOTMENT_PACKAGED_KUBERNETES", assets::node::packaged_kubernetes()?));
         }
         let variables = paths.into_iter().map(|(name, path)| (name.to_owned(), path.into()));

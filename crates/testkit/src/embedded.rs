@@ -66,7 +66,11 @@ impl EmbeddedServer {
         EmbeddedServer::start_with(dir, ServerOptions::default()).await
     }
 
-    pub(crate) async fn start_with(dir: &Path, mut options: ServerOptions) -> Result<EmbeddedServer> {
+    pub(crate) async fn start_with(dir: &Path, options: ServerOptions) -> Result<EmbeddedServer> {
+        EmbeddedServer::start_as(dir, options, "1.36.3").await
+    }
+
+    pub(crate) async fn start_as(dir: &Path, mut options: ServerOptions, version: &str) -> Result<EmbeddedServer> {
         let _ = std::fs::remove_dir_all(dir);
         let store = Embedded::open(dir, Options::default()).await.context("cannot open a store")?;
         let keys = RandomKeys;
@@ -103,7 +107,7 @@ impl EmbeddedServer {
         server
             .ensure_tenant(TenantConfig {
                 tenant: Tenant::platform(),
-                version: "1.36.3".to_owned(),
+                version: version.to_owned(),
                 server_url: format!("http://{address}"),
                 root_ca_pem: Arc::from(ca.certificate().to_pem()),
                 access,

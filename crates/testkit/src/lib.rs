@@ -28,6 +28,8 @@ pub mod sequence;
 pub mod shrink;
 pub mod target;
 #[cfg(test)]
+mod versions;
+#[cfg(test)]
 mod workloads;
 
 #[doc(hidden)]

@@ -43,6 +43,21 @@ pub(crate) fn packaged_kubernetes() -> Result<PathBuf> {
     Ok(dir)
 }
 
+/// Returns whether conda-forge's builds of Kubernetes can be installed.
+pub(crate) fn has_packaged_kubernetes() -> bool {
+    cfg!(all(target_os = "linux", target_arch = "x86_64")) && crate::node::is_installed("micromamba")
+}
+
+/// Installs a release of each earlier minor version that conda-forge has, and returns the directories of the programs.
+pub(crate) fn earlier_kubernetes() -> Result<Vec<PathBuf>> {
+    let install = |version: &str| {
+        let dir = assets_dir()?.join("earlier-kubernetes").join(version);
+        ensure_installed(&dir, &[&format!("kubernetes-server={version}")], unpack_conda)?;
+        Ok(dir.join("bin"))
+    };
+    ["1.30.3", "1.31.4", "1.32.3", "1.33.4", "1.34.3"].into_iter().map(install).collect()
+}
+
 /// Unpacks promtool if it is missing, and returns its path.
 pub(crate) fn promtool() -> Result<PathBuf> {
     if let Some(program) = std::env::var_os("PROMTOOL") {
