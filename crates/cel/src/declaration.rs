@@ -78,6 +78,11 @@ impl<'s> Declaration<'s> {
         matches!(self.schema.additional, Additional::Values(_))
     }
 
+    /// Returns whether the node has a type. A list or map has one only if its elements do.
+    fn has_type(self) -> bool {
+        self.schema.shape != Shape::Any && self.element().is_none_or(Declaration::has_type)
+    }
+
     /// Returns the declaration of a field or map value by its JSON name.
     pub(crate) fn field(self, name: &str) -> Option<Self> {
         let implicit = self.is_resource.then(|| RESOURCE.property(name)).flatten();
@@ -99,9 +104,11 @@ impl<'s> Declaration<'s> {
             Shape::Object if self.is_map() => {
                 rules.and_then(|rules| rules.max_properties).unwrap_or_else(|| fitting(6))
             }
-            Shape::String if matches!(self.schema.format(), "duration" | "date" | "date-time") => 0,
+            Shape::String if matches!(self.schema.format(), "duration" | "date-time") => 32,
+            Shape::String if self.schema.format() == "date" => 12,
             Shape::String | Shape::IntOrString => {
-                let values = rules.map_or(&[][..], |rules| &rules.one_of_values);
+                let is_text = self.schema.shape == Shape::String && self.schema.format() != "byte";
+                let values = rules.filter(|_| is_text).map_or(&[][..], |rules| &rules.one_of_values);
                 *visited += values.len();
                 let longest = values.iter().map(|value| value.as_str().map_or(0, str::len) as u64).max();
                 let bytes_per_character = if self.schema.format() == "byte" { 1 } else { 4 };
@@ -121,7 +128,7 @@ impl<'s> Declaration<'s> {
                 // A name that is listed twice counts once.
                 let names: std::collections::BTreeSet<&str> = self.schema.required.iter().map(|name| &**name).collect();
                 let fields = names.into_iter().filter_map(|name| Some((name, self.field(name)?)));
-                let fields = fields.filter(|(_, field)| field.schema.default.is_none());
+                let fields = fields.filter(|(_, field)| field.schema.default.is_none() && field.has_type());
                 2 + fields.map(|(name, field)| name.len() as u64 + 4 + field.min_bytes(visited)).sum::<u64>()
             }
             (Shape::String, "duration") => 3,

@@ -6,7 +6,7 @@ use allotment_machinery::json;
 use allotment_machinery::schema::Schema;
 
 use crate::budget::Budget;
-use crate::check::{self, Type};
+use crate::check::{self, Options, Type};
 use crate::declaration::Declaration;
 use crate::error::{CompileError, EvalError};
 use crate::evaluate::evaluate;
@@ -29,7 +29,7 @@ use crate::value::Value;
 #[derive(Clone, Debug, Default)]
 pub struct Environment<'s> {
     pub(crate) variables: Vec<Variable<'s>>,
-    has_constructors: bool,
+    options: Options<'s>,
 }
 
 #[derive(Clone, Debug)]
@@ -69,7 +69,18 @@ impl<'s> Environment<'s> {
     /// Allows the constructors of mutations, such as `Object.spec{…}` and `JSONPatch{…}`. They result in JSON objects.
     #[must_use]
     pub fn with_constructors(self) -> Self {
-        Environment { has_constructors: true, ..self }
+        Environment { options: Options { has_constructors: true, ..self.options }, ..self }
+    }
+
+    /// Turns on or off the checks for new expressions, which reject `'%d'.format(['a'])`, for example, and give `Object{…}`
+    /// and `JSONPatch{…}` their own types. They are off by default, so that stored expressions keep compiling.
+    pub fn set_strict(&mut self, is_strict: bool) {
+        self.options.is_strict = is_strict;
+    }
+
+    /// Returns the names of the variables that a program of this environment refers to.
+    pub fn variables_of(&self, program: &Program) -> impl Iterator<Item = &str> {
+        self.variables.iter().zip(&program.uses).filter(|(_, is_used)| **is_used).map(|(variable, _)| &*variable.name)
     }
 
     /// Compiles an expression and declares its result as the variable `name`, which may contain one dot. If the
@@ -78,7 +89,7 @@ impl<'s> Environment<'s> {
     /// # Errors
     /// See [`Environment::compile`].
     pub fn define(&mut self, name: String, source: &str, budget: &mut Budget) -> Result<Program, CompileError> {
-        let compiled = check::compile_typed(source, &self.variables, self.has_constructors, budget);
+        let compiled = check::compile(source, &self.variables, self.options, budget);
         let declared = compiled.as_ref().map_or(Type::Dyn, |(_, of)| of.widened());
         self.variables.push(Variable { name: name.into(), declared, declaration: None });
         compiled.map(|(program, _)| program)
@@ -89,7 +100,7 @@ impl<'s> Environment<'s> {
     /// # Errors
     /// The expression is malformed, mistyped or too large, or the budget is exhausted.
     pub fn compile(&self, source: &str, budget: &mut Budget) -> Result<Program, CompileError> {
-        check::compile_typed(source, &self.variables, self.has_constructors, budget).map(|(program, _)| program)
+        check::compile(source, &self.variables, self.options, budget).map(|(program, _)| program)
     }
 
     /// Evaluates a program that this environment compiled. `values` has one value for each variable, in the order of
@@ -116,6 +127,8 @@ pub struct Program {
     pub(crate) root: Node,
     pub(crate) result: ResultType,
     pub(crate) type_name: Box<str>,
+    /// The estimated cost of one evaluation, or zero if it was not estimated.
+    pub(crate) cost: u64,
     /// Whether the expression refers to each of the environment's variables.
     pub(crate) uses: Box<[bool]>,
 }

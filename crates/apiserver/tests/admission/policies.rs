@@ -36,11 +36,12 @@ async fn mutations_use_params_and_variables_and_survive_a_restart() {
         "variables": [
             {"name": "unused", "expression": "object.missing"},
             {"name": "image", "expression": "params.data.image"},
-            {"name": "path", "expression": "'/metadata/labels/' + jsonpatch.escapeKey('example.com/count')"}
+            {"name": "key", "expression": "'example.com/count'"}
         ],
         "mutations": [
             (apply("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'proxy', image: variables.image}]}}")),
-            (patch("[JSONPatch{op: 'add', path: variables.path, value: string(size(object.spec.containers))}]")),
+            (patch("[JSONPatch{op: 'add', path: '/metadata/labels/' + jsonpatch.escapeKey(variables.key), \
+                    value: string(size(object.spec.containers))}]")),
             (patch("[JSONPatch{op: 'test', path: '/kind', value: 'Job'}, JSONPatch{op: 'remove', path: '/spec'}]"))
         ]
     });

@@ -2,6 +2,9 @@
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
+use allotment_machinery::object::Encoded;
+use allotment_machinery::patch::merge;
+use allotment_store::{Expect, Key, Resource, Store as _, Tenant, Write};
 
 use crate::fixture::{Fixture, JsonResponse};
 
@@ -9,9 +12,12 @@ const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const WIDGETS: &str = "/apis/example.com/v1/widgets";
 
 fn versions(max_replicas: i64) -> Value {
-    let replicas = |rule: String| json!({"type": "integer", "x-kubernetes-validations": [{"rule": rule}]});
-    let spec = replicas(format!("self <= {max_replicas}"));
-    let status = replicas("self >= oldSelf".to_owned());
+    versions_with_rules(&format!("self <= {max_replicas}"), "self >= oldSelf")
+}
+
+fn versions_with_rules(spec: &str, status: &str) -> Value {
+    let [spec, status] =
+        [spec, status].map(|rule| json!({"type": "integer", "x-kubernetes-validations": [{"rule": rule}]}));
     json!([{
         "name": "v1", "served": true, "storage": true,
         "subresources": {
@@ -94,4 +100,32 @@ async fn a_stricter_rule_only_warns_about_unchanged_values() {
     let response = fixture.raw(fixture.request("PUT", &path, &fixture.get(&path).await.body)).await;
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()["warning"], "299 - \"spec.replicas: Invalid value: 5: failed rule: self <= 2\"");
+}
+
+#[tokio::test]
+async fn a_stored_rule_that_kubernetes_rejects_is_enforced_and_blocks_no_update() {
+    for rule in ["size(lists.range(self)) < 3", "self < 3 && (true || '%d'.format(['a']) == '')"] {
+        let fixture = Fixture::new().await;
+        fixture.tenant("a").await;
+        install(&fixture, "/clusters/a", 9).await;
+        let (path, widgets) = (format!("/clusters/a{CRDS}/widgets.example.com"), format!("/clusters/a{WIDGETS}"));
+        let change = |status: &str| json!({"spec": {"versions": (versions_with_rules(rule, status))}});
+        assert_eq!(fixture.patch(&path, &change("true")).await.code, 422);
+
+        let stored = merge::apply(fixture.get(&path).await.body, change("true"));
+        let body = Encoded::of(stored.as_object().expect("an object")).expect("a stored object");
+        let resource = Resource::new("customresourcedefinitions", "apiextensions.k8s.io");
+        let key =
+            Key { tenant: Tenant::logical("a"), resource, namespace: "".into(), name: "widgets.example.com".into() };
+        let expect = Expect::Revision(fixture.store.get(&key).await.expect("a read").expect("the CRD").revision);
+        fixture.store.commit(Write::Put { key, expect, body }).await.expect("a write");
+        let fixture = fixture.restarted().await;
+        fixture.tenant("a").await;
+
+        assert_eq!(fixture.patch(&path, &json!({"metadata": {"labels": {"a": "b"}}})).await.code, 200);
+        assert_eq!(fixture.patch(&path, &change("self > 0")).await.code, 200);
+        assert_eq!(fixture.patch(&path, &change("1 in lists.range(self)")).await.code, 422);
+        assert_violates(&fixture.send("POST", &widgets, &widget(3)).await, rule);
+        fixture.create(&widgets, widget(2)).await;
+    }
 }

@@ -5,7 +5,7 @@ use cel::common::ast::{EntryExpr, Expr, StructExpr};
 
 use super::{Checked, Checker, Type, typed};
 use crate::library;
-use crate::node::{Literal, Node, Selection};
+use crate::node::{Item, Literal, Node, Selection};
 
 const JSON_PATCH_FIELDS: [&str; 4] = ["op", "path", "from", "value"];
 
@@ -38,7 +38,7 @@ impl<'c, 's> Checker<'c, 's> {
     pub(super) fn constructor(&mut self, message: &'c StructExpr) -> Checked<'s> {
         let name = message.type_name.trim_start_matches('.');
         let is_known = matches!(name, "Object" | "JSONPatch") || name.starts_with("Object.");
-        if !self.has_constructors || !is_known {
+        if !self.options.has_constructors || !is_known {
             return Err(self.undeclared_name(&message.type_name));
         }
         let offset = self.cursor.seek("{");
@@ -50,9 +50,20 @@ impl<'c, 's> Checker<'c, 's> {
                 return Err(self.error(colon, &format!("undefined field '{}'", entry.field)));
             }
             let value = self.check(&entry.value)?;
+            if self.options.is_strict && name == "JSONPatch" && entry.field != "value" && !entry.optional {
+                self.expect(&value, &Type::String)?;
+            }
             let key = Node::Literal(Literal::String(entry.field.as_str().into()));
-            entries.push((key, self.item(*value, entry.optional, &mut None)?));
+            if entry.optional {
+                self.expect(&value, &Type::Dyn.optional())?;
+            }
+            entries.push((key, Item { value: value.node, optional: entry.optional }));
         }
-        typed(Node::Map(entries.into()), Type::Dyn, offset)
+        let of = match name {
+            "Object" if self.options.is_strict => Type::Opaque("Object"),
+            "JSONPatch" if self.options.is_strict => Type::Opaque("JSONPatch"),
+            _ => Type::Dyn,
+        };
+        typed(Node::Map(entries.into()), of, offset)
     }
 }

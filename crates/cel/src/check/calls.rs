@@ -21,8 +21,7 @@ impl<'c, 's> Checker<'c, 's> {
         if let Some(written) = super::macros::Written::from_call(call) {
             return self.check_macro(written);
         }
-        let namespaced = namespaced_function(call);
-        let target = call.target.as_deref().filter(|_| namespaced.is_none());
+        let (_, target) = callee(call);
         let symbol = operator_symbol(&call.func_name);
         let is_infix = symbol.is_some() && call.args.len() > 1;
         let (before, after) = if is_infix { (call.args.first(), &call.args[1..]) } else { (target, &call.args[..]) };
@@ -41,12 +40,12 @@ impl<'c, 's> Checker<'c, 's> {
             arguments.push(*self.check(argument)?);
         }
         self.in_format = was_in_format;
-
-        let name = namespaced.map_or(call.func_name.trim_start_matches('.'), |function| function.name);
-        self.apply(name, target.is_some(), arguments, offset)
+        self.apply(call, arguments, offset)
     }
 
-    fn apply(&mut self, name: &str, is_method: bool, mut arguments: Vec<Typed<'s>>, offset: usize) -> Checked<'s> {
+    fn apply(&mut self, call: &CallExpr, mut arguments: Vec<Typed<'s>>, offset: usize) -> Checked<'s> {
+        let (name, receiver) = callee(call);
+        let is_method = receiver.is_some();
         let function = library::find(name).ok_or_else(|| self.undeclared(offset, name))?;
         if matches!(name, "_&&_" | "_||_") {
             arguments.iter().try_for_each(|argument| self.expect(argument, &Type::Bool))?;
@@ -55,13 +54,9 @@ impl<'c, 's> Checker<'c, 's> {
             return Err(self.no_overload(name, is_method, &arguments, offset));
         };
         self.check_literal_arguments(name, &mut arguments)?;
-        let is_text = |argument: &Typed<'_>| !matches!(argument.of, Type::Bytes | Type::Dyn | Type::Variable(_));
-        // Kubernetes estimates the cost of these overloads differently from the others with the same name.
-        let function = match name {
-            "string" if arguments.iter().all(is_text) => library::find("@format_scalar").unwrap_or(function),
-            "matches" if !is_method => library::find("@matches").unwrap_or(function),
-            _ => function,
-        };
+        if self.options.is_strict {
+            self.check_new_call(call, function, &arguments, offset)?;
+        }
         let mut nodes: Vec<Node> = arguments.into_iter().map(|argument| argument.node).collect();
         if name == "sum" {
             // The sum of an empty list is the zero of its static type.
@@ -77,6 +72,10 @@ impl<'c, 's> Checker<'c, 's> {
             "_&&_" | "_||_" => nodes.try_into().map(|operands| Node::Logical(name == "_||_", operands)),
             "_?_:_" => nodes.try_into().map(Node::Conditional),
             "or" | "orValue" => nodes.try_into().map(|operands| Node::OrElse { unwrap: name == "orValue", operands }),
+            // Kubernetes does not evaluate the left side, so it cannot fail.
+            "@in" if matches!(&call.args[1].expr, Expr::List(list) if list.elements.is_empty()) => {
+                Ok(Node::Literal(Literal::Bool(false)))
+            }
             _ => Err(nodes),
         };
         typed(node.unwrap_or_else(|nodes| Node::Call(function, nodes)), result, offset)
@@ -142,6 +141,14 @@ impl<'c, 's> Checker<'c, 's> {
             _ => {}
         }
         Ok(())
+    }
+}
+
+/// Returns the name of the called function, and the receiver if it is a method.
+pub(super) fn callee(call: &CallExpr) -> (&str, Option<&IdedExpr>) {
+    match namespaced_function(call) {
+        Some(function) => (function.name, None),
+        None => (call.func_name.trim_start_matches('.'), call.target.as_deref()),
     }
 }
 

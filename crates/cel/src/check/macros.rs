@@ -14,14 +14,14 @@ use crate::node::{Macro, MacroKind, Node};
 /// A macro call as it appears in the source.
 #[derive(Clone, Copy)]
 pub(super) struct Written<'c> {
-    kind: MacroKind,
-    range: &'c IdedExpr,
+    pub(super) kind: MacroKind,
+    pub(super) range: &'c IdedExpr,
     /// The variables' names. `None` is an argument that is not a name.
-    first: Option<&'c str>,
-    second: Option<Option<&'c str>>,
-    filter: Option<&'c IdedExpr>,
+    pub(super) first: Option<&'c str>,
+    pub(super) second: Option<Option<&'c str>>,
+    pub(super) filter: Option<&'c IdedExpr>,
     /// `None` for `filter`, which keeps the element.
-    body: Option<&'c IdedExpr>,
+    pub(super) body: Option<&'c IdedExpr>,
 }
 
 impl<'c> Written<'c> {
@@ -51,7 +51,7 @@ impl<'c> Written<'c> {
     }
 
     /// Recognizes an expanded macro by its accumulator's initial value and its step.
-    fn from_expansion(expanded: &'c ComprehensionExpr) -> Option<Box<Self>> {
+    pub(super) fn from_expansion(expanded: &'c ComprehensionExpr) -> Option<Box<Self>> {
         let step = operands(&expanded.loop_step);
         let (kind, filter, body) = match (&expanded.accu_init.expr, step) {
             (Expr::Literal(LiteralValue::Boolean(initial)), [_, body]) => {
@@ -95,6 +95,9 @@ impl<'c, 's> Checker<'c, 's> {
     }
 
     fn bind_variables(&mut self, written: &Written<'c>, range: &Typed<'s>, offset: usize) -> Result<(), CompileError> {
+        if self.options.is_strict {
+            self.check_new_macro(written, offset)?;
+        }
         let (first, second) = match (written.kind, &range.of) {
             (MacroKind::OptMap | MacroKind::OptFlatMap, _) => {
                 let value = self.inference.variable();

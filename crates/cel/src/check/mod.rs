@@ -2,8 +2,12 @@
 
 mod admission;
 mod calls;
+mod cost;
 mod macros;
+mod strict;
 mod types;
+
+use std::collections::BTreeMap;
 
 use cel::IdedExpr;
 use cel::common::ast::{EntryExpr, Expr, ListExpr, LiteralValue, MapExpr};
@@ -11,7 +15,7 @@ use types::Inference;
 pub(crate) use types::Type;
 
 use crate::budget::{Budget, UNIT};
-use crate::declaration::unescape;
+use crate::declaration::{Declaration, unescape};
 use crate::error::CompileError;
 use crate::node::{Item, Literal, Node, Select, Selection};
 use crate::parse::{Cursor, parse};
@@ -36,15 +40,24 @@ const TYPE_NAMES: [&str; 15] = [
     "net.CIDR",
 ];
 
-pub(crate) fn compile(source: &str, globals: &[Variable<'_>], budget: &mut Budget) -> Result<Program, CompileError> {
-    compile_typed(source, globals, false, budget).map(|(program, _)| program)
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Options<'s> {
+    /// Whether `Object{…}` and `JSONPatch{…}` are allowed.
+    pub(crate) has_constructors: bool,
+    /// Whether to apply the checks that stored expressions are exempt from.
+    pub(crate) is_strict: bool,
+    /// The declaration of `self`, for which a strict compilation estimates the cost.
+    pub(crate) root: Option<Declaration<'s>>,
 }
 
-/// Compiles an expression and also returns its type. `has_constructors` allows `Object{…}` and `JSONPatch{…}`.
-pub(crate) fn compile_typed<'s>(
+/// The types of subexpressions, by their IDs in the syntax tree.
+type Types<'s> = BTreeMap<u64, Type<'s>>;
+
+/// Compiles an expression and also returns its type.
+pub(crate) fn compile<'s>(
     source: &str,
     globals: &[Variable<'s>],
-    has_constructors: bool,
+    options: Options<'s>,
     budget: &mut Budget,
 ) -> Result<(Program, Type<'s>), CompileError> {
     // Each program records its use of every variable.
@@ -55,7 +68,8 @@ pub(crate) fn compile_typed<'s>(
         cursor,
         budget,
         globals,
-        has_constructors,
+        options,
+        types: Types::new(),
         uses: vec![false; globals.len()],
         locals: Vec::new(),
         inference: Inference::default(),
@@ -73,7 +87,8 @@ pub(crate) fn compile_typed<'s>(
         _ => ResultType::Other,
     };
     let type_name = of.to_string().into();
-    Ok((Program { root: checked.node, result, type_name, uses: checker.uses.into() }, of))
+    let cost = checker.estimate_cost(&tree)?;
+    Ok((Program { root: checked.node, result, type_name, cost, uses: checker.uses.into() }, of))
 }
 
 /// A checked subexpression.
@@ -96,7 +111,9 @@ struct Checker<'c, 's> {
     cursor: Cursor<'c>,
     budget: &'c mut Budget,
     globals: &'c [Variable<'s>],
-    has_constructors: bool,
+    options: Options<'s>,
+    /// Empty unless the compilation is strict.
+    types: Types<'s>,
     uses: Vec<bool>,
     locals: Vec<(&'c str, Type<'s>)>,
     inference: Inference<'s>,
@@ -124,13 +141,18 @@ impl<'c, 's> Checker<'c, 's> {
             Expr::Struct(message) => self.constructor(message),
             Expr::Unspecified => Err(CompileError::new("Syntax error")),
         };
-        self.settle(checked)
+        self.settle(tree.id, checked)
     }
 
     /// Resolves the type of a subexpression, and charges the work of checking it.
-    fn settle(&mut self, mut checked: Checked<'s>) -> Checked<'s> {
+    fn settle(&mut self, id: u64, mut checked: Checked<'s>) -> Checked<'s> {
         if let Ok(checked) = &mut checked {
             checked.of = self.inference.resolve(&checked.of);
+            if self.options.is_strict {
+                // Keeping a type takes memory for each of its nodes.
+                self.inference.work *= 4;
+                self.types.insert(id, checked.of.clone());
+            }
         }
         if self.inference.overflowed {
             return Err(CompileError::new("the type of an expression is too complex; nest fewer lists and maps"));
@@ -138,6 +160,17 @@ impl<'c, 's> Checker<'c, 's> {
         let work = std::mem::take(&mut self.inference.work);
         self.budget.charge(UNIT + work * 2).map_err(|_| CompileError::too_expensive())?;
         checked
+    }
+
+    fn estimate_cost(&mut self, tree: &IdedExpr) -> Result<u64, CompileError> {
+        let Some(root) = self.options.root.filter(|_| self.options.is_strict) else { return Ok(0) };
+        for of in self.types.values_mut() {
+            *of = self.inference.resolve(of).erase_variables();
+            let work = std::mem::take(&mut self.inference.work);
+            self.budget.charge_items(work).map_err(|_| CompileError::too_expensive())?;
+        }
+        let cost = cost::estimate(tree, &self.types, root, self.budget);
+        if self.budget.is_exhausted() { Err(CompileError::too_expensive()) } else { Ok(cost) }
     }
 
     fn error(&self, offset: usize, problem: &str) -> CompileError {
@@ -221,7 +254,7 @@ impl<'c, 's> Checker<'c, 's> {
             Type::Object(object) => unescape(field)
                 .and_then(|name| Type::of(object.field(&name)?))
                 .ok_or_else(|| self.error(offset, &format!("undefined field '{field}'")))?,
-            Type::Dyn | Type::Variable(_) => {
+            Type::Dyn | Type::Variable(_) | Type::Opaque("Object" | "JSONPatch") => {
                 self.inference.unify(&Type::Dyn, target);
                 Type::Dyn
             }
@@ -241,6 +274,9 @@ impl<'c, 's> Checker<'c, 's> {
         for (index, element) in list.elements.iter().enumerate() {
             let element = self.check(element)?;
             items.push(self.item(*element, list.optional_indices.binary_search(&index).is_ok(), &mut joined)?);
+        }
+        if self.options.is_strict && !self.in_format {
+            self.check_new_list(&items, offset)?;
         }
         let is_constant = items.iter().all(|item| is_constant(&item.value));
         let of = joined.unwrap_or_else(|| self.inference.variable()).list();
@@ -267,9 +303,11 @@ impl<'c, 's> Checker<'c, 's> {
         optional: bool,
         joined: &mut Option<Type<'s>>,
     ) -> Result<Item, CompileError> {
+        // kube-apiserver's check for mixed literals panics on an optional element of type `dyn`.
+        let allows_dyn = !self.options.is_strict || self.in_format;
         let of = match element.of {
             Type::Optional(inner) if optional => (*inner).clone(),
-            other if optional && other != Type::Dyn => {
+            other if optional && !(allows_dyn && other == Type::Dyn) => {
                 return Err(self.mismatch(element.offset, &other.clone().optional(), &other));
             }
             other => other,

@@ -9,8 +9,6 @@ use crate::budget::Budget;
 use crate::error::EvalError;
 use crate::value::{Outcome, Value};
 
-/// The checker replaces `string` with `@format_scalar` unless the argument may be bytes, so that the cost estimate can
-/// tell the two apart.
 pub(super) const SIGNATURES: &str = "
     bool(T) bool for bool string
     bytes(T) bytes for bytes string
@@ -19,8 +17,7 @@ pub(super) const SIGNATURES: &str = "
     uint(T) uint for uint int double string
     string(T) string for comparable
     string(T) string for ip cidr
-    @format_scalar(dyn) string
-    duration(T) duration for duration string
+    duration(T) duration for duration int string
     timestamp(T) timestamp for timestamp int string
     dyn(A) dyn
     type(A) type
@@ -42,7 +39,7 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
         | ("uint", Value::Uint(_))
         | ("duration", Value::Duration(_))
         | ("timestamp", Value::Timestamp(_))
-        | ("string" | "@format_scalar", Value::String(_)) => value.clone(),
+        | ("string", Value::String(_)) => value.clone(),
         (_, Value::String(text)) => {
             budget.charge(text.len())?;
             from_string(name, text).ok_or_else(|| {
@@ -59,7 +56,7 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
             let invalid = |_| EvalError::failed("invalid UTF-8 in bytes, cannot convert to string");
             Value::string(str::from_utf8(bytes).map_err(invalid)?)
         }
-        ("string" | "@format_scalar", _) => {
+        ("string", _) => {
             budget.charge_items(2)?;
             Value::string(scalar_text(value).ok_or(EvalError::NoOverload)?)
         }

@@ -33,7 +33,7 @@ pub(crate) use quantity::Quantity;
 pub(crate) use regex::Regex;
 pub(crate) use semver::Semver;
 use signature::Overload;
-pub(crate) use template::check_template;
+pub(crate) use template::{check_template, template_verbs};
 pub(crate) use time::Timestamp;
 pub(crate) use url::Url;
 

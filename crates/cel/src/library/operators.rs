@@ -10,7 +10,7 @@ pub(super) const SIGNATURES: &str = "
     _&&_ _||_(bool, bool) bool
     _?_:_(bool, A, A) A
     !_(bool) bool
-    -_(T) T for int double
+    -_(T) T for double int
     _==_ _!=_(A, A) bool
     _<_ _<=_ _>_ _>=_(T, T) bool for comparable
     _<_ _<=_ _>_ _>=_(int, T) bool for uint double

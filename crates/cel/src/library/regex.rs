@@ -9,7 +9,7 @@ use crate::value::{Outcome, Value};
 
 /// The checker converts the second argument to a [`Regex`].
 pub(super) const SIGNATURES: &str = "
-    matches @matches .matches(string, string) bool
+    matches .matches(string, string) bool
     .find(string, string) string
     .findAll(string, string) list<string>
     .findAll(string, string, int) list<string>
@@ -41,7 +41,7 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
     let mut prepaid = (text.len() + 1).saturating_mul((regex.source().len() / 4).max(1));
     let mut cursor = MatchCursor::default();
     let count = match (name, rest) {
-        ("matches" | "@matches", []) => {
+        ("matches", []) => {
             return budget.search(prepaid, |steps| regex.0.try_match(text, steps)).map(Value::Bool);
         }
         ("find", []) => {

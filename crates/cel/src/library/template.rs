@@ -26,11 +26,8 @@ pub(super) fn call<'a>(_name: &str, arguments: &[Value<'a>], budget: &mut Budget
 }
 
 /// Checks that a template is well-formed and has one clause for each of `count` values.
-pub(crate) fn check_template(mut template: &str, count: usize) -> Result<(), String> {
-    let mut clauses = 0;
-    while next_clause(&mut template, &mut String::new())?.is_some() {
-        clauses += 1;
-    }
+pub(crate) fn check_template(template: &str, count: usize) -> Result<(), String> {
+    let clauses = template_verbs(template)?.len();
     match clauses.cmp(&count) {
         std::cmp::Ordering::Less => {
             Err(format!("too many arguments supplied to string.format (expected {clauses}, got {count})"))
@@ -38,6 +35,12 @@ pub(crate) fn check_template(mut template: &str, count: usize) -> Result<(), Str
         std::cmp::Ordering::Equal => Ok(()),
         std::cmp::Ordering::Greater => Err(format!("index {count} out of range")),
     }
+}
+
+/// Returns the letter of each clause in a template.
+pub(crate) fn template_verbs(mut template: &str) -> Result<Vec<char>, String> {
+    let clauses = std::iter::from_fn(|| next_clause(&mut template, &mut String::new()).transpose());
+    clauses.map(|clause| Ok(clause?.verb)).collect()
 }
 
 #[derive(Clone, Copy)]

@@ -1,5 +1,7 @@
 //! Validates the rules in a CRD's schema: their fields, their expressions, their estimated cost and the defaults.
 
+use std::collections::BTreeSet;
+
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::Value;
 use allotment_machinery::schema::{ListType, Schema, Shape};
@@ -10,7 +12,6 @@ use super::tree::RuleNode;
 use super::validation::validate_default;
 use crate::budget::Budget;
 use crate::declaration::{Declaration, MAX_REQUEST_BYTES};
-use crate::estimate::estimate;
 
 /// Limits of the estimated cost of one expression and of a whole schema, as in Kubernetes.
 const MAX_EXPRESSION_COST: u64 = 10_000_000;
@@ -32,23 +33,64 @@ pub fn check_rules(
     path: &Path,
     budget: &mut Budget,
 ) -> Vec<FieldError> {
-    let Some(node) = RuleNode::read(source) else { return Vec::new() };
-    let declaration = Declaration::resource(schema);
-    let root = Site { node: &node, declaration, path: path.clone(), occurrences: Some(1), uncorrelatable: None };
-    let mut errors = Vec::new();
-    root.walk(&mut errors, &mut check_fields);
-    if !is_valid || !errors.is_empty() {
-        return errors;
-    }
-    let mut costs = Vec::new();
-    root.walk(&mut errors, &mut |site, errors| check_expressions(site, &mut costs, budget, errors));
-    check_total_cost(costs, path, &mut errors);
-    if errors.is_empty() {
-        root.walk(&mut errors, &mut |site, errors| {
-            errors.extend(validate_default(site.node, site.declaration, &site.path.child("default"), budget));
+    Exemptions::default().check_rules(source, schema, is_valid, path, budget)
+}
+
+/// The checks that a stored CRD already fails, and that therefore do not block its updates.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Exemptions {
+    /// The expressions of the rules that would be rejected if they were new.
+    rules: BTreeSet<[Box<str>; 2]>,
+    exceeds_total_cost: bool,
+}
+
+impl Exemptions {
+    /// Adds the exemptions of one stored version. `source` is the `openAPIV3Schema` that `schema` was parsed from.
+    pub fn add_stored(&mut self, source: &Value, schema: &Schema, budget: &mut Budget) {
+        let Some(node) = RuleNode::read(source) else { return };
+        let mut total = 0_u64;
+        Site::root(&node, schema, &Path::root()).walk(&mut Vec::new(), &mut |site, _| {
+            for rule in &site.node.rules {
+                match rule.compile(site.declaration, true, budget).ok().map(|compiled| site.costs(&compiled, budget)) {
+                    Some([Some(own), Some(message)]) if own.max(message) <= MAX_EXPRESSION_COST => {
+                        total += own + message
+                    }
+                    _ => drop(self.rules.insert(rule.expressions())),
+                }
+            }
         });
+        self.exceeds_total_cost |= total > MAX_SCHEMA_COST;
     }
-    errors
+
+    /// Like [`check_rules`], for an update of the stored CRD.
+    pub fn check_rules(
+        &self,
+        source: &Value,
+        schema: &Schema,
+        is_valid: bool,
+        path: &Path,
+        budget: &mut Budget,
+    ) -> Vec<FieldError> {
+        let Some(node) = RuleNode::read(source) else { return Vec::new() };
+        let root = Site::root(&node, schema, path);
+        let mut errors = Vec::new();
+        root.walk(&mut errors, &mut check_fields);
+        if !is_valid || !errors.is_empty() {
+            return errors;
+        }
+        let mut costs = Vec::new();
+        root.walk(&mut errors, &mut |site, errors| check_expressions(site, self, &mut costs, budget, errors));
+        if !self.exceeds_total_cost {
+            check_total_cost(costs, path, &mut errors);
+        }
+        if errors.is_empty() {
+            root.walk(&mut errors, &mut |site, errors| {
+                errors.extend(validate_default(site.node, site.declaration, &site.path.child("default"), budget));
+            });
+        }
+        errors
+    }
 }
 
 /// A schema node that has rules or leads to some.
@@ -62,7 +104,12 @@ struct Site<'a> {
     uncorrelatable: Option<&'a Path>,
 }
 
-impl Site<'_> {
+impl<'a> Site<'a> {
+    fn root(node: &'a RuleNode, schema: &'a Schema, path: &Path) -> Self {
+        let declaration = Declaration::resource(schema);
+        Site { node, declaration, path: path.clone(), occurrences: Some(1), uncorrelatable: None }
+    }
+
     fn walk(&self, errors: &mut Vec<FieldError>, visit: &mut impl FnMut(&Site<'_>, &mut Vec<FieldError>)) {
         if errors.len() > MAX_ERRORS {
             return;
@@ -86,6 +133,17 @@ impl Site<'_> {
             uncorrelatable: self.uncorrelatable.or(has_no_keys.then_some(&self.path)),
         };
         element.walk(errors, visit);
+    }
+
+    /// Returns the estimated costs of `rule` and `messageExpression` for one object. An invalid expression has none.
+    fn costs(&self, compiled: &Compiled, budget: &mut Budget) -> [Option<u64>; 2] {
+        let mut visited = 0;
+        let occurrences =
+            self.occurrences.unwrap_or_else(|| MAX_REQUEST_BYTES / (self.declaration.min_bytes(&mut visited) + 1));
+        // An exhausted budget makes the next compilation fail.
+        let _ = budget.charge_items(visited);
+        let message = compiled.message.as_ref().map_or(Some(0), |message| Some(message.as_ref().ok()?.cost));
+        [Some(compiled.rule.cost.saturating_mul(occurrences)), message]
     }
 
     /// Iterates over the rules and their paths.
@@ -129,16 +187,22 @@ fn check_fields(site: &Site<'_>, errors: &mut Vec<FieldError>) {
     }
 }
 
-fn check_expressions(site: &Site<'_>, costs: &mut Vec<(u64, Path)>, budget: &mut Budget, errors: &mut Vec<FieldError>) {
+fn check_expressions(
+    site: &Site<'_>,
+    exemptions: &Exemptions,
+    costs: &mut Vec<(u64, Path)>,
+    budget: &mut Budget,
+    errors: &mut Vec<FieldError>,
+) {
     let mut results = Vec::new();
     for (rule, path) in site.rules() {
         if errors.len() > MAX_ERRORS || (budget.is_exhausted() && !errors.is_empty()) {
             return;
         }
-        let result = rule.compile(site.declaration, budget);
+        let result = rule.compile(site.declaration, !exemptions.rules.contains(&rule.expressions()), budget);
         match &result {
             Ok(compiled) => {
-                check_cost(site, rule, compiled, &path, costs, budget, errors);
+                check_cost(site.costs(compiled, budget), &path, costs, errors);
                 errors.extend(check_old_self(site, rule, compiled, &path));
                 if let Some(Err(problem)) = &compiled.message {
                     errors.push(FieldError::invalid(&path.child("messageExpression"), rule.as_bad_value(), problem));
@@ -163,25 +227,9 @@ fn check_old_self(site: &Site<'_>, rule: &Rule, compiled: &Compiled, path: &Path
     Some(FieldError::invalid(&path.child("optionalOldSelf"), &Value::Bool(rule.optional_old_self?), detail))
 }
 
-fn check_cost(
-    site: &Site<'_>,
-    rule: &Rule,
-    compiled: &Compiled,
-    path: &Path,
-    costs: &mut Vec<(u64, Path)>,
-    budget: &mut Budget,
-    errors: &mut Vec<FieldError>,
-) {
-    let Some(variables) = rule.variables(site.declaration) else { return };
-    let mut visited = 0;
-    let occurrences =
-        site.occurrences.unwrap_or_else(|| MAX_REQUEST_BYTES / (site.declaration.min_bytes(&mut visited) + 1));
-    // An exhausted budget makes the next compilation fail.
-    let _ = budget.charge_items(visited);
-    let message = compiled.message.as_ref().and_then(|message| message.as_ref().ok());
-    for (field, program, times) in [("rule", Some(&compiled.rule), occurrences), ("messageExpression", message, 1)] {
-        let Some(program) = program else { continue };
-        let cost = estimate(&program.root, &variables, budget).saturating_mul(times);
+fn check_cost(own: [Option<u64>; 2], path: &Path, costs: &mut Vec<(u64, Path)>, errors: &mut Vec<FieldError>) {
+    for (field, cost) in ["rule", "messageExpression"].into_iter().zip(own) {
+        let Some(cost) = cost else { continue };
         if cost > MAX_EXPRESSION_COST {
             let detail = exceeds(&format!("estimated {field} cost"), cost, MAX_EXPRESSION_COST);
             errors.push(FieldError::forbidden(&path.child(field), detail));

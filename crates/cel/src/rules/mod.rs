@@ -10,5 +10,5 @@ mod rule;
 mod tree;
 mod validation;
 
-pub use definition::check_rules;
+pub use definition::{Exemptions, check_rules};
 pub use validation::Rules;

@@ -5,7 +5,7 @@ use allotment_machinery::json::Value;
 
 use super::field_path;
 use crate::budget::Budget;
-use crate::check::{Type, compile};
+use crate::check::{self, Options, Type};
 use crate::declaration::Declaration;
 use crate::program::{Program, ResultType, Variable};
 
@@ -58,7 +58,7 @@ impl Rule {
     }
 
     /// Declares `self` and `oldSelf`. Returns `None` if the schema node has no type.
-    pub(super) fn variables<'s>(&self, declaration: Declaration<'s>) -> Option<[Variable<'s>; 2]> {
+    fn variables<'s>(&self, declaration: Declaration<'s>) -> Option<[Variable<'s>; 2]> {
         let own = Variable { name: "self".into(), declared: Type::of(declaration)?, declaration: Some(declaration) };
         let old = if self.has_optional_old_self() {
             Variable { name: "oldSelf".into(), declared: own.declared.clone().optional(), declaration: None }
@@ -68,18 +68,29 @@ impl Rule {
         Some([own, old])
     }
 
-    pub(super) fn compile(&self, declaration: Declaration<'_>, budget: &mut Budget) -> Result<Compiled, String> {
+    /// Returns the texts of `rule` and `messageExpression`.
+    pub(super) fn expressions(&self) -> [Box<str>; 2] {
+        [self.rule.clone(), self.message_expression.clone()]
+    }
+
+    /// Compiles the expressions. `is_strict` applies the checks for new rules, and estimates the cost.
+    pub(super) fn compile(
+        &self,
+        declaration: Declaration<'_>,
+        is_strict: bool,
+        budget: &mut Budget,
+    ) -> Result<Compiled, String> {
         let variables = self.variables(declaration).ok_or("rules require a schema with a type")?;
-        let rule = compile(&self.rule, &variables, budget).map_err(|error| format!("compilation failed: {error}"))?;
+        let options = Options { is_strict, root: Some(declaration), ..Options::default() };
+        let mut compile = |source| check::compile(source, &variables, options, budget).map(|(program, _)| program);
+        let rule = compile(&self.rule).map_err(|error| format!("compilation failed: {error}"))?;
         if rule.result != ResultType::Bool {
             return Err("cel expression must evaluate to a bool".to_owned());
         }
-        let message = (!self.message_expression.is_empty()).then(|| {
-            match compile(&self.message_expression, &variables, budget) {
-                Ok(program) if program.result == ResultType::String => Ok(program),
-                Ok(_) => Err("messageExpression must evaluate to a string".to_owned()),
-                Err(error) => Err(format!("messageExpression compilation failed: {error}")),
-            }
+        let message = (!self.message_expression.is_empty()).then(|| match compile(&self.message_expression) {
+            Ok(program) if program.result == ResultType::String => Ok(program),
+            Ok(_) => Err("messageExpression must evaluate to a string".to_owned()),
+            Err(error) => Err(format!("messageExpression compilation failed: {error}")),
         });
         let field_path = field_path::resolve(&self.field_path, declaration.schema).filter(|path| !path.is_empty());
         Ok(Compiled { rule, message, field_path })

@@ -50,7 +50,7 @@ impl RuleNode {
             // The whole CRD was compiled within one such budget before it was stored.
             let mut budget = Budget::default();
             let rules = self.rules.iter().take_while(|_| work::remaining() > 0);
-            let results = rules.map(|rule| rule.compile(declaration, &mut budget)).collect();
+            let results = rules.map(|rule| rule.compile(declaration, false, &mut budget)).collect();
             if work::remaining() > 0 {
                 self.set_compiled(results);
             }

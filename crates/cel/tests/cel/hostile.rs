@@ -7,6 +7,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
 use crate::expressions::{sample, table};
+use crate::{definition_errors, root_schema};
 
 /// Half the stack of a Tokio worker in a debug build, and a quarter in a release build.
 const STACK: usize = if cfg!(debug_assertions) { 1 << 20 } else { 512 << 10 };
@@ -52,6 +53,10 @@ fn nesting_is_limited_in_every_form() {
         for (before, core, after) in forms {
             let nested = |depth: usize| format!("type({}{core}{}) != bytes", before.repeat(depth), after.repeat(depth));
             assert_eq!(run(&nested(245), &json!({})), Ok(json!(true)), "{before}{core}{after}");
+            let spec =
+                json!({"x-kubernetes-int-or-string": true, "x-kubernetes-validations": [{"rule": (nested(245))}]});
+            let errors = definition_errors(&root_schema(spec));
+            assert!(errors.iter().all(|error| error.contains("estimated")), "{before}{core}{after}: {errors:?}");
             assert_fails(&nested(5000), "recursion limit exceeded");
         }
         assert_fails(&"(".repeat(99_000), "recursion limit exceeded");
@@ -158,7 +163,13 @@ fn mutated_expressions_never_panic() {
             for _ in 0..*random.pick(&[1, 1, 2, 3]) {
                 source = mutate(&source, &terms, &mut random);
             }
-            let result = std::panic::catch_unwind(|| run(&source, value));
+            let result = std::panic::catch_unwind(|| {
+                let rules = json!([{"rule": (source.as_str())}]);
+                definition_errors(&root_schema(
+                    json!({"x-kubernetes-int-or-string": true, "x-kubernetes-validations": rules}),
+                ));
+                run(&source, value)
+            });
             let result = result.unwrap_or_else(|_| panic!("seed {seed}: {source:?}"));
             evaluated += u64::from(!result.is_err_and(|error| error.starts_with("ERROR")));
         }

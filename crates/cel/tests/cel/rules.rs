@@ -1,7 +1,10 @@
 //! Validation rules in schemas: their definitions, transition rules, ratcheting and messages.
 
+use allotment_cel::{Budget, Exemptions};
+use allotment_machinery::field::Path;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
+use allotment_machinery::schema::read_stored;
 
 use crate::{definition_errors, object, object_errors, parse, root_schema};
 
@@ -69,7 +72,26 @@ fn estimated_cost_depends_on_declared_limits() {
         format!("{{type: array, maxItems: {limit}, items: {{type: integer}}, rules: {rules}}}")
     };
     check_definition(&spec(1000), &[]);
-    check_definition(&spec(2000), &["estimated rule cost exceeds budget by factor of 2.0x"]);
+    check_definition(&spec(2000), &["estimated rule cost exceeds budget by factor of 2.8x"]);
+}
+
+#[test]
+fn updates_are_exempt_only_from_checks_that_the_stored_rules_fail() {
+    let list = |limit: u32, rules: &[&str]| {
+        let rules: Vec<String> = rules.iter().map(|rule| format!("{{rule: \"{rule}\"}}")).collect();
+        schema(&format!("{{type: array, maxItems: {limit}, items: {{type: integer}}, rules: [{}]}}", rules.join(",")))
+    };
+    let can_update = |old: Value, new: Value| {
+        let (mut exemptions, mut budget) = (Exemptions::default(), Budget::default());
+        exemptions.add_stored(&old, &read_stored(&old), &mut budget);
+        exemptions.check_rules(&new, &read_stored(&new), true, &Path::root(), &mut budget).is_empty()
+    };
+    let (quadratic, mistyped) = ("self.distinct() == self", "true || '%d'.format(['a']) == ''");
+    assert!(can_update(list(9000, &[quadratic, mistyped]), list(9001, &["true", mistyped, quadratic])));
+    assert!(!can_update(list(9000, &[quadratic]), list(9000, &[quadratic, mistyped])));
+    assert!(!can_update(list(9, &[quadratic]), list(9000, &[quadratic])));
+    assert!(can_update(list(2000, &[quadratic; 13]), list(2001, &[quadratic; 13])));
+    assert!(!can_update(list(2000, &[quadratic; 12]), list(2000, &[quadratic; 13])));
 }
 
 #[test]
@@ -134,7 +156,7 @@ fn all_rules_of_an_object_share_one_budget() {
 #[test]
 fn interrupted_validation_fails_and_leaves_the_rules_intact() {
     let source = schema(r#"{type: string, rules: [{rule: "self.matches('^\\\\p{L}{1,63}$')"}]}"#);
-    let parsed = super::parse_structural(&source, &super::Path::root()).expect("a structural schema");
+    let parsed = super::parse_structural(&source, &Path::root()).expect("a structural schema");
     let rules = super::Rules::new(&source, parsed.into()).expect("rules");
     let is_valid = |text: &str| {
         let mut errors = Vec::new();

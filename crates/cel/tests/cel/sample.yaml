@@ -37,6 +37,26 @@ schema:
     namespace: {type: integer}
     a-b.c/d: {type: integer}
     a__b: {type: integer}
+    unbounded: {type: array, items: {type: string}}
+    records:
+      type: array
+      items:
+        type: object
+        required: [a, b, c]
+        properties: {a: {type: boolean}, b: {x-kubernetes-preserve-unknown-fields: true}, c: {type: integer, default: 1}}
+    nested:
+      type: array
+      maxItems: 2
+      items:
+        type: object
+        properties:
+          name: {type: string, maxLength: 4}
+          namespace: {type: string, maxLength: 6}
+          mode: {type: string, enum: [short, much-longer]}
+          count: {type: integer}
+          size: {x-kubernetes-int-or-string: true, maxLength: 3}
+          tags: {type: array, maxItems: 3, items: {type: string, maxLength: 8}}
+          by: {type: object, maxProperties: 4, additionalProperties: {type: string, maxLength: 11}}
 value:
   i: 7
   d: 2
@@ -61,3 +81,9 @@ value:
   namespace: 1
   a-b.c/d: 2
   a__b: 3
+# For the comparison with kube-apiserver: the merge patch that transition rules see, and the variables of policies.
+update: {i: 8, b: false, s: hallo, absent: here, pattern: null, port: 80, ints: [1, 2, 3], set: [2, 1], labels: {a: w}}
+variables:
+  - {name: spec, expression: object.spec}
+  - {name: count, expression: size(variables.spec.ints)}
+  - {name: names, expression: "object.spec.words.map(word, string(word))"}

@@ -1,9 +1,10 @@
 //! Compiles the CEL expressions of admission policies and match conditions.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use allotment_cel::{AccessCheck, Activation, Authorizer, Budget, CompileError, Environment, Program, ResultType};
-use allotment_machinery::json::Value;
+use allotment_machinery::json::{Map, Value};
 use allotment_machinery::schema::{Additional, Schema, SchemaRef, Shape};
 
 /// The prefix of the message of a [`CompileError`].
@@ -37,7 +38,7 @@ pub(crate) struct Expression {
     pub(crate) program: Result<Program, String>,
 }
 
-/// The type that an expression must have. `dyn` is always accepted, and the value is checked after evaluation.
+/// The type that an expression must have. A stored one may also be `dyn`, so the value is checked after evaluation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Returns {
     Bool,
@@ -64,6 +65,8 @@ pub(crate) struct Inputs<'a> {
 pub(crate) struct Compiler<'s> {
     environment: Environment<'s>,
     budget: Budget,
+    /// While a write is validated, the expressions of the old object. All others get the strict checks.
+    stored: Option<BTreeSet<&'s str>>,
 }
 
 impl<'s> Compiler<'s> {
@@ -87,7 +90,13 @@ impl<'s> Compiler<'s> {
             Some(params) => environment.with_schema("params", params),
             None => environment,
         };
-        Compiler { environment, budget: Budget::default() }
+        Compiler { environment, budget: Budget::default(), stored: None }
+    }
+
+    /// Creates a compiler that validates a write. The expressions of `old` remain valid even if kube-apiserver would
+    /// reject them, because an earlier release may have stored them.
+    pub(super) fn validating(has_params: bool, old: Option<&'s Map>) -> Self {
+        Compiler { stored: Some(old.map(expressions_in).unwrap_or_default()), ..Compiler::new(has_params) }
     }
 
     /// Allows `Object{…}` and `JSONPatch{…}` in the following expressions.
@@ -97,13 +106,28 @@ impl<'s> Compiler<'s> {
 
     /// Compiles a variable, which the following expressions can read as `variables.NAME`.
     pub(crate) fn define(&mut self, name: &str, source: &str) -> Expression {
+        self.environment.set_strict(self.is_new(source));
         let program = self.environment.define(format!("variables.{name}"), source, &mut self.budget);
         Expression { source: source.to_owned(), program: program.map_err(compilation_failed) }
     }
 
     pub(crate) fn compile(&mut self, source: &str, returns: Returns) -> Expression {
-        let program = self.environment.compile(source, &mut self.budget).map_err(compilation_failed);
-        Expression { source: source.to_owned(), program: program.and_then(|program| returns.check(program)) }
+        Expression { source: source.to_owned(), program: self.program(source, returns) }
+    }
+
+    fn program(&mut self, source: &str, returns: Returns) -> Result<Program, String> {
+        let is_new = self.is_new(source);
+        self.environment.set_strict(is_new);
+        let program = self.environment.compile(source, &mut self.budget).map_err(compilation_failed)?;
+        let is_authorizer = |name: &str| name.starts_with("authorizer");
+        if is_new && returns == Returns::String && self.environment.variables_of(&program).any(is_authorizer) {
+            return Err(format!("{COMPILATION_FAILED}undeclared reference to 'authorizer' in a messageExpression"));
+        }
+        returns.check(program, is_new)
+    }
+
+    fn is_new(&self, source: &str) -> bool {
+        self.stored.as_ref().is_some_and(|stored| !stored.contains(source.trim()))
     }
 }
 
@@ -133,20 +157,36 @@ impl Expression {
 }
 
 impl Returns {
-    fn check(self, program: Program) -> Result<Program, String> {
+    fn check(self, program: Program, is_new: bool) -> Result<Program, String> {
         let actual = program.type_name();
         let (expected, fits) = match self {
             Returns::Bool => ("bool", actual == "bool"),
             Returns::String => ("string", actual == "string"),
             Returns::StringOrNull => ("one of [string null_type]", matches!(actual, "string" | "null")),
-            Returns::ApplyConfiguration => ("Object", false),
-            Returns::JsonPatch => ("list(JSONPatch)", actual == "list(dyn)"),
+            Returns::ApplyConfiguration => ("Object", actual == "Object"),
+            Returns::JsonPatch => ("list(JSONPatch)", actual == if is_new { "list(JSONPatch)" } else { "list(dyn)" }),
         };
-        if fits || program.result_type() == ResultType::Dynamic {
+        if fits || (!is_new && program.result_type() == ResultType::Dynamic) {
             return Ok(program);
         }
         Err(format!("must evaluate to {expected} but got {actual}"))
     }
+}
+
+/// Returns the trimmed expressions of a policy or webhook configuration.
+fn expressions_in(object: &Map) -> BTreeSet<&str> {
+    let (mut found, mut fields) = (BTreeSet::new(), Vec::from_iter(object.iter()));
+    while let Some(field) = fields.pop() {
+        match field {
+            ("expression" | "messageExpression" | "valueExpression", source) => {
+                found.extend(source.as_str().map(str::trim))
+            }
+            (name, Value::Array(items)) => fields.extend(items.iter().map(|item| (name, item))),
+            (_, Value::Object(nested)) => fields.extend(nested.iter()),
+            _ => {}
+        }
+    }
+    found
 }
 
 fn compilation_failed(error: CompileError) -> String {

@@ -14,45 +14,46 @@ use allotment_machinery::selector::LabelSelector;
 use jiff::Timestamp;
 
 use crate::builtin::print::cells;
+use crate::builtin::rules::Rules;
 use crate::builtin::rules::accessors::{list, object_at, string};
-use crate::builtin::rules::{Errors, Rules};
 use crate::registry::MetadataChecks;
 
 pub(crate) const GROUP: &str = "admissionregistration.k8s.io";
 
 const UNSET: &str = "<unset>";
 
-pub(crate) const VALIDATING_WEBHOOKS: Rules =
-    rules("admissionregistration/v1.ValidatingWebhookConfiguration", webhooks::validate, webhook_cells);
-pub(crate) const MUTATING_WEBHOOKS: Rules =
-    rules("admissionregistration/v1.MutatingWebhookConfiguration", webhooks::validate, webhook_cells);
-pub(crate) const VALIDATING_POLICY: Rules = Rules {
-    validate_status: policies::validate_status,
-    ..rules("admissionregistration/v1.ValidatingAdmissionPolicy", policies::validate_validating, policy_cells)
+pub(crate) const VALIDATING_WEBHOOKS: Rules = Rules {
+    validate_create: |new, errors| webhooks::validate(None, new, errors),
+    validate_update: |old, new, errors| webhooks::validate(Some(old), new, errors),
+    ..rules("admissionregistration/v1.ValidatingWebhookConfiguration", webhook_cells)
 };
-pub(crate) const VALIDATING_BINDING: Rules = rules(
-    "admissionregistration/v1.ValidatingAdmissionPolicyBinding",
-    policies::validate_validating_binding,
-    binding_cells,
-);
-pub(crate) const MUTATING_POLICY: Rules =
-    rules("admissionregistration/v1.MutatingAdmissionPolicy", policies::validate_mutating, policy_cells);
-pub(crate) const MUTATING_BINDING: Rules = rules(
-    "admissionregistration/v1.MutatingAdmissionPolicyBinding",
-    policies::validate_mutating_binding,
-    binding_cells,
-);
+pub(crate) const MUTATING_WEBHOOKS: Rules =
+    VALIDATING_WEBHOOKS.with_message("admissionregistration/v1.MutatingWebhookConfiguration");
+pub(crate) const VALIDATING_POLICY: Rules = Rules {
+    validate_create: |new, errors| policies::validate_validating(None, new, errors),
+    validate_update: |old, new, errors| policies::validate_validating(Some(old), new, errors),
+    validate_status: policies::validate_status,
+    ..rules("admissionregistration/v1.ValidatingAdmissionPolicy", policy_cells)
+};
+pub(crate) const VALIDATING_BINDING: Rules = Rules {
+    validate: policies::validate_validating_binding,
+    ..rules("admissionregistration/v1.ValidatingAdmissionPolicyBinding", binding_cells)
+};
+pub(crate) const MUTATING_POLICY: Rules = Rules {
+    validate_create: |new, errors| policies::validate_mutating(None, new, errors),
+    validate_update: |old, new, errors| policies::validate_mutating(Some(old), new, errors),
+    ..rules("admissionregistration/v1.MutatingAdmissionPolicy", policy_cells)
+};
+pub(crate) const MUTATING_BINDING: Rules = Rules {
+    validate: policies::validate_mutating_binding,
+    ..rules("admissionregistration/v1.MutatingAdmissionPolicyBinding", binding_cells)
+};
 
-const fn rules(
-    message: &'static str,
-    validate: fn(&Map, &mut Errors),
-    cells: fn(&Map, Timestamp) -> Vec<Value>,
-) -> Rules {
+const fn rules(message: &'static str, cells: fn(&Map, Timestamp) -> Vec<Value>) -> Rules {
     Rules {
         tracks_generation: true,
         allow_unconditional_update: false,
         metadata: MetadataChecks { change: 0, whole: 1, core: false },
-        validate,
         cells: Some(cells),
         ..Rules::new(message)
     }

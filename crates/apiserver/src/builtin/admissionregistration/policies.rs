@@ -23,9 +23,9 @@ const BLANK: &str = "must be non-empty if specified";
 const RESERVED_WORDS: &str = "true false null in as break const continue else for function if import let loop package namespace return var void \
      while";
 
-pub(super) fn validate_validating(policy: &Map, errors: &mut Errors) {
+pub(super) fn validate_validating(old: Option<&Map>, policy: &Map, errors: &mut Errors) {
     let (spec, path) = (spec(policy), Path::new("spec"));
-    let mut compiler = validate_common(spec, &path, errors);
+    let mut compiler = validate_common(old, spec, &path, errors);
     if list(spec, "validations").is_empty() && list(spec, "auditAnnotations").is_empty() {
         for name in ["validations", "auditAnnotations"] {
             let detail = "validations or auditAnnotations must contain at least one item";
@@ -38,9 +38,9 @@ pub(super) fn validate_validating(policy: &Map, errors: &mut Errors) {
     validate_audit_annotations(policy, &mut compiler, &path.child("auditAnnotations"), errors);
 }
 
-pub(super) fn validate_mutating(policy: &Map, errors: &mut Errors) {
+pub(super) fn validate_mutating(old: Option<&Map>, policy: &Map, errors: &mut Errors) {
     let (spec, path) = (spec(policy), Path::new("spec"));
-    let mut compiler = validate_common(spec, &path, errors);
+    let mut compiler = validate_common(old, spec, &path, errors);
     compiler.allow_constructors();
     validate_mutating_operations(spec, "matchConstraints", &path, errors);
     if list(spec, "mutations").is_empty() {
@@ -91,7 +91,7 @@ pub(super) fn validate_status(_old: &Map, policy: &Map, errors: &mut Errors) {
 }
 
 /// Validates the fields of both kinds of policy. Returns a compiler that knows the policy's variables.
-fn validate_common(spec: &Map, path: &Path, errors: &mut Errors) -> Compiler<'static> {
+fn validate_common<'s>(old: Option<&'s Map>, spec: &Map, path: &Path, errors: &mut Errors) -> Compiler<'s> {
     validate_enum(spec, "failurePolicy", &["Fail", "Ignore"], path, errors);
     if let Some(kind) = object(spec, "paramKind") {
         validate_param_kind(kind, &path.child("paramKind"), errors);
@@ -106,7 +106,7 @@ fn validate_common(spec: &Map, path: &Path, errors: &mut Errors) -> Compiler<'st
             }
         }
     }
-    let mut compiler = Compiler::new(is_set(spec, "paramKind"));
+    let mut compiler = Compiler::validating(is_set(spec, "paramKind"), old);
     matching::validate_conditions(spec, &mut compiler, path, errors);
     for (index, variable) in items(spec, "variables") {
         let (name, path) = (string(variable, "name"), path.child("variables").index(index));

@@ -44,7 +44,7 @@ fn validates_mutations() {
         "matchConstraints": {"resourceRules": [
             {"operations": ["DELETE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
         ]},
-        "variables": [{"name": "key", "expression": "jsonpatch.escapeKey('a/b')"}],
+        "variables": [{"name": "key", "expression": "'/a'"}],
         "mutations": [
             {"patchType": "JSONPatch", "jsonPatch": {"expression": "[JSONPatch{op: 'remove', path: variables.key}]"}},
             {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": "variables.key"}},
@@ -62,4 +62,17 @@ fn validates_mutations() {
             "spec.reinvocationPolicy: Required value",
         ],
     );
+}
+
+#[test]
+fn only_new_expressions_get_the_strict_checks() {
+    let policy = |expressions: &[&str]| {
+        let validations: Vec<Value> = expressions.iter().map(|source| json!({"expression": (*source)})).collect();
+        let rule = json!({"operations": ["*"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]});
+        json!({"spec": {"matchConstraints": {"resourceRules": [rule]}, "validations": validations}})
+    };
+    let error = "spec.validations[0].expression: Invalid value: \"object.new\": must evaluate to bool but got dyn";
+    check(&VALIDATING_POLICY, None, policy(&["object.new"]), &[error]);
+    let all = ["object.new", "object.old", "true || '%d'.format(['a']) == ''"];
+    check(&VALIDATING_POLICY, Some(policy(&all[1..])), policy(&all), &[error]);
 }

@@ -12,8 +12,8 @@ use crate::builtin::rules::Errors;
 use crate::builtin::rules::accessors::{int, is_set, items, list, object, string};
 use crate::builtin::rules::checks::validate_enum;
 
-pub(super) fn validate(configuration: &Map, errors: &mut Errors) {
-    let (mut names, mut compiler) = (BTreeSet::new(), Compiler::new(false));
+pub(super) fn validate(old: Option<&Map>, configuration: &Map, errors: &mut Errors) {
+    let (mut names, mut compiler) = (BTreeSet::new(), Compiler::validating(false, old));
     for (index, webhook) in items(configuration, "webhooks") {
         let (name, path) = (string(webhook, "name"), Path::new("webhooks").index(index));
         validate_name(name, &path.child("name"), errors);

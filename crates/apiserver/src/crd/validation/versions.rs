@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_cel::{Budget, check_rules};
+use allotment_cel::{Budget, Exemptions};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names::dns1035_label;
@@ -37,11 +37,12 @@ pub(super) fn check(crd: &Map, old: Option<&Map>, path: &Path, errors: &mut Vec<
         let formatted = if is_set { formatted() } else { BadValue::raw("null".to_owned()) };
         errors.push(FieldError::invalid(&versions_path, formatted, detail));
     }
+    let has_new_schemas = !old.is_some_and(|old| schemas_of(old).eq(schemas_of(crd)));
     let schemas = match check_pattern_budget(schemas_of(crd)) {
-        Ok(()) => check_schemas(&versions, path, errors),
+        Ok(()) => check_schemas(&versions, has_new_schemas.then(|| exemptions(old)).as_ref(), path, errors),
         Err(detail) => {
             // A stored CRD may exceed the budget. Its other fields, such as its finalizers, must remain writable.
-            if !old.is_some_and(|old| schemas_of(old).eq(schemas_of(crd))) {
+            if has_new_schemas {
                 errors.push(FieldError::forbidden(&versions_path, detail));
             }
             versions.iter().map(|version| version.schema().map(read_stored)).collect()
@@ -72,6 +73,16 @@ fn schemas_of(crd: &Map) -> impl Iterator<Item = &Value> {
     spec::versions(crd).filter_map(VersionSpec::schema)
 }
 
+fn exemptions(old: Option<&Map>) -> Exemptions {
+    let (mut exemptions, mut budget) = (Exemptions::default(), Budget::default());
+    let mut schemas: Vec<&Value> = old.into_iter().flat_map(schemas_of).collect();
+    schemas.dedup();
+    for source in schemas {
+        exemptions.add_stored(source, &read_stored(source), &mut budget);
+    }
+    exemptions
+}
+
 /// Returns the versions in which to validate `field`, each with its error path. If all versions share the field,
 /// returns only the first, with the path `spec`.
 fn versions_to_check<'a>(versions: &[VersionSpec<'a>], field: &str, path: &Path) -> Vec<(VersionSpec<'a>, Path)> {
@@ -89,7 +100,14 @@ fn is_shared(versions: &[VersionSpec<'_>], field: &str) -> bool {
 }
 
 /// Validates each version's schema. Returns the schemas in version order, with `None` for those that fail to parse.
-fn check_schemas(versions: &[VersionSpec<'_>], path: &Path, errors: &mut Vec<FieldError>) -> Vec<Option<Schema>> {
+///
+/// `rules` is `None` if the validation rules need no check.
+fn check_schemas(
+    versions: &[VersionSpec<'_>],
+    rules: Option<&Exemptions>,
+    path: &Path,
+    errors: &mut Vec<FieldError>,
+) -> Vec<Option<Schema>> {
     let shared = versions_to_check(versions, "schema", path).len() == 1;
     let mut schemas = Vec::with_capacity(versions.len());
     let mut budget = Budget::default();
@@ -109,8 +127,8 @@ fn check_schemas(versions: &[VersionSpec<'_>], path: &Path, errors: &mut Vec<Fie
         if first {
             let is_valid = found.is_empty();
             errors.extend(found);
-            if let Some(parsed) = &parsed {
-                errors.extend(check_rules(schema, parsed, is_valid, &schema_path, &mut budget));
+            if let (Some(parsed), Some(rules)) = (&parsed, rules) {
+                errors.extend(rules.check_rules(schema, parsed, is_valid, &schema_path, &mut budget));
             }
         }
         schemas.push(parsed);
