@@ -9,6 +9,7 @@ use crate::error::{CompileError, EvalError};
 use crate::evaluate::evaluate;
 use crate::library::{self, Function};
 use crate::node::{Item, Literal, Node};
+use crate::value::Value;
 
 /// The functions that kube-apiserver evaluates during compilation if their argument is constant.
 const CONVERSIONS: [&str; 10] =
@@ -25,6 +26,12 @@ impl<'s> Checker<'_, 's> {
         match (function.name, arguments) {
             ("jsonpatch.escapeKey", _) if !self.options.has_constructors => Err(self.undeclared(offset, "jsonpatch")),
             ("format", [_, list]) => self.check_clauses(call).map_err(|problem| self.error(list.offset, &problem)),
+            ("_[_]" | "_[?_]", [_, key]) if is_folded(&key.node) => match evaluate(&key.node, &[], self.budget) {
+                Ok(Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) | Value::String(_)) | Err(_) => {
+                    Ok(())
+                }
+                Ok(other) => Err(self.error(key.offset, &format!("invalid qualifier type: {}", other.type_name()))),
+            },
             (name, [argument]) if CONVERSIONS.contains(&name) && is_folded(&argument.node) => {
                 let value = evaluate(&argument.node, &[], self.budget);
                 match value.ok().and_then(|value| function.call(&[value], self.budget).err()) {
