@@ -34,12 +34,12 @@ enum Task {
     },
     /// Send random request sequences to both servers and compare the responses
     Compare(Compare),
-    /// Send random CEL rules to both servers and compare the verdicts
+    /// Send random CEL rules and policies to both servers and compare the verdicts
     Cel {
         /// Seed for generating rules
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Number of rules
+        /// Number of plain rules. Other uses of CEL get a share of it in addition
         #[arg(long, default_value_t = 240)]
         count: u64,
     },
@@ -112,8 +112,8 @@ async fn run(cli: Cli) -> Result<()> {
             let report = cel::compare(seed, count, upstream.target(), ours.target()).await?;
             ours.stop().await;
             log(&format!(
-                "{count} rules, {} with a value, {} documented differences",
-                report.evaluated, report.documented
+                "{} expressions, {} with a value, {} known differences",
+                report.compared, report.evaluated, report.known
             ));
             ensure!(report.differences.is_empty(), "the verdicts differ:\n{}", report.differences.join("\n"));
             ensure!(report.evaluated > 0, "no rule has a value");

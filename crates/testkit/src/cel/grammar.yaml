@@ -147,3 +147,23 @@ quantity:
 semver:
   leaves:
     ["semver($semvertext)", "semver($semvertext,true)"]
+# Conditions whose estimated cost depends on the sizes of their operands. They are not evaluated.
+costly:
+  leaves:
+    ["$bool", "$bool", "$bool", "$int>0", "$double>0.0", "isIP($string)", "$string.matches('^[a-z]+[0-9]*')", "1 in $ints",
+     "$strings.exists(s,isIP(s))", "isIP($strings[0])", "$strings.isSorted()", "$map.all(k,v,isIP(k+v))",
+     "isIP($map.a)", "$dyn==self.s", "$bytes!=self.data", "$timestamp!=self.time", "$optional!=self.?i",
+     "size($strings.sortBy(s,s))>0", "isIP($strings.filter(s,s!='')[0])", "isIP(self.b?$string:self.s)",
+     "self.nested.all(n,n.tags.all(t,$member==$member))", "self.nested.all(n,n.by.exists(k,t,isIP(k+$member)))",
+     "self.nested.all(n,n.tags.map(t,$member)[0].contains(n.name))",
+     "self.nested.filter(n,true).all(n,['a'].all(t,isIP($member)))"]
+member:
+  leaves:
+    ["t", "n.name", "n.namespace", "n.__namespace__", "n.mode", "n.by.a", "n.by['a']", "n.tags[0]", "n.tags.join()",
+     "n.?name.orValue('')", "string(n.count)", "string(n.size)", "n.name.replace(n.mode,t)", "self.s"]
+# Conditions with the variables of admission policies.
+admission:
+  leaves:
+    ["$dyn", "$bool", "($bool?$bool:$dyn)", "variables.count==$int", "variables.names==$strings", "variables.spec.i<$int",
+     "variables.names.all(n,n<$string)", "request.operation>$string", "request.dryRun==$bool", "oldObject==$dyn",
+     "$string in request.userInfo.groups", "authorizer.group('').resource('pods').name($string).check('get').allowed()"]

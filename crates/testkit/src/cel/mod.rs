@@ -1,236 +1,185 @@
-//! Compares the verdicts of random CEL rules on kube-apiserver and on Allotment.
+//! Compares the verdicts of CEL expressions on kube-apiserver and on Allotment.
 //!
-//! Each batch of rules becomes one CRD, and a dry run of one object evaluates them.
+//! Every run sends random expressions, those in `cases.yaml` and those in `differences.yaml`. The last must have exactly
+//! the listed verdicts, and all others the same verdict on both servers.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+mod grammar;
+mod probe;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, yaml};
-use anyhow::{Context as _, Result, bail, ensure};
-use regex::{Captures, Regex};
+use anyhow::{Context as _, Result};
+use grammar::Grammar;
+use probe::Probe;
 
-use crate::client::{Client, Request, Response};
+use crate::client::Client;
 use crate::rng::Rng;
 use crate::target::Target;
 
-const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-/// Rules per CRD. kube-apiserver limits their total cost.
-const BATCH: usize = 80;
-const DEPTH: usize = 2;
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const MAX_POLLS: usize = 600;
-const RESULT_TYPES: [(usize, &str); 9] = [
-    (4, "bool"),
-    (2, "int"),
-    (3, "string"),
-    (1, "ints"),
-    (1, "strings"),
-    (1, "double"),
-    (1, "duration"),
-    (1, "map"),
-    (1, "uint"),
-];
-/// The error that reveals the value of an expression.
-const MISSING_KEY: &str = "no such key: value=";
+/// The directory of the two lists, relative to the repository.
+const LISTS: &str = "tests/live/cel";
 
-/// What a server does with a rule.
+/// Expressions per CRD or policy. A response has a limited number of causes.
+const BATCH: usize = 80;
+
+/// Each use, with its number of random expressions as a percentage of the plain rules.
+const USES: [(Use, u64); 9] = [
+    (Use::Rule, 100),
+    (Use::Cost, 50),
+    (Use::Transition, 20),
+    (Use::OptionalTransition, 10),
+    (Use::Policy, 20),
+    (Use::PolicyMessage, 5),
+    (Use::MutationVariable, 0),
+    (Use::JsonPatch, 0),
+    (Use::ApplyConfiguration, 0),
+];
+
+/// Where an expression is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Use {
+    /// A CRD's rule, evaluated on create.
+    Rule,
+    /// A rule that applies to so many values that its rejection reveals the estimated cost.
+    Cost,
+    /// A rule with `oldSelf`, evaluated on update.
+    Transition,
+    /// The same with `optionalOldSelf`.
+    OptionalTransition,
+    /// A validation of an admission policy, evaluated on create. The uses below are only compiled.
+    Policy,
+    PolicyMessage,
+    MutationVariable,
+    JsonPatch,
+    ApplyConfiguration,
+}
+
+/// What a server does with an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
-    /// The CRD is rejected for the rule's estimated cost.
-    TooExpensive,
-    /// The CRD is rejected for another reason.
+    /// The rule is rejected because its estimated cost exceeds the limit by this factor.
+    TooExpensive(String),
+    /// The CRD or policy is rejected for another reason.
     Invalid,
+    /// The server drops the connection, as kube-apiserver does if its compiler panics.
+    NoResponse,
+    /// The expression compiles, and is not evaluated.
+    Accepted,
     /// The evaluation fails.
     Error,
     /// The expression has this value.
     Value(String),
 }
 
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Verdict::TooExpensive(factor) => write!(f, "too expensive by {factor}"),
+            Verdict::Invalid => f.write_str("invalid"),
+            Verdict::NoResponse => f.write_str("no response"),
+            Verdict::Accepted => f.write_str("accepted"),
+            Verdict::Error => f.write_str("error"),
+            Verdict::Value(value) => write!(f, "= {value}"),
+        }
+    }
+}
+
 /// The result of a comparison.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// The number of rules that have a value on kube-apiserver.
+    /// The number of expressions.
+    pub compared: usize,
+    /// The number of expressions that have a value on kube-apiserver.
     pub evaluated: usize,
-    /// The number of rules whose verdicts differ in a documented way.
-    pub documented: usize,
-    /// The other rules with different verdicts, and both verdicts.
+    /// The number of expressions whose verdicts differ as listed.
+    pub known: usize,
+    /// The expressions with unexpected verdicts.
     pub differences: Vec<String>,
 }
 
-/// Sends `count` random rules to both servers.
+impl Report {
+    /// Records the verdicts of kube-apiserver and Allotment. `listed` is the expression's entry in `differences.yaml`.
+    fn record(&mut self, usage: Use, expression: &str, [theirs, ours]: [Verdict; 2], listed: Option<&Value>) {
+        self.compared += 1;
+        self.evaluated += usize::from(matches!(theirs, Verdict::Value(_)));
+        let found = json!([expression, (theirs.to_string()), (ours.to_string())]);
+        match listed {
+            None if theirs == ours => {}
+            Some(_) if theirs == ours => {
+                self.differences.push(format!("{usage:?}: {found} no longer differs; move it to cases.yaml"));
+            }
+            Some(listed) if *listed == found => self.known += 1,
+            _ => self.differences.push(format!("{usage:?}: {found}")),
+        }
+    }
+}
+
+/// Sends `count` random rules to both servers, and proportionally many expressions for the other uses.
 ///
 /// # Errors
-/// Fails if a server does not respond as expected to a valid request.
+/// Fails if a server does not respond as expected to a valid request, or if it does not run in the repository.
 pub async fn compare(seed: u64, count: u64, theirs: &Target, ours: &Target) -> Result<Report> {
     let grammar = Grammar::load()?;
     let sample = yaml::parse(include_str!("sample.yaml"))?;
-    let rules: Vec<String> = (0..count).map(|number| grammar.rule(&mut Rng::new(seed, number))).collect();
+    let (cases, differences) = (read_list("cases.yaml")?, read_list("differences.yaml")?);
     let (mut theirs, mut ours) = (Client::new(theirs.clone()), Client::new(ours.clone()));
     let mut report = Report::default();
-    for (batch, rules) in rules.chunks(BATCH).enumerate() {
-        let probe = Probe { group: format!("batch{batch}.cel.example"), sample: &sample, rules };
-        let (expected, actual) = tokio::try_join!(probe.verdicts(&mut theirs), probe.verdicts(&mut ours))?;
-        for ((rule, expected), actual) in rules.iter().zip(expected).zip(actual) {
-            report.evaluated += usize::from(matches!(expected, Verdict::Value(_)));
-            if expected == actual {
-                continue;
-            }
-            if is_documented(rule, &expected, &actual) {
-                report.documented += 1;
-            } else {
-                report
-                    .differences
-                    .push(format!("{rule}\n  kube-apiserver: {expected:?}\n  Allotment:      {actual:?}"));
+    for (stream, (usage, percent)) in (0_u64..).zip(USES) {
+        let known =
+            entries(&differences, usage).iter().map(|entry| Some((entry.as_array()?.first()?.as_str()?, entry)));
+        let known: BTreeMap<&str, &Value> = known.collect::<Option<_>>().context("differences.yaml is malformed")?;
+        let fixed = entries(&cases, usage).iter().filter_map(Value::as_str).chain(known.keys().copied());
+        let generate = |number| grammar.generate(usage, &mut Rng::new(seed, (stream << 32) + number));
+        let expressions: BTreeSet<String> =
+            (0..count * percent / 100).map(generate).chain(fixed.map(String::from)).collect();
+        for (batch, expressions) in Vec::from_iter(expressions).chunks(BATCH).enumerate() {
+            let probe =
+                Probe { group: format!("batch{stream}-{batch}.cel.example"), usage, sample: &sample, expressions };
+            let (expected, actual) = tokio::try_join!(probe.verdicts(&mut theirs), probe.verdicts(&mut ours))?;
+            for ((expression, expected), actual) in expressions.iter().zip(expected).zip(actual) {
+                report.record(usage, expression, [expected, actual], known.get(expression.as_str()).copied());
             }
         }
     }
     Ok(report)
 }
 
-/// Returns whether `docs/reference/validation-rules.md` lists this difference.
-fn is_documented(rule: &str, theirs: &Verdict, ours: &Verdict) -> bool {
-    let has = |parts: &[&str]| parts.iter().any(|part| rule.contains(part));
-    let formats_non_finite = has(&["'%e'"]) && has(&["/0.0"]);
-    match (theirs, ours) {
-        (Verdict::TooExpensive, _) | (Verdict::Invalid, Verdict::Error) => true,
-        (Verdict::Invalid, _) => has(&["[].sortBy"]),
-        (Verdict::Error, Verdict::TooExpensive) => has(&[" in self.port"]),
-        (Verdict::Error, Verdict::Value(_)) => {
-            has(&["dyn(self.groups", "dyn(self.open", "dyn(self.embedded", "dyn(self.set", "==self.port"])
-                || (has(&["==quantity("]) && has(&[".add(", ".sub("]))
-        }
-        (Verdict::Value(_), _) => {
-            let overflows = has(&["23:59:59Z').get", ".sub(-9223372036854775808)"]);
-            formats_non_finite || overflows || has(&["asApproximateFloat", " in [])"])
-        }
-        _ => false,
-    }
+fn read_list(name: &str) -> Result<Value> {
+    let path = format!("{LISTS}/{name}");
+    Ok(yaml::parse(&std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?)?)
 }
 
-struct Grammar {
-    types: Value,
-    placeholder: Regex,
+fn entries(file: &Value, usage: Use) -> &[Value] {
+    file.get(&format!("{usage:?}")).and_then(Value::as_array).unwrap_or_default()
 }
 
-impl Grammar {
-    fn load() -> Result<Grammar> {
-        Ok(Grammar { types: yaml::parse(include_str!("grammar.yaml"))?, placeholder: Regex::new(r"\$([a-z]+)")? })
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of entries in `differences.yaml`. Never raise it.
+    const KNOWN_DIFFERENCES: usize = 111;
+
+    #[test]
+    fn the_list_of_differences_only_shrinks() {
+        let list = yaml::parse(include_str!("../../../../tests/live/cel/differences.yaml")).expect("YAML");
+        assert_eq!(USES.iter().map(|(usage, _)| entries(&list, *usage).len()).sum::<usize>(), KNOWN_DIFFERENCES);
     }
 
-    /// Returns a rule. A rule must be Boolean, so it reveals any other value as the key of a failed lookup.
-    fn rule(&self, rng: &mut Rng) -> String {
-        let result_type = rng.weighted(&RESULT_TYPES);
-        let expression = self.expression(result_type, DEPTH, rng);
-        if result_type == "bool" {
-            expression
-        } else {
-            format!("[{expression}].all(it, {{'': true}}['value=%s'.format([it])])")
-        }
+    #[test]
+    fn an_entry_excuses_only_its_own_verdicts() {
+        let entry = json!(["a", "invalid", "error"]);
+        let passes = |ours, listed| {
+            let mut report = Report::default();
+            report.record(Use::Rule, "a", [Verdict::Invalid, ours], listed);
+            report.differences.is_empty()
+        };
+        assert!(passes(Verdict::Invalid, None) && passes(Verdict::Error, Some(&entry)));
+        assert!(!passes(Verdict::Error, None));
+        assert!(!passes(Verdict::Accepted, Some(&entry)));
+        assert!(!passes(Verdict::Invalid, Some(&entry)));
     }
-
-    fn expression(&self, name: &str, depth: usize, rng: &mut Rng) -> String {
-        // A few operands have the wrong type, to test the type checkers.
-        let is_typed = self.types.at(&[name, "calls"]).is_some();
-        let name = if is_typed && rng.percent(2) { rng.weighted(&RESULT_TYPES) } else { name };
-        let options = |key| self.types.at(&[name, key]).and_then(Value::as_array);
-        let calls = options("calls").filter(|_| depth == DEPTH || (depth > 0 && rng.percent(50)));
-        let template = rng.pick(calls.or(options("leaves")).unwrap_or_default()).as_str().unwrap_or_default();
-        let operand = |found: &Captures<'_>| self.expression(&found[1], depth.saturating_sub(1), rng);
-        self.placeholder.replace_all(template, operand).into_owned()
-    }
-}
-
-/// A batch of rules and the CRD that carries them.
-struct Probe<'a> {
-    group: String,
-    sample: &'a Value,
-    rules: &'a [String],
-}
-
-impl Probe<'_> {
-    async fn verdicts(&self, client: &mut Client) -> Result<Vec<Verdict>> {
-        let mut verdicts = self.define(client).await?;
-        let number = Regex::new(r"rule-([0-9]+)-violated")?;
-        for (_, message) in causes(&self.validate(client).await?) {
-            let found = number.captures(&message).with_context(|| format!("unexpected cause: {message}"))?;
-            let value = message.split_once(MISSING_KEY).and_then(|(_, rest)| rest.rsplit_once(" evaluating rule"));
-            let verdict = match value {
-                Some((value, _)) => Verdict::Value(value.to_owned()),
-                None if message.contains("\"object\"") => Verdict::Error,
-                None => Verdict::Value("false".to_owned()),
-            };
-            verdicts.insert(found[1].parse()?, verdict);
-        }
-        let path = format!("{CRDS}/probes.{}", self.group);
-        client.send(&Request { method: "DELETE".to_owned(), path, ..Request::default() }).await?;
-        Ok((0..self.rules.len())
-            .map(|index| verdicts.remove(&index).unwrap_or(Verdict::Value("true".into())))
-            .collect())
-    }
-
-    /// Creates the CRD without the rules that the server rejects, and returns their verdicts.
-    async fn define(&self, client: &mut Client) -> Result<BTreeMap<usize, Verdict>> {
-        let position = Regex::new(r"validations\[([0-9]+)\]")?;
-        let mut rejected = BTreeMap::new();
-        loop {
-            let remaining: Vec<usize> = (0..self.rules.len()).filter(|index| !rejected.contains_key(index)).collect();
-            let response = post(client, CRDS, &self.crd(&remaining)?).await?;
-            if response.status == 201 {
-                return Ok(rejected);
-            }
-            let before = rejected.len();
-            for (field, message) in causes(&response) {
-                let Some(found) = position.captures(&field) else { continue };
-                let verdict = if message.starts_with("Forbidden") { Verdict::TooExpensive } else { Verdict::Invalid };
-                rejected.insert(*remaining.get(found[1].parse::<usize>()?).context("no such rule")?, verdict);
-            }
-            ensure!(rejected.len() > before, "cannot create the CRD: {}", String::from_utf8_lossy(&response.body));
-        }
-    }
-
-    fn crd(&self, indexes: &[usize]) -> Result<Value> {
-        let rule = |index: &usize| json!({"rule": (self.rules[*index].as_str()), "message": (format!("rule-{index}-violated"))});
-        let mut spec =
-            self.sample.get("schema").and_then(Value::as_object).context("the sample has no schema")?.clone();
-        spec.insert("x-kubernetes-validations", Value::from(indexes.iter().map(rule).collect::<Vec<_>>()));
-        let schema = json!({"type": "object", "properties": {"spec": (Value::from(spec))}});
-        Ok(json!({
-            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            "metadata": {"name": (format!("probes.{}", self.group))},
-            "spec": {
-                "group": (self.group.as_str()), "scope": "Cluster", "names": {"plural": "probes", "kind": "Probe"},
-                "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
-            },
-        }))
-    }
-
-    /// Validates the sample as soon as the CRD is served.
-    async fn validate(&self, client: &mut Client) -> Result<Response> {
-        let spec = self.sample.get("value").context("the sample has no value")?.clone();
-        let version = format!("{}/v1", self.group);
-        let object =
-            json!({"apiVersion": (version.as_str()), "kind": "Probe", "metadata": {"name": "a"}, "spec": spec});
-        for _ in 0..MAX_POLLS {
-            let response = post(client, &format!("/apis/{version}/probes?dryRun=All"), &object).await?;
-            if matches!(response.status, 201 | 422) {
-                return Ok(response);
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        bail!("{} does not serve {version}", client.target().name)
-    }
-}
-
-async fn post(client: &mut Client, path: &str, body: &Value) -> Result<Response> {
-    let headers = vec![("content-type".to_owned(), "application/json".to_owned())];
-    client.send(&Request { method: "POST".to_owned(), path: path.to_owned(), headers, body: Some(body.to_vec()) }).await
-}
-
-/// Returns the field and message of each cause in a Status.
-fn causes(response: &Response) -> Vec<(String, String)> {
-    let status = response.json().unwrap_or(Value::Null);
-    let text = |cause: &Value, key| cause.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let causes = status.at(&["details", "causes"]).and_then(Value::as_array).unwrap_or_default();
-    causes.iter().map(|cause| (text(cause, "field"), text(cause, "message"))).collect()
 }
