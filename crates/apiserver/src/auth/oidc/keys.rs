@@ -6,6 +6,8 @@ use std::time::Duration;
 use allotment_machinery::env::Clock;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use jsonwebtoken::{Algorithm, DecodingKey};
@@ -118,15 +120,20 @@ fn decode(set: Value) -> Result<Vec<Key>, String> {
     Ok(keys.iter().filter_map(Key::decode).take(MAX_KEYS).collect())
 }
 
+/// Decodes a big-endian integer. RFC 7518 forbids leading zeros, but some issuers send one as a sign byte.
+fn integer(text: &str) -> Option<Vec<u8>> {
+    Some(URL_SAFE_NO_PAD.decode(text).ok()?.into_iter().skip_while(|byte| *byte == 0).collect())
+}
+
 impl Key {
     fn decode(jwk: &Value) -> Option<Key> {
         let field = |name: &str| jwk.get(name).and_then(Value::as_str);
         let decoded = match (field("use").unwrap_or("sig"), field("kty")?) {
-            ("sig", "RSA") => DecodingKey::from_rsa_components(field("n")?, field("e")?),
-            ("sig", "EC") => DecodingKey::from_ec_components(field("x")?, field("y")?),
+            ("sig", "RSA") => DecodingKey::from_rsa_raw_components(&integer(field("n")?)?, &integer(field("e")?)?),
+            ("sig", "EC") => DecodingKey::from_ec_components(field("x")?, field("y")?).ok()?,
             _ => return None,
         };
-        Some(Key { jwk: jwk.clone(), decoded: decoded.ok()? })
+        Some(Key { jwk: jwk.clone(), decoded })
     }
 
     fn verifies(&self, token: &Jwt<'_>, algorithm: Algorithm) -> bool {
@@ -134,5 +141,33 @@ impl Key {
             && self.decoded.family() == algorithm.family()
             && jsonwebtoken::crypto::verify(token.signature, token.signed.as_bytes(), &self.decoded, algorithm)
                 .unwrap_or(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_machinery::json;
+
+    use super::*;
+
+    const MODULUS: &str = "\
+        xkyUfTP3ta5S8YM984KTzM1mbArdJ_XKOxJdLWtenKjdAYBI_iz_J_EoRNpOfU1B4qlx16vaUEM1Z4mbcfWtJT4plBTLImL9ZyQh\
+        w16clHdKmNvfHRvViQlyLNPhbMOBD__mxjUO8KZrSohjhdvPCTJub60iv0iaDNxjeOXI3gWRxP38Y0xZzsslqDmo5sDNqOMHsBPn\
+        7o4hx-DjAGL6Idb28zq8VfZvUqTcaeGJ6vW--MlME5M8-b051k_b3tsl3Qi6gIGopsuxiWzLoA--qbbF3KkTmBuZ3qYldc7Foyip\
+        AsvtK8hs5VARIXcicRnysnMUcnqVymIjJxGXBLrVxQ";
+    /// A token with an empty header and no claims, signed with RS256.
+    const TOKEN: &str = "\
+        e30.e30.MP4ly1aLVUyMd9HQ62_hawKhEohWMUy3XHiVCsdiB5KMui0hjrhid3CmKapLgs6ixNVO0r-fNriW2MSKHFc-zCA7v5_q\
+        JdofJoYdHgyRsA2jhyj4mnUfLgxXi6lXUKcQPZJ7fabQvLxksl0J7TjO6jlmxnetqdQSSE-PVxYq4l8kn6D0BxBcPKU5p5rYZDdb\
+        3RuODMTHMdHGuNKh2IuQD1URf_q4cJ1uWkhb_k329aeOpwUfHy6gxsgr83fLPpnBYDtUfL1vtr9XiLhHRTywzEeWO-NmtkpcXppw\
+        8ANqDlpJdMOCosAqNU3tQ0_N72aGP0rbkCwkRzHKGxK0YBlvXg";
+
+    #[test]
+    fn rsa_key_may_have_leading_zeros() {
+        let padded = URL_SAFE_NO_PAD.encode([vec![0], URL_SAFE_NO_PAD.decode(MODULUS).unwrap()].concat());
+        for (n, e) in [(MODULUS, "AQAB"), (&padded, "AQAB"), (MODULUS, "AAEAAQ")] {
+            let key = Key::decode(&json!({"kty": "RSA", "n": n, "e": e})).unwrap();
+            assert!(key.verifies(&Jwt::parse(TOKEN).unwrap(), Algorithm::RS256), "{n} {e}");
+        }
     }
 }
