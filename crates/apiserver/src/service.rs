@@ -233,8 +233,13 @@ fn resolve_tenant<'a>(server: &ApiServer, parts: &'a Parts) -> Option<(Tenant, &
     Some((tenant, path))
 }
 
-/// Responds for a tenant that is starting, is suspended or does not exist.
+/// Responds for a tenant that is starting, is suspended, is orphaned or does not exist.
 fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<ResponseBody> {
+    // An orphan keeps its objects and its Pods keep running, so it must not respond with 404.
+    if server.is_orphaned(tenant) {
+        let message = "this cluster is no longer served, because the object that owned it is gone";
+        return status_response(&ApiError::new(401, "Unauthorized", message), errors_accept(parts));
+    }
     // The tenant may have resumed since the lookup. A 404 would then look like a deleted object.
     if !server.is_unavailable(tenant) && server.tenant(tenant).is_none() {
         return plain_not_found();

@@ -1,6 +1,7 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
+use allotment_views::tree::is_lost;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
 
@@ -50,6 +51,9 @@ async fn release(
     cluster: Option<Cluster>,
 ) -> anyhow::Result<String> {
     let name = request.name_any();
+    if is_lost(request) {
+        return Ok(format!("Deleted the request for cluster {name}. Its Cluster was already lost."));
+    }
     let Some(grant) = grant else { return Ok(format!("Deleted the request for cluster {name}.")) };
     let resolved = &grant.spec.resolved;
     let policy = cluster.as_ref().map_or(Some(resolved.deletion_policy), |cluster| cluster.spec.deletion_policy);

@@ -156,10 +156,15 @@ impl Tenants for LogicalTenants {
 
     async fn stop_orphans(&self, cluster: &ObjectKey, uid: Option<&str>) {
         for id in self.index.orphans(cluster, uid) {
+            self.mark_orphaned(&id);
             self.server.suspend_tenant(&StorageTenant::logical(&id)).await;
             self.index.remove(&id);
             tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; see `allot orphan list`");
         }
+    }
+
+    fn mark_orphaned(&self, id: &str) {
+        self.server.mark_orphaned(&StorageTenant::logical(id));
     }
 
     fn admin(&self, id: &str) -> Client {

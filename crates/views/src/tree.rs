@@ -47,7 +47,7 @@ fn not_ready(request: &ClusterRequest) -> Option<&str> {
 }
 
 /// Returns whether the request's status reports that its Cluster no longer exists.
-fn is_lost(request: &ClusterRequest) -> bool {
+pub fn is_lost(request: &ClusterRequest) -> bool {
     not_ready(request) == Some(RequestReadyReason::ClusterLost.as_str())
 }
 

@@ -193,7 +193,7 @@ async fn control_plane_deleted_without_a_leader_stops_serving() {
     assert_eq!(list(&lost).await, 200);
     shorten_lease(&admin).await;
     standby.server.wait_for_log("a control plane was deleted without its finalizer").await;
-    wait_for_code(&lost, 503).await;
+    wait_for_code(&lost, 401).await;
     assert_eq!(list(&kept).await, 200);
 }
 

@@ -144,7 +144,7 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
 
     let name = strip_finalizers(&env).await;
     tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the watch ends");
-    assert_eq!(code(secrets.list(&ListParams::default()).await), 503);
+    assert_eq!(code(secrets.list(&ListParams::default()).await), 401);
 
     check("list", 0, &format!("team/{name}"));
     let id = check("list -o name", 0, "c-").trim().to_owned();
@@ -182,6 +182,23 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
     let output = run(&env, &["store", "check", "--data-dir", &env.data().to_string_lossy(), "-o", "json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
     assert_eq!(report["tenants"], if is_external() { 0 } else { 1 }, "{report}");
+}
+
+#[tokio::test]
+async fn lost_cluster_is_reported_and_refuses_its_clients_after_a_restart() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let (server, admin) = start(&env).await;
+    request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
+    let kubeconfig = grant_access(&admin, "a", "r", everything(None)).await;
+    strip_finalizers(&env).await;
+    wait_for(&Api::<ClusterRequest>::namespaced(admin, "team"), "r", allotment_views::tree::is_lost).await;
+    check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), "delete cluster r -n team", 0, "was already lost");
+
+    server.interrupt().await;
+    let _server = Server::start(&env).await;
+    let secrets = Api::<Secret>::all(client_from(&kubeconfig).await);
+    eventually("the token is refused", async || code(secrets.list(&ListParams::default()).await) == 401).await;
 }
 
 /// Releases one of two tenants. Checks that only its ServiceAccounts stop working, and that its data stays.

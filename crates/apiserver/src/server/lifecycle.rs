@@ -29,6 +29,7 @@ struct TenantSets {
     /// The stored tenants that this process has not served yet, and until when their requests wait.
     starting: BTreeMap<Tenant, Instant>,
     suspended: BTreeSet<Tenant>,
+    orphaned: BTreeSet<Tenant>,
     paused: BTreeSet<Tenant>,
     resync: BTreeSet<Tenant>,
 }
@@ -37,6 +38,7 @@ impl Lifecycle {
     /// Ends a suspension, if there is one.
     pub(super) fn resume(&self, tenant: &Tenant) {
         self.finish_starting(tenant);
+        self.lock().orphaned.remove(tenant);
         if self.lock().suspended.remove(tenant) {
             self.request_resync(tenant);
         }
@@ -46,6 +48,7 @@ impl Lifecycle {
         self.finish_starting(tenant);
         let mut tenants = self.lock();
         tenants.suspended.remove(tenant);
+        tenants.orphaned.remove(tenant);
         tenants.paused.remove(tenant);
         tenants.resync.remove(tenant);
     }
@@ -148,6 +151,17 @@ impl ApiServer {
             state.stop_watches.cancel();
             state.end().await;
         }
+    }
+
+    /// Records that a tenant's owner is gone. While the tenant is not served, its requests get 401 instead of 503.
+    #[doc(hidden)]
+    pub fn mark_orphaned(&self, tenant: &Tenant) {
+        self.shared.lifecycle.lock().orphaned.insert(tenant.clone());
+        self.shared.lifecycle.finish_starting(tenant);
+    }
+
+    pub(crate) fn is_orphaned(&self, tenant: &Tenant) -> bool {
+        self.shared.lifecycle.lock().orphaned.contains(tenant)
     }
 
     /// Pauses or resumes a tenant's built-in controllers. ClusterRole aggregation continues, because it revokes access.

@@ -131,6 +131,9 @@ impl Follower {
             local.set_certificate(id, &CertificatePair::from_pem(chain, key).map_err(failed)?)?;
         }
         local.set_controllers_running(id, !record.controllers_paused);
+        if record.orphaned {
+            local.server.mark_orphaned(&Tenant::logical(id));
+        }
         match record.api {
             Api::NotStarted => {}
             Api::Suspended => local.suspend(id).await,

@@ -33,6 +33,8 @@ pub(super) struct Record {
     /// The serving certificate and its key, as PEM.
     pub(super) certificate: Option<(String, String)>,
     pub(super) controllers_paused: bool,
+    /// Whether the owner has disappeared since the cluster last started serving.
+    pub(super) orphaned: bool,
 }
 
 /// The object that owns a logical cluster. Keys have the form `NAMESPACE/NAME`.
@@ -83,6 +85,7 @@ pub(super) struct Patch {
     pub(super) api: Option<Api>,
     pub(super) certificate: Option<(String, String)>,
     pub(super) controllers_paused: Option<bool>,
+    pub(super) orphaned: bool,
 }
 
 #[derive(Deserialize)]
@@ -107,6 +110,7 @@ impl Record {
     pub(super) fn patched(&self, patch: &Patch) -> Record {
         let (record, patch) = (self.clone(), patch.clone());
         Record {
+            orphaned: (patch.orphaned || record.orphaned) && !matches!(patch.api, Some(Api::Serving(_))),
             owner: patch.owner.unwrap_or(record.owner),
             host: patch.host.or(record.host),
             shoot: patch.shoot.or(record.shoot),

@@ -244,10 +244,15 @@ impl Tenants for SharedTenants {
 
     async fn stop_orphans(&self, cluster: &ObjectKey, uid: Option<&str>) {
         for id in self.local.index.orphans(cluster, uid) {
+            self.mark_orphaned(&id);
             self.stage(&id, |patch| (patch.owner, patch.api) = (Some(Owner::None), Some(Api::Suspended)));
             self.publish_or_retry(&id).await;
             tracing::warn!(%cluster, id, "stopped serving a logical cluster whose Cluster is gone; see `allot orphan list`");
         }
+    }
+
+    fn mark_orphaned(&self, id: &str) {
+        self.stage(id, |patch| patch.orphaned = true);
     }
 
     fn admin(&self, id: &str) -> Client {

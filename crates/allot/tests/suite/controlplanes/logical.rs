@@ -185,7 +185,7 @@ async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
     let strip = Patch::Merge(json!({"metadata": {"annotations": {names::PAUSED: "true"}, "finalizers": null}}));
     ab.api.patch("ab", &PatchParams::default(), &strip).await.expect("the patch is valid");
     ab.delete().await;
-    eventually("the orphan is suspended", async || code(get(&quiet, "/api").await) == 503).await;
+    eventually("the orphan refuses its clients", async || code(get(&quiet, "/api").await) == 401).await;
 }
 
 #[tokio::test]

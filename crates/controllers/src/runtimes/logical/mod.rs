@@ -150,7 +150,8 @@ impl LogicalRuntime {
     }
 
     /// Deletes the records that [`Self::ensure`] wrote for a deleted Cluster and could not take back, because it failed
-    /// or the process crashed. A record with data is kept: its Cluster may have lost its finalizer by mistake.
+    /// or the process crashed. A record with data is kept as an orphan: its Cluster may have lost its finalizer by
+    /// mistake.
     pub(crate) async fn remove_stray_records(&self, is_managed: &IsManaged<'_>) -> Result<(), ProviderError> {
         let mut params = ListParams::default().labels(&record::selector()).limit(PAGE_SIZE);
         loop {
@@ -161,10 +162,13 @@ impl LogicalRuntime {
                     && !self.is_active(&cluster, uid).await?
                     && let Some(secret) = self.secrets.get_opt(&listed.name_any()).await?
                     && let Some(id) = record::tenant_in(&secret, self.tenants.home())
-                    && self.tenants.is_absent(id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?
                 {
-                    records::delete(&self.secrets, &secret).await?;
-                    tracing::info!(%cluster, "deleted the unused control plane record of a deleted Cluster");
+                    if self.tenants.is_absent(id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
+                        records::delete(&self.secrets, &secret).await?;
+                        tracing::info!(%cluster, "deleted the unused control plane record of a deleted Cluster");
+                    } else if self.read_cluster(&cluster, uid).await?.is_none() {
+                        self.tenants.mark_orphaned(id);
+                    }
                 }
             }
             params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());

@@ -308,6 +308,7 @@ impl Runtime for NestedLogicalRuntime {
         let orphans: Vec<_> = self.lock().extract_if(.., is_orphan).collect();
         for (uid, _) in orphans {
             tracing::warn!(object = %key, uid, "a control plane was deleted without its finalizer; keeping its data");
+            self.tenants.mark_orphaned(&uid);
             self.tenants.suspend(&uid).await;
         }
     }

@@ -74,6 +74,10 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     /// Stops serving the tenants of Clusters that had this key and a UID other than `uid`. Their data is kept.
     async fn stop_orphans(&self, _cluster: &ObjectKey, _uid: Option<&str>) {}
 
+    /// Records that the tenant's owner is gone, so that its clients get a final refusal while it is not served.
+    #[doc(hidden)]
+    fn mark_orphaned(&self, _id: &str) {}
+
     /// Returns a client with full permissions in the tenant.
     fn admin(&self, id: &str) -> kube::Client;
 

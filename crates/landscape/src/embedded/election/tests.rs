@@ -250,6 +250,13 @@ async fn a_lagging_replica_follows_suspension_and_cannot_restore_a_removed_clust
     assert_eq!(version().await, 200);
     first.backend.suspend("c").await;
     assert_eq!(version().await, 503);
+    first.backend.mark_orphaned("c");
+    first.backend.suspend("c").await;
+    assert_eq!(version().await, 401);
+    first.backend.serve("c", server()).await.expect("the orphan is served again");
+    assert_eq!(version().await, 200);
+    first.backend.suspend("c").await;
+    assert_eq!(version().await, 503);
     first.backend.remove("c").await.expect("the cluster is removed");
     assert_eq!(version().await, 404);
     let error = second.backend.serve("c", server()).await.expect_err("the cluster has a tombstone");
