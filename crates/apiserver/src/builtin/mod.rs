@@ -30,9 +30,7 @@ pub(crate) use self::core::pod::{
     MIRROR as MIRROR_POD_ANNOTATION, check_ephemeral_secrets, check_mountable as check_mountable_secrets,
 };
 pub use self::core::resources::is_quota_resource;
-pub(crate) use self::core::service::allocation::{
-    Allocation, AllocationError, AllocationPool, NODE_PORTS, allocate, allocations,
-};
+pub(crate) use self::core::service::allocation::{Allocation, AllocationError, AllocationPool, allocate, allocations};
 pub(crate) use apiregistration::local_condition as local_api_service_condition;
 pub use minor::Minor;
 pub(crate) use minor::{ADDITIONS_TABLE, Additions};

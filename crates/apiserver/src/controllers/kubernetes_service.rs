@@ -16,7 +16,7 @@ use allotment_store::Resource;
 
 use super::client::{Client, ReconcileError};
 use super::graph::ObjectKey;
-use crate::server::ApiServiceAddresses;
+use crate::server::{ApiServiceAddresses, ip_family};
 
 pub(super) const NAMESPACE: &str = "default";
 /// The name of the Service, its Endpoints and its EndpointSlice.
@@ -33,7 +33,7 @@ pub(super) async fn ensure(client: &Client) -> Result<(), ReconcileError> {
         return ensure_hosted(client, host.api_service(&tenant.tenant)).await;
     }
     let Some((address, port)) = address_of(&tenant.server_url) else { return Ok(()) };
-    let desired = service(Some(server.options().service_range.first().into()), port);
+    let desired = service(Some(server.options().service_range.first()), port);
     ensure_object(client, Resource::new("services", ""), desired, &[&["spec", "ports"]], &[]).await?;
     match address.filter(|address| is_reachable(*address)) {
         Some(address) => ensure_endpoints(client, address, port).await,
@@ -63,7 +63,7 @@ async fn ensure_endpoints(client: &Client, address: IpAddr, port: i64) -> Result
     ensure_object(client, Resource::new("endpoints", ""), endpoints(&text, port), paths, &[]).await?;
     let paths: &[&[&str]] = &[&["endpoints"], &["ports"], &["metadata", "labels", SERVICE_NAME]];
     let slices = Resource::new("endpointslices", "discovery.k8s.io");
-    ensure_object(client, slices, slice(&text, port, family(address)), paths, &[&["addressType"]]).await
+    ensure_object(client, slices, slice(&text, port, ip_family(address)), paths, &[&["addressType"]]).await
 }
 
 /// Creates the object, or updates the fields at `paths`. Recreates the object if an `immutable` field differs.
@@ -138,12 +138,8 @@ fn is_reachable(address: IpAddr) -> bool {
     !(address.is_loopback() || address.is_unspecified() || address.is_multicast() || link_local)
 }
 
-fn family(address: IpAddr) -> &'static str {
-    if address.is_ipv6() { "IPv6" } else { "IPv4" }
-}
-
 fn service(address: Option<IpAddr>, port: i64) -> Value {
-    let family = address.map_or("IPv4", family);
+    let family = address.map_or("IPv4", ip_family);
     let text = address.map_or_else(|| "None".to_owned(), |address| address.to_string());
     let cluster_ip = text.as_str();
     json!({

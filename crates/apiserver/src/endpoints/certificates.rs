@@ -9,7 +9,7 @@ use super::store::subject;
 use crate::auth::{self, Action, ActionTarget, Decision, GROUP_MASTERS};
 use crate::builtin::certificates;
 use crate::registry::{Operation, RegisteredResource};
-use crate::server::Context;
+use crate::server::{Component, Context};
 use crate::status::ApiError;
 
 const GROUP: &str = "certificates.k8s.io";
@@ -31,15 +31,22 @@ pub(super) async fn before_write(
     let forbidden = |reason: String| {
         Err(ApiError::forbidden(subject(resource, metadata_str(request, "name").unwrap_or_default()), &reason))
     };
-    let verb = match operation {
-        Operation::Create if signer == CLIENT_SIGNER && names_masters(request) => {
+    let is_enabled = |plugin| cx.server.options().is_enabled(plugin);
+    let (verb, plugin) = match operation {
+        Operation::Create
+            if is_enabled(Component::CertificateSubjectRestriction)
+                && signer == CLIENT_SIGNER
+                && names_masters(request) =>
+        {
             return forbidden(format!("use of {CLIENT_SIGNER} signer with {GROUP_MASTERS} group is not allowed"));
         }
-        Operation::Update { subresource: "approval", .. } => "approve",
-        Operation::Update { old, subresource: "status" } if certificates::changes_status(old, request) => "sign",
+        Operation::Update { subresource: "approval", .. } => ("approve", Component::CertificateApproval),
+        Operation::Update { old, subresource: "status" } if certificates::changes_status(old, request) => {
+            ("sign", Component::CertificateSigning)
+        }
         _ => return Ok(()),
     };
-    if is_allowed_for_signer(cx, verb, signer).await {
+    if !is_enabled(plugin) || is_allowed_for_signer(cx, verb, signer).await {
         return Ok(());
     }
     forbidden(format!("user not permitted to {verb} requests with signerName {signer:?}"))

@@ -12,8 +12,8 @@ use super::metadata::{check_name, dedup_owner_references, drop_self_link, format
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, certificates, conversion, crds, decode, devices, dynamic_admission, host_admission, limit_ranger,
-    managed_fields, pod_security, pods, services,
+    Call, Output, certificates, class_admission, conversion, crds, decode, devices, dynamic_admission, limit_ranger,
+    managed_fields, node_admission, owner_permissions, pod_security, pods, services,
 };
 use crate::auth::{self, Attributes, Decision, check_escalation};
 use crate::registry::{Operation, RegisteredResource};
@@ -99,7 +99,6 @@ pub(super) async fn store_named(
         dedup_owner_references(cx, metadata);
     }
     let admission = begin_admission(cx, resource, namespace, name, dry_run).await?;
-    pods::before_create(cx, resource, &mut object).await?;
     let object = mutate_new(&admission, object).await?;
     let (object, _locks) = admission.lock(object, None).await?;
     let object = admission.mutate(object, None).await?;
@@ -129,10 +128,10 @@ async fn begin_admission<'a>(
     Ok(Admission { cx, resource, operation: AdmissionOperation::Create, namespace, name, dry_run })
 }
 
-/// Runs the mutating policies and webhooks. If they change the object, repeats the steps that preceded them.
+/// Runs the mutating plugins, then the policies and webhooks. If those change the object, repeats the earlier steps.
 async fn mutate_new(admission: &Admission<'_>, mut object: Map) -> Result<Map, ApiError> {
     let Admission { cx, resource, namespace, .. } = *admission;
-    host_admission::before_create(cx, resource, &mut object).await?;
+    run_mutating_plugins(cx, resource, &mut object).await?;
     let (mut object, changed) = dynamic_admission::mutate(admission, object, None).await?;
     if changed {
         check_path_namespace(resource, &mut object, namespace)?;
@@ -142,10 +141,15 @@ async fn mutate_new(admission: &Admission<'_>, mut object: Map) -> Result<Map, A
         if let Some(metadata) = metadata_mut(&mut object) {
             dedup_owner_references(cx, metadata);
         }
-        pods::before_create(cx, resource, &mut object).await?;
-        host_admission::before_create(cx, resource, &mut object).await?;
+        run_mutating_plugins(cx, resource, &mut object).await?;
     }
     Ok(object)
+}
+
+async fn run_mutating_plugins(cx: &Context, resource: &RegisteredResource, object: &mut Map) -> Result<(), ApiError> {
+    node_admission::before_create(cx, resource, object).await?;
+    pods::before_create(cx, resource, object).await?;
+    class_admission::before_create(cx, resource, object).await
 }
 
 /// Creates an object, generating its name if necessary. Returns the stored bytes.
@@ -161,7 +165,6 @@ pub(super) async fn store_new(
         dedup_owner_references(cx, metadata);
     }
     let admission = begin_admission(cx, resource, &namespace, &name, dry_run).await?;
-    pods::before_create(cx, resource, &mut object).await?;
     let object = mutate_new(&admission, object).await?;
     // A mutation may have named the object.
     let [name, generate_name] =
@@ -240,6 +243,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     resource.kind.strategy.canonicalise(&mut object);
     limit_ranger::validate(cx, resource, &object, None).await?;
     pod_security::validate(cx, resource, &object, None).await?;
+    owner_permissions::validate(cx, resource, &object, None).await?;
     pods::check_overhead(cx, resource, &object).await?;
     let mut object = admission.validate(object, None).await?;
     let _naming_guard = crds::before_write(cx, resource, &mut object).await?;

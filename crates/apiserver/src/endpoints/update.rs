@@ -15,8 +15,8 @@ use super::crds::NamingGuard;
 use super::options::WriteOptions;
 use super::store::{self, WriteError, subject};
 use super::{
-    Call, Output, certificates, conversion, crds, create, decode, devices, dynamic_admission, host_admission,
-    limit_ranger, managed_fields, metadata, pod_security, pods, services,
+    Call, Output, certificates, class_admission, conversion, crds, create, decode, devices, dynamic_admission,
+    limit_ranger, managed_fields, metadata, node_admission, owner_permissions, pod_security, pods, services,
 };
 use crate::auth::check_escalation;
 use crate::registry::{Operation, RegisteredResource};
@@ -219,6 +219,7 @@ pub(super) async fn replace_tracked(
 ) -> Result<Bytes, AttemptError> {
     let conditional = check_revision(resource, &mut object, &current)? && revision == RevisionSource::Sent;
     limit_ranger::apply_defaults(cx, resource, &mut object, Some(&old)).await?;
+    node_admission::add_tolerations(cx, resource, &mut object);
     // Convert once to the type that admission takes, to avoid a copy per phase.
     let old = Value::Object(old);
     let modified = |error| match error {
@@ -277,6 +278,7 @@ async fn prepare_update(
     let (mut object, mutated) = dynamic_admission::mutate(&admission, object, Some(before)).await?;
     if mutated {
         check_names(cx, resource, &mut object)?;
+        node_admission::add_tolerations(cx, resource, &mut object);
     }
     if let Some(metadata) = metadata_mut(&mut object) {
         metadata::preserve_system_fields(metadata, old_metadata, options.dry_run);
@@ -317,7 +319,9 @@ async fn prepare_update(
     limit_ranger::validate(cx, resource, &object, Some(old)).await?;
     pods::check_ephemeral_containers(cx, &object).await?;
     pod_security::validate(cx, resource, &object, Some(old)).await?;
-    host_admission::validate_update(cx, resource, &object, old).await?;
+    owner_permissions::validate(cx, resource, &object, Some(old)).await?;
+    class_admission::validate_update(cx, resource, &object, old).await?;
+    node_admission::validate_resize(cx, resource, &object, old).await?;
     let mut object = admission.validate(object, Some(before)).await?;
     let naming_guard = crds::before_write(cx, resource, &mut object).await?;
     Ok((object, reservation, (locks, naming_guard)))

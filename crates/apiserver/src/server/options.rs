@@ -1,26 +1,26 @@
 //! The settings that correspond to flags of kube-apiserver and kube-controller-manager.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
-use std::str::FromStr;
 use std::sync::Arc;
 
-use super::PodHost;
+use super::{PodHost, ServiceRange};
 
-/// The prefix lengths of a Service range. As in Kubernetes, a range has at least eight addresses. The lower bound
-/// limits the search for a free one.
-const PREFIX_LENGTHS: RangeInclusive<u32> = 8..=29;
+/// The default node port range of Kubernetes.
+const NODE_PORTS: RangeInclusive<u16> = 30_000..=32_767;
 
-/// Options that apply to all tenants of a server. By default, every component is enabled.
+/// Options that apply to all tenants of a server. By default, every component that is not optional is enabled.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ServerOptions {
     /// The components that do not run.
     pub disabled: BTreeSet<Component>,
+    /// The optional components that run, unless they are also in `disabled`.
+    pub enabled: BTreeSet<Component>,
     /// The range of cluster IPs.
     pub service_range: ServiceRange,
+    /// The range of node ports, if it is not 30000 to 32767.
+    pub node_port_range: Option<RangeInclusive<u16>>,
     /// Whether the built-in controllers run only within [`super::ApiServer::run_controllers`]. ClusterRole aggregation
     /// always runs, because it revokes access.
     pub leader_elected: bool,
@@ -59,59 +59,66 @@ pub enum Component {
     ResourceQuotaController,
     /// The admission plugin that applies a namespace's Pod Security labels.
     PodSecurity,
+    /// The admission plugin that authorizes the approval of a certificate request.
+    CertificateApproval,
+    /// The admission plugin that authorizes the signing of a certificate request.
+    CertificateSigning,
+    /// The admission plugin that rejects requests for client certificates in `system:masters`.
+    CertificateSubjectRestriction,
+    /// The admission plugin that lets Pods tolerate a failed node for five minutes.
+    DefaultTolerationSeconds,
+    /// The admission plugin that taints new Nodes as not ready.
+    TaintNodesByCondition,
+    /// The admission plugin that applies mutating policies.
+    MutatingAdmissionPolicy,
+    /// The admission plugin that calls mutating webhooks.
+    MutatingAdmissionWebhook,
+    /// The admission plugin that applies validating policies.
+    ValidatingAdmissionPolicy,
+    /// The admission plugin that calls validating webhooks.
+    ValidatingAdmissionWebhook,
+    /// The optional admission plugin that gives Ingresses the default class.
+    DefaultIngressClass,
+    /// The optional admission plugin that gives claims the default class.
+    DefaultStorageClass,
+    /// The optional admission plugin that lets a claim grow only if its class allows that.
+    PersistentVolumeClaimResize,
+    /// The optional admission plugin that adds protection finalizers. Clients must remove them.
+    StorageObjectInUseProtection,
+    /// The optional admission plugin that copies a Node's zone and region to its Pods.
+    PodTopologyLabels,
+    /// The optional admission plugin that checks a Pod's resize against the features of its Node.
+    NodeDeclaredFeatureValidator,
+    /// The optional admission plugin that checks a Pod's resize against the capacity of its Node.
+    PodResizeValidator,
+    /// The optional admission plugin that authorizes changes of owner references.
+    OwnerReferencesPermissionEnforcement,
+}
+
+impl Component {
+    fn is_optional(self) -> bool {
+        matches!(
+            self,
+            Component::DefaultIngressClass
+                | Component::DefaultStorageClass
+                | Component::PersistentVolumeClaimResize
+                | Component::StorageObjectInUseProtection
+                | Component::PodTopologyLabels
+                | Component::NodeDeclaredFeatureValidator
+                | Component::PodResizeValidator
+                | Component::OwnerReferencesPermissionEnforcement
+        )
+    }
 }
 
 impl ServerOptions {
     pub(crate) fn is_enabled(&self, component: Component) -> bool {
         !self.disabled.contains(&component)
+            && (!component.is_optional() || self.enabled.contains(&component))
             && (component != Component::ResourceQuotaController || self.is_enabled(Component::ControllerManager))
     }
-}
 
-/// An IPv4 network for cluster IPs. The default is `10.0.0.0/16`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ServiceRange {
-    network: u32,
-    prefix_length: u32,
-}
-
-/// An invalid [`ServiceRange`].
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("expected one IPv4 network with a prefix length from 8 to 29, such as 10.0.0.0/24; IPv6 is not supported")]
-pub struct ServiceRangeError;
-
-impl ServiceRange {
-    /// Returns the address of the `default/kubernetes` Service.
-    pub(crate) fn first(self) -> Ipv4Addr {
-        Ipv4Addr::from(self.network + 1)
-    }
-
-    /// Returns the addresses of other Services. They end before the broadcast address.
-    pub(crate) fn allocatable(self) -> RangeInclusive<u32> {
-        self.network + 2..=self.network + (u32::MAX >> self.prefix_length) - 1
-    }
-}
-
-impl Default for ServiceRange {
-    fn default() -> Self {
-        ServiceRange { network: Ipv4Addr::new(10, 0, 0, 0).into(), prefix_length: 16 }
-    }
-}
-
-impl FromStr for ServiceRange {
-    type Err = ServiceRangeError;
-
-    fn from_str(text: &str) -> Result<Self, ServiceRangeError> {
-        let (address, length) = text.split_once('/').ok_or(ServiceRangeError)?;
-        let address: Ipv4Addr = address.parse().map_err(|_| ServiceRangeError)?;
-        let prefix_length = length.parse().ok().filter(|length| PREFIX_LENGTHS.contains(length));
-        let prefix_length = prefix_length.ok_or(ServiceRangeError)?;
-        Ok(ServiceRange { network: u32::from(address) & !(u32::MAX >> prefix_length), prefix_length })
-    }
-}
-
-impl fmt::Display for ServiceRange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", Ipv4Addr::from(self.network), self.prefix_length)
+    pub(crate) fn node_ports(&self) -> RangeInclusive<u16> {
+        self.node_port_range.clone().unwrap_or(NODE_PORTS)
     }
 }

@@ -25,8 +25,8 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{ListQuery, LockGuard, Resource, Revision, Scope};
 
-use super::{Context, ServiceRange, TenantState};
-use crate::builtin::{self, Allocation, AllocationError, AllocationPool, NODE_PORTS};
+use super::{Context, ServerOptions, TenantState};
+use crate::builtin::{self, Allocation, AllocationError, AllocationPool};
 use crate::status::{ApiError, ErrorSubject};
 
 /// Maximum reservations kept for writes with an unknown outcome. A range has ten times as many values.
@@ -156,16 +156,17 @@ impl ServiceAllocator {
             u32::from_be_bytes(bytes) % bound.max(1)
         };
         let before = old.map(builtin::allocations).unwrap_or_default();
-        let range = cx.server.options().service_range;
-        builtin::allocate(old, service, &AllocationPool { range, is_taken: &is_taken, random_below: &random_below })
-            .map_err(ReserveError::Rejected)?;
+        let options = cx.server.options();
+        let (range, node_ports) = (options.service_range, options.node_ports());
+        let pool = AllocationPool { range, node_ports, is_taken: &is_taken, random_below: &random_below };
+        builtin::allocate(old, service, &pool).map_err(ReserveError::Rejected)?;
         let after = builtin::allocations(service);
         let allocations: Vec<Allocation> = after.difference(&before).copied().collect();
         if let Some(prefix) = prefix {
             let others = index.services.iter().filter(|(name, _)| name.0.starts_with(&prefix) && **name != own);
             let reserved = reservations.reserved.iter().filter(|(_, namespace)| namespace.starts_with(&prefix));
             let others = others.flat_map(|(_, (_, held))| held).chain(reserved.map(|(allocation, _)| allocation));
-            if let Some(detail) = exceeded_share(&prefix, &others.copied().collect(), &before, &after, range) {
+            if let Some(detail) = exceeded_share(&prefix, &others.copied().collect(), &before, &after, options) {
                 let subject = ErrorSubject { group: "", resource: "services", name };
                 return Err(ReserveError::Failed(ApiError::forbidden(subject, &detail)));
             }
@@ -184,9 +185,10 @@ fn exceeded_share(
     others: &BTreeSet<Allocation>,
     before: &BTreeSet<Allocation>,
     after: &BTreeSet<Allocation>,
-    range: ServiceRange,
+    options: &ServerOptions,
 ) -> Option<String> {
-    let ranges = [("node ports", true, NODE_PORTS.len()), ("cluster IPs", false, range.allocatable().count())];
+    let addresses = options.service_range.networks().map(|network| network.size() as usize).min().unwrap_or_default();
+    let ranges = [("node ports", true, options.node_ports().len()), ("cluster IPs", false, addresses)];
     ranges.into_iter().find_map(|(values, is_port, size)| {
         let count = |held: &BTreeSet<_>| {
             held.iter().filter(|value| matches!(value, Allocation::NodePort(_)) == is_port).count()

@@ -39,9 +39,10 @@ fn service_cidr(range: ServiceRange, created: Timestamp) -> Option<TemplateEntry
     const NAME: &str = "kubernetes";
     const UID: &str = "5c1d6f0e-7b0a-8c55-9d3e-0a0000001600";
     let created = format_time(created);
+    let cidrs: Vec<Value> = range.networks().map(|network| network.to_string().into()).collect();
     let object = json!({
         "metadata": {"name": NAME, "uid": UID, "creationTimestamp": (created.as_str())},
-        "spec": {"cidrs": [(range.to_string())]},
+        "spec": {"cidrs": cidrs},
         "status": {"conditions": [{
             "type": "Ready", "status": "True", "lastTransitionTime": (created.as_str()), "reason": "",
             "message": "Kubernetes default Service CIDR is ready"

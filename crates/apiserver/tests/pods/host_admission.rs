@@ -1,4 +1,4 @@
-//! The admission plugins that run only in tenants that run Pods.
+//! The admission plugins that tenants get because they run Pods.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;

@@ -21,8 +21,6 @@ use crate::registry::Operation;
 /// Fields that field selectors support.
 pub(crate) const FIELDS: &[&str] = &["spec.unschedulable"];
 
-/// The taint that the TaintNodesByCondition admission plugin adds to every new Node.
-const NOT_READY: &str = "node.kubernetes.io/not-ready";
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 const ROLE_PREFIX: &str = "node-role.kubernetes.io/";
 const LEGACY_ROLE_LABEL: &str = "kubernetes.io/role";
@@ -83,23 +81,11 @@ fn default(node: &mut Map) {
 }
 
 fn prepare(operation: Operation<'_>, node: &mut Map) {
-    match operation {
-        Operation::Create => {
-            let Value::Object(spec) = node.get_or_insert_with("spec", || Value::Object(Map::new())) else { return };
-            if items(spec, "taints").any(|(_, taint)| string(taint, "key") == NOT_READY) {
-                return;
-            }
-            let taint = json!({"key": NOT_READY, "effect": "NoSchedule"});
-            match spec.get_or_insert_with("taints", || Value::Array(Vec::new())) {
-                Value::Array(taints) => taints.push(taint),
-                other => *other = Value::Array(vec![taint]),
-            }
-        }
-        Operation::Update { old, subresource: "status" } => match old.get("spec") {
+    if let Operation::Update { old, subresource: "status" } = operation {
+        match old.get("spec") {
             Some(spec) => drop(node.insert("spec", spec.clone())),
             None => drop(node.remove("spec")),
-        },
-        Operation::Update { .. } => {}
+        }
     }
     if let Some(spec) = node.object_mut("spec") {
         items_mut(spec, "taints").for_each(|taint| {
@@ -264,13 +250,12 @@ mod tests {
     }
 
     #[test]
-    fn create_adds_taint_and_keeps_status() {
+    fn create_keeps_status() {
         let mut node = parsed(r#"{"metadata":{"name":"n"},"status":{"capacity":{"cpu":"1"}}}"#);
         NODE.default(&mut node);
         NODE.prepare(Operation::Create, &mut node);
         let expect = parsed(
-            r#"{"metadata":{"name":"n"},"spec":{"taints":[{"key":"node.kubernetes.io/not-ready","effect":"NoSchedule"}]},
-                "status":{"capacity":{"cpu":"1"},"allocatable":{"cpu":"1"}}}"#,
+            r#"{"metadata":{"name":"n"},"spec":{},"status":{"capacity":{"cpu":"1"},"allocatable":{"cpu":"1"}}}"#,
         );
         assert_eq!(node, expect);
     }

@@ -19,9 +19,16 @@ pub(super) struct Requirements {
 }
 
 /// Parses the resource list in `field`.
-pub(super) fn resource_list(owner: Option<&Map>, field: &str) -> ResourceList {
+pub(crate) fn resource_list(owner: Option<&Map>, field: &str) -> ResourceList {
     let entries = owner.into_iter().flat_map(|owner| entries(owner, field));
     entries.filter_map(|(name, value)| Some((name.to_owned(), parse_quantity(value)?))).collect()
+}
+
+/// Returns the requests in a Pod's spec, including its overhead.
+pub(crate) fn pod_requests(pod: &Map) -> ResourceList {
+    let mut requests = Requirements::of_pod(pod).requests;
+    add(&mut requests, &resource_list(object(pod, "spec"), "overhead"));
+    requests
 }
 
 /// Adds two quantities. The sum has the format of the first one that is not zero.

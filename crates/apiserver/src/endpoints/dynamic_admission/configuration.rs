@@ -12,7 +12,7 @@ use super::policy::{Binding, BoundPolicy, Policy};
 use super::webhook::Webhook;
 use crate::builtin::admissionregistration::GROUP;
 use crate::endpoints::api_error;
-use crate::server::Context;
+use crate::server::{Component, Context};
 use crate::status::ApiError;
 
 /// Returns whether objects of this resource configure dynamic admission.
@@ -95,14 +95,23 @@ impl ConfigurationCache {
 
 impl Configuration {
     async fn load(cx: &Context, previous: &Self) -> Result<Self, ApiError> {
-        let Configuration { mutating_webhooks, validating_webhooks, mutating_policies, validating_policies } = previous;
-        Ok(Configuration {
-            mutating_webhooks: load(cx, "mutatingwebhookconfigurations", mutating_webhooks, Webhook::all_of).await?,
-            validating_webhooks: load(cx, "validatingwebhookconfigurations", validating_webhooks, Webhook::all_of)
-                .await?,
-            mutating_policies: Policies::load(cx, "mutating", mutating_policies).await?,
-            validating_policies: Policies::load(cx, "validating", validating_policies).await?,
-        })
+        let is_enabled = |plugin| cx.server.options().is_enabled(plugin);
+        let mut loaded = Configuration::default();
+        if is_enabled(Component::MutatingAdmissionWebhook) {
+            loaded.mutating_webhooks =
+                load(cx, "mutatingwebhookconfigurations", &previous.mutating_webhooks, Webhook::all_of).await?;
+        }
+        if is_enabled(Component::ValidatingAdmissionWebhook) {
+            loaded.validating_webhooks =
+                load(cx, "validatingwebhookconfigurations", &previous.validating_webhooks, Webhook::all_of).await?;
+        }
+        if is_enabled(Component::MutatingAdmissionPolicy) {
+            loaded.mutating_policies = Policies::load(cx, "mutating", &previous.mutating_policies).await?;
+        }
+        if is_enabled(Component::ValidatingAdmissionPolicy) {
+            loaded.validating_policies = Policies::load(cx, "validating", &previous.validating_policies).await?;
+        }
+        Ok(loaded)
     }
 
     fn is_empty(&self) -> bool {

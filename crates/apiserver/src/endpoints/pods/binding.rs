@@ -6,6 +6,7 @@ use allotment_machinery::object::metadata_str;
 use allotment_macros::async_impl;
 use allotment_store::Expect;
 
+use super::super::node_admission;
 use super::super::store::{self, WriteError};
 use super::super::update::{MAX_ATTEMPTS, MODIFIED};
 use super::{builtin_resource, check_name, pod, pod_subject, set_condition, success_status};
@@ -28,6 +29,9 @@ impl Connect for Binding {
             let (entry, mut bound) = pod(cx, &resource).await?;
             check_preconditions(cx, &object, &bound)?;
             bind(cx, &object, &node, &mut bound)?;
+            if target.get("kind").and_then(Value::as_str) == Some("Node") {
+                node_admission::copy_topology_labels(cx, &mut bound).await?;
+            }
             let encoded = store::encode(&resource, &bound)?;
             let key = entry.key(&cx.tenant.tenant);
             let _permit = cx.acquire_quota(&key, entry.usage(), encoded.bytes.len()).await?;

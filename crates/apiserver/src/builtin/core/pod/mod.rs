@@ -40,9 +40,6 @@ pub(crate) use secrets::{check_ephemeral_secrets, check_mountable, referenced_se
 pub(crate) use volumes::validate_csi_driver_name;
 pub(crate) use warnings::{claim_warnings, template_warnings, workload_name_warning};
 
-/// The default time for which a pod tolerates a node that is not ready or is unreachable.
-const DEFAULT_TOLERATION_SECONDS: i64 = 300;
-
 /// Fields that field selectors support.
 pub(crate) const FIELDS: &[&str] = &[
     "spec.nodeName",
@@ -135,8 +132,8 @@ fn select(pod: &Map, field: &str) -> Option<String> {
     (field == "spec.hostNetwork").then(|| object(pod, "spec").is_some_and(|spec| flag(spec, "hostNetwork")).to_string())
 }
 
-/// Sets the initial status, merges label keys into selectors and adds the default tolerations. Admission has already
-/// set the service account and the priority, which depend on other objects.
+/// Sets the initial status and merges label keys into selectors. Admission has already set the service account, the
+/// priority and the default tolerations.
 fn prepare(operation: Operation<'_>, pod: &mut Map) {
     match operation {
         Operation::Create => {}
@@ -148,9 +145,6 @@ fn prepare(operation: Operation<'_>, pod: &mut Map) {
     if let Operation::Update { old, subresource } = operation {
         if subresource.is_empty() {
             preserve_priority(old, pod);
-            if let Some(spec) = pod.object_mut("spec") {
-                add_default_tolerations(spec);
-            }
         }
         return drop_disabled_fields(pod);
     }
@@ -171,8 +165,6 @@ fn prepare(operation: Operation<'_>, pod: &mut Map) {
     pod.insert("status", status);
     drop_disabled_fields(pod);
     scheduling::merge_label_keys(pod);
-    let Some(spec) = pod.object_mut("spec") else { return };
-    add_default_tolerations(spec);
 }
 
 /// Drops the fields of a pod or pod template whose feature gates Kubernetes disables by default.
@@ -201,25 +193,6 @@ fn preserve_priority(old: &Map, pod: &mut Map) {
     for name in ["priority", "preemptionPolicy"] {
         if let Some(value) = old_spec.get(name).filter(|_| !is_set(spec, name)) {
             spec.insert(name, value.clone());
-        }
-    }
-}
-
-/// Adds tolerations for not-ready and unreachable nodes, like the DefaultTolerationSeconds admission plugin.
-fn add_default_tolerations(spec: &mut Map) {
-    for key in ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"] {
-        let tolerated = items(spec, "tolerations").any(|(_, toleration)| {
-            let key_matches = matches!(string(toleration, "key"), "") || string(toleration, "key") == key;
-            key_matches && matches!(string(toleration, "effect"), "" | "NoExecute")
-        });
-        if tolerated {
-            continue;
-        }
-        let tolerations = spec.get_or_insert_with("tolerations", || Value::Array(Vec::new()));
-        if let Some(tolerations) = tolerations.as_array_mut() {
-            tolerations.push(json!({
-                "key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": DEFAULT_TOLERATION_SECONDS
-            }));
         }
     }
 }

@@ -1,29 +1,26 @@
-//! Allocation of IP families, cluster IPs and node ports to Services (`k8s.io/kubernetes/pkg/registry/core/service`).
+//! Allocation of cluster IPs and node ports to Services (`k8s.io/kubernetes/pkg/registry/core/service`).
 //!
-//! This module is pure. [`crate::server`] tracks the existing allocations and prevents races. Only IPv4 is supported.
+//! This module is pure. [`crate::server`] tracks the existing allocations and prevents races.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{Map, Value};
 
-use super::validation;
-use super::{HEADLESS, is_headless, needs_cluster_ip, needs_health_check_port, needs_node_port};
-use crate::builtin::rules::Errors;
+use super::{families, is_headless, needs_cluster_ip, needs_health_check_port, needs_node_port};
 use crate::builtin::rules::accessors::{flag, int, is_set, items, items_mut, list, object, string, strings};
-use crate::server::ServiceRange;
+use crate::server::{ServiceNetwork, ServiceRange};
 
 const ALREADY_ALLOCATED: &str = "provided IP is already allocated";
 const OTHER_NETWORK: &str = "the provided network does not match the current range";
-/// The default node port range of Kubernetes.
-pub(crate) const NODE_PORTS: std::ops::RangeInclusive<u16> = 30_000..=32_767;
 
 /// A cluster IP or node port, which only one Service in a cluster can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Allocation {
     /// A cluster IP.
-    ClusterIp(Ipv4Addr),
+    ClusterIp(IpAddr),
     /// A node port.
     NodePort(u16),
 }
@@ -31,6 +28,7 @@ pub(crate) enum Allocation {
 /// The pool that cluster IPs and node ports are allocated from.
 pub(crate) struct AllocationPool<'a> {
     pub(crate) range: ServiceRange,
+    pub(crate) node_ports: RangeInclusive<u16>,
     /// Returns whether another Service holds the IP or port.
     pub(crate) is_taken: &'a dyn Fn(Allocation) -> bool,
     /// Returns a random number that is less than the argument.
@@ -63,9 +61,9 @@ pub(crate) fn allocate(old: Option<&Map>, service: &mut Map, pool: &AllocationPo
         preserve_allocated_values(old_spec, spec);
     }
     normalize_cluster_ips(old_spec, spec);
-    init_ip_families(old_spec, spec)?;
+    families::init(old_spec, spec, pool.range).map_err(AllocationError::Invalid)?;
     let mut allocator = Allocator { pool, allocated: BTreeSet::new() };
-    allocate_cluster_ip(old_spec, spec, &mut allocator)?;
+    allocate_cluster_ips(old_spec, spec, &mut allocator)?;
     if needs_node_port(spec) {
         allocate_node_ports(old_spec, spec, &mut allocator)?;
     }
@@ -131,74 +129,6 @@ fn normalize_cluster_ips(old_spec: Option<&Map>, new_spec: &mut Map) {
     }
 }
 
-/// Defaults `ipFamilies` and `ipFamilyPolicy`, and rejects values that the cluster does not support.
-fn init_ip_families(old_spec: Option<&Map>, spec: &mut Map) -> Result<(), AllocationError> {
-    if string(spec, "type") == "ExternalName" {
-        return Ok(());
-    }
-    let selectorless_headless =
-        string(spec, "clusterIP") == HEADLESS && object(spec, "selector").is_none_or(Map::is_empty);
-    if !is_set(spec, "ipFamilyPolicy") {
-        let previous = old_spec.and_then(|old_spec| old_spec.get("ipFamilyPolicy")).filter(|policy| !policy.is_null());
-        let policy = match previous {
-            Some(previous) => previous.clone(),
-            None => Value::from(if selectorless_headless { "RequireDualStack" } else { "SingleStack" }),
-        };
-        spec.insert("ipFamilyPolicy", policy);
-    }
-    let mut errors = Errors::default();
-    validation::validate_families(spec, &mut errors);
-    if !errors.is_empty() {
-        return Err(AllocationError::Invalid(errors.into_vec()));
-    }
-    let path = Path::new("spec");
-    let policy = string(spec, "ipFamilyPolicy").to_owned();
-    if policy == "SingleStack" {
-        for (name, description) in [("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")] {
-            if list(spec, name).len() == 2 {
-                let detail = format!(
-                    "must be 'RequireDualStack' or 'PreferDualStack' when multiple {description} are specified"
-                );
-                errors.push(FieldError::invalid(&path.child("ipFamilyPolicy"), &policy, detail));
-            }
-        }
-    }
-    let mut families: Vec<String> = strings(spec, "ipFamilies").map(str::to_owned).collect();
-    for (index, ip) in strings(spec, "clusterIPs").enumerate().skip(families.len()) {
-        match ip.parse::<IpAddr>() {
-            Ok(IpAddr::V4(_)) => families.push("IPv4".to_owned()),
-            Ok(IpAddr::V6(_)) => {
-                let bad_value = spec.get("clusterIPs").unwrap_or(&Value::Null);
-                let path = path.child("clusterIPs").index(index);
-                errors.push(FieldError::invalid(&path, bad_value, "IPv6 is not configured on this cluster"));
-            }
-            Err(_) => {}
-        }
-    }
-    if errors.is_empty() && !selectorless_headless {
-        if policy == "RequireDualStack" {
-            let detail = "this cluster is not configured for dual-stack services";
-            errors.push(FieldError::invalid(&path.child("ipFamilyPolicy"), &policy, detail));
-        }
-        for (index, family) in families.iter().enumerate().filter(|(_, family)| *family != "IPv4") {
-            let path = path.child("ipFamilies").index(index);
-            errors.push(FieldError::invalid(&path, family, "not configured on this cluster"));
-        }
-    }
-    if !errors.is_empty() {
-        return Err(AllocationError::Invalid(errors.into_vec()));
-    }
-    if families.is_empty() {
-        families.push("IPv4".to_owned());
-    }
-    if selectorless_headless && families.len() < 2 && policy != "SingleStack" {
-        let other = if families[0] == "IPv4" { "IPv6" } else { "IPv4" };
-        families.push(other.to_owned());
-    }
-    spec.insert("ipFamilies", families.into_iter().map(Value::from).collect::<Vec<_>>());
-    Ok(())
-}
-
 /// An allocator that records the values it takes from the pool for one Service.
 struct Allocator<'a> {
     pool: &'a AllocationPool<'a>,
@@ -210,21 +140,27 @@ impl Allocator<'_> {
         !(self.pool.is_taken)(allocation) && self.allocated.insert(allocation)
     }
 
-    fn next_ip(&mut self) -> Result<Ipv4Addr, AllocationError> {
-        let (first, last) = self.pool.range.allocatable().into_inner();
-        let count = last - first + 1;
+    fn try_allocate_ip(&mut self, address: IpAddr) -> bool {
+        address != self.pool.range.first() && self.try_allocate(Allocation::ClusterIp(address))
+    }
+
+    /// Returns the numbers below `count`, starting at a random one.
+    fn search_order(&self, count: u32) -> impl Iterator<Item = u32> + use<> {
         let start = (self.pool.random_below)(count);
-        (0..count)
-            .map(|step| Ipv4Addr::from(first + (start + step) % count))
-            .find(|address| self.try_allocate(Allocation::ClusterIp(*address)))
+        (start..count).chain(0..start)
+    }
+
+    fn next_ip(&mut self, network: ServiceNetwork) -> Result<IpAddr, AllocationError> {
+        self.search_order(network.size())
+            .map(|index| network.nth(index))
+            .find(|address| self.try_allocate_ip(*address))
             .ok_or_else(|| AllocationError::Full("failed to allocate a serviceIP: range is full".to_owned()))
     }
 
     fn next_port(&mut self, description: &str) -> Result<u16, AllocationError> {
-        let count = NODE_PORTS.end() - NODE_PORTS.start() + 1;
-        let start = u16::try_from((self.pool.random_below)(u32::from(count))).unwrap_or_default();
-        (0..count)
-            .map(|step| NODE_PORTS.start() + (start + step) % count)
+        let ports = &self.pool.node_ports;
+        self.search_order(u32::try_from(ports.len()).unwrap_or_default())
+            .filter_map(|index| ports.clone().nth(index as usize))
             .find(|port| self.try_allocate(Allocation::NodePort(*port)))
             .ok_or_else(|| AllocationError::Full(format!("failed to allocate a {description}: range is full")))
     }
@@ -232,11 +168,11 @@ impl Allocator<'_> {
     /// Allocates a specific node port.
     fn allocate_port(&mut self, port: i64, path: &Path) -> Result<(), AllocationError> {
         let reject = |detail: String| Err(AllocationError::Invalid(vec![FieldError::invalid(path, port, detail)]));
-        match u16::try_from(port).ok().filter(|port| NODE_PORTS.contains(port)) {
+        match u16::try_from(port).ok().filter(|port| self.pool.node_ports.contains(port)) {
             None => reject(format!(
                 "provided port is not in the valid range. The range of valid ports is {}-{}",
-                NODE_PORTS.start(),
-                NODE_PORTS.end()
+                self.pool.node_ports.start(),
+                self.pool.node_ports.end()
             )),
             // A Service can use the same node port for several protocols.
             Some(port)
@@ -250,13 +186,11 @@ impl Allocator<'_> {
     }
 
     /// Allocates a specific cluster IP.
-    fn allocate_ip(&mut self, text: &str, bad_value: &Value) -> Result<(), AllocationError> {
-        let reason = match text.parse::<Ipv4Addr>() {
-            Ok(address) if address == self.pool.range.first() => ALREADY_ALLOCATED,
-            Ok(address) if !self.pool.range.allocatable().contains(&u32::from(address)) => OTHER_NETWORK,
-            Ok(address) if !self.try_allocate(Allocation::ClusterIp(address)) => ALREADY_ALLOCATED,
-            Ok(_) => return Ok(()),
-            Err(_) => OTHER_NETWORK,
+    fn allocate_ip(&mut self, network: ServiceNetwork, text: &str, bad_value: &Value) -> Result<(), AllocationError> {
+        let reason = match text.parse().ok().filter(|address| network.is_usable(*address)) {
+            Some(address) if self.try_allocate_ip(address) => return Ok(()),
+            Some(_) => ALREADY_ALLOCATED,
+            None => OTHER_NETWORK,
         };
         let detail = format!("failed to allocate IP {text}: {reason}");
         let path = Path::new("spec").child("clusterIPs");
@@ -264,22 +198,29 @@ impl Allocator<'_> {
     }
 }
 
-/// Allocates a cluster IP if the Service needs one and did not have one before.
-fn allocate_cluster_ip(
+/// Allocates a cluster IP for each family in which the Service needs one and did not have one before.
+fn allocate_cluster_ips(
     old_spec: Option<&Map>,
     spec: &mut Map,
     allocator: &mut Allocator<'_>,
 ) -> Result<(), AllocationError> {
     // An unknown Service type also gets an IP here. Validation rejects it later.
-    if string(spec, "type") == "ExternalName" || is_headless(spec) || old_spec.is_some_and(needs_cluster_ip) {
+    if string(spec, "type") == "ExternalName" || is_headless(spec) || old_spec.is_some_and(is_headless) {
         return Ok(());
     }
-    if let Some(requested) = strings(spec, "clusterIPs").next().filter(|requested| !requested.is_empty()) {
-        return allocator.allocate_ip(requested, spec.get("clusterIPs").unwrap_or(&Value::Null));
+    let held = old_spec.filter(|old| needs_cluster_ip(old)).map_or(0, |old| list(old, "clusterIPs").len().max(1));
+    let range = allocator.pool.range;
+    let networks: Vec<_> = strings(spec, "ipFamilies").map_while(|family| range.network(family)).collect();
+    for (index, network) in networks.into_iter().enumerate().skip(held) {
+        let mut addresses = list(spec, "clusterIPs").to_vec();
+        if let Some(requested) = addresses.get(index).and_then(Value::as_str) {
+            allocator.allocate_ip(network, requested, spec.get("clusterIPs").unwrap_or(&Value::Null))?;
+        } else {
+            addresses.push(allocator.next_ip(network)?.to_string().into());
+            spec.insert("clusterIP", addresses[0].clone());
+            spec.insert("clusterIPs", addresses);
+        }
     }
-    let address = allocator.next_ip()?.to_string();
-    spec.insert("clusterIPs", vec![Value::from(address.as_str())]);
-    spec.insert("clusterIP", address);
     Ok(())
 }
 
@@ -361,13 +302,18 @@ mod tests {
 
     /// Allocates with `taken` already in use. Returns the resulting spec or the error message.
     fn run(old: Option<&str>, new: &str, taken: &[Allocation]) -> String {
+        run_in(ServiceRange::default(), old, new, taken)
+    }
+
+    fn run_in(range: ServiceRange, old: Option<&str>, new: &str, taken: &[Allocation]) -> String {
         let service = |spec: &str| -> Map {
             let text = format!(r#"{{"spec":{spec}}}"#);
             parse(text.as_bytes()).expect(spec).as_object().expect("an object").clone()
         };
         let (old, mut new) = (old.map(service), service(new));
         let pool = AllocationPool {
-            range: ServiceRange::default(),
+            range,
+            node_ports: 30_000..=32_767,
             is_taken: &|allocation| taken.contains(&allocation),
             random_below: &|_| 0,
         };
@@ -382,7 +328,7 @@ mod tests {
 
     #[test]
     fn allocates_next_free_ip() {
-        let taken = [Allocation::ClusterIp(Ipv4Addr::new(10, 0, 0, 2))];
+        let taken = [Allocation::ClusterIp([10, 0, 0, 2].into())];
         assert_eq!(
             run(None, r#"{"type":"ClusterIP"}"#, &taken),
             r#"{"clusterIP":"10.0.0.3","clusterIPs":["10.0.0.3"],"ipFamilies":["IPv4"],"ipFamilyPolicy":"SingleStack","type":"ClusterIP"}"#
@@ -396,6 +342,22 @@ mod tests {
         assert!(
             run(None, r#"{"type":"ClusterIP","ipFamilies":["IPv6"]}"#, &[]).contains("not configured on this cluster")
         );
+    }
+
+    #[test]
+    fn allocates_in_the_configured_families() {
+        let taken = [Allocation::ClusterIp("fd00::2".parse().expect("an address"))];
+        for (range, spec, expected) in [
+            ("fd00::/64", "{}", r#"["fd00::3"]"#),
+            ("fd00::/125", r#"{"clusterIP":"fd00::7"}"#, r#""ipFamilies":["IPv6"]"#),
+            ("fd00::/64", r#"{"clusterIP":"fd00::2"}"#, "already allocated"),
+            ("fd00::/64", r#"{"clusterIP":"10.0.0.2"}"#, "IPv4 is not configured"),
+            ("fd00::/64", r#"{"ipFamilyPolicy":"RequireDualStack"}"#, "not configured for dual-stack"),
+            ("fd00::/64,10.0.0.9/24", r#"{"ipFamilyPolicy":"PreferDualStack"}"#, r#"["fd00::3","10.0.0.1"]"#),
+        ] {
+            let result = run_in(range.parse().expect(range), None, spec, &taken);
+            assert!(result.contains(expected), "{spec} in {range}: {result}");
+        }
     }
 
     #[test]
@@ -424,7 +386,12 @@ mod tests {
 
     #[test]
     fn reports_full_range() {
-        let pool = AllocationPool { range: ServiceRange::default(), is_taken: &|_| true, random_below: &|_| 5 };
+        let pool = AllocationPool {
+            range: ServiceRange::default(),
+            node_ports: 1..=1,
+            is_taken: &|_| true,
+            random_below: &|_| 5,
+        };
         let mut service =
             parse(br#"{"spec":{"type":"ClusterIP"}}"#).expect("valid JSON").as_object().expect("an object").clone();
         assert!(matches!(allocate(None, &mut service, &pool), Err(AllocationError::Full(_))));

@@ -1,6 +1,7 @@
 //! The Service strategy: update preparation, warnings and table output. See also [`validation`] and [`allocation`].
 
 pub(in crate::builtin) mod allocation;
+mod families;
 mod validation;
 
 use allotment_machinery::field::Path;

@@ -1,8 +1,8 @@
-//! The admission plugins that run only in tenants that run Pods: DefaultStorageClass, DefaultIngressClass,
+//! The admission plugins for storage and default classes: DefaultStorageClass, DefaultIngressClass,
 //! StorageObjectInUseProtection and PersistentVolumeClaimResize (`k8s.io/kubernetes/plugin/pkg/admission`).
 //!
-//! Other tenants bind no volumes and have no controller that removes a protection finalizer. PersistentVolumes and
-//! VolumeAttributesClasses get that finalizer in no tenant, because the host protects the real ones.
+//! They run where the server's options enable them, and in tenants that run Pods. Those tenants protect only claims,
+//! because the host protects the real volumes.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use allotment_workloads::well_known::{CLAIM_FINALIZER, DEFAULT_INGRESS_CLASS, DE
 use super::store;
 use crate::builtin::accessors::{is_set, object_at, string};
 use crate::registry::RegisteredResource;
-use crate::server::Context;
+use crate::server::{Component, Context};
 use crate::status::ApiError;
 
 const CLAIMS: (&str, &str) = ("", "persistentvolumeclaims");
@@ -25,6 +25,8 @@ const AUTOSCALER_WARNING: &str =
 
 /// A kind of class, and the way in which other objects name one.
 struct ClassKind {
+    /// The plugin that sets the default.
+    plugin: Component,
     plural: &'static str,
     group: &'static str,
     /// The annotations that mark a class as the default.
@@ -35,6 +37,7 @@ struct ClassKind {
 }
 
 const STORAGE_CLASS: ClassKind = ClassKind {
+    plugin: Component::DefaultStorageClass,
     plural: "storageclasses",
     group: "storage.k8s.io",
     default_markers: &[DEFAULT_STORAGE_CLASS, "storageclass.beta.kubernetes.io/is-default-class"],
@@ -43,6 +46,7 @@ const STORAGE_CLASS: ClassKind = ClassKind {
 };
 
 const INGRESS_CLASS: ClassKind = ClassKind {
+    plugin: Component::DefaultIngressClass,
     plural: "ingressclasses",
     group: "networking.k8s.io",
     default_markers: &[DEFAULT_INGRESS_CLASS],
@@ -56,13 +60,20 @@ pub(super) async fn before_create(
     resource: &RegisteredResource,
     object: &mut Map,
 ) -> Result<(), ApiError> {
-    match hosted_kind(cx, resource) {
-        Some(CLAIMS) => {
-            add_claim_finalizer(object);
+    let protects_volumes = || cx.server.options().is_enabled(Component::StorageObjectInUseProtection);
+    match group_and_plural(resource) {
+        CLAIMS => {
+            if is_active(cx, Component::StorageObjectInUseProtection) {
+                add_finalizer(object, CLAIM_FINALIZER);
+            }
             Box::pin(STORAGE_CLASS.set_default(cx, object)).await?;
         }
-        Some(("networking.k8s.io", "ingresses")) => Box::pin(INGRESS_CLASS.set_default(cx, object)).await?,
-        Some(("autoscaling", "horizontalpodautoscalers")) => cx.warn(AUTOSCALER_WARNING),
+        ("", "persistentvolumes") if protects_volumes() => add_finalizer(object, "kubernetes.io/pv-protection"),
+        ("storage.k8s.io", "volumeattributesclasses") if protects_volumes() => {
+            add_finalizer(object, "kubernetes.io/vac-protection");
+        }
+        ("networking.k8s.io", "ingresses") => Box::pin(INGRESS_CLASS.set_default(cx, object)).await?,
+        ("autoscaling", "horizontalpodautoscalers") if runs_pods(cx) => cx.warn(AUTOSCALER_WARNING),
         _ => {}
     }
     Ok(())
@@ -77,7 +88,10 @@ pub(super) async fn validate_update(
 ) -> Result<(), ApiError> {
     let size =
         |claim: &Map| string(object_at(claim, &["spec", "resources", "requests"])?, "storage").parse::<Quantity>().ok();
-    if hosted_kind(cx, resource) != Some(CLAIMS) || size(claim) <= size(old) {
+    if group_and_plural(resource) != CLAIMS
+        || !is_active(cx, Component::PersistentVolumeClaimResize)
+        || size(claim) <= size(old)
+    {
         return Ok(());
     }
     if let Some(name) = STORAGE_CLASS.name_in(claim).filter(|name| Some(*name) == STORAGE_CLASS.name_in(old)) {
@@ -93,18 +107,25 @@ pub(super) async fn validate_update(
     Err(ApiError::forbidden(store::subject(resource, metadata_str(claim, "name").unwrap_or_default()), reason))
 }
 
-/// Returns the group and the plural name if the tenant runs Pods.
-fn hosted_kind<'a>(cx: &Context, resource: &'a RegisteredResource) -> Option<(&'a str, &'a str)> {
-    cx.server.pod_host(&cx.tenant.tenant).map(|_| (resource.kind.group.as_str(), resource.kind.plural.as_str()))
+fn group_and_plural(resource: &RegisteredResource) -> (&str, &str) {
+    (&resource.kind.group, &resource.kind.plural)
 }
 
-fn add_claim_finalizer(claim: &mut Map) {
+fn runs_pods(cx: &Context) -> bool {
+    cx.server.pod_host(&cx.tenant.tenant).is_some()
+}
+
+fn is_active(cx: &Context, plugin: Component) -> bool {
+    runs_pods(cx) || cx.server.options().is_enabled(plugin)
+}
+
+fn add_finalizer(object: &mut Map, finalizer: &str) {
     let list =
-        metadata_mut(claim).map(|metadata| metadata.get_or_insert_with("finalizers", || Value::Array(Vec::new())));
+        metadata_mut(object).map(|metadata| metadata.get_or_insert_with("finalizers", || Value::Array(Vec::new())));
     if let Some(Value::Array(finalizers)) = list
-        && !finalizers.iter().any(|name| name.as_str() == Some(CLAIM_FINALIZER))
+        && !finalizers.iter().any(|name| name.as_str() == Some(finalizer))
     {
-        finalizers.push(Value::from(CLAIM_FINALIZER));
+        finalizers.push(Value::from(finalizer));
     }
 }
 
@@ -122,7 +143,7 @@ impl ClassKind {
 
     /// Gives an object that names no class the newest default one.
     async fn set_default(&self, cx: &Context, object: &mut Map) -> Result<(), ApiError> {
-        if self.name_in(object).is_some() {
+        if !is_active(cx, self.plugin) || self.name_in(object).is_some() {
             return Ok(());
         }
         let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: self.resource(), namespace: None };
