@@ -14,6 +14,7 @@ mod encryption;
 mod envtest;
 mod etcd;
 mod hosts;
+mod ignored;
 mod inspect;
 mod limits;
 mod load;

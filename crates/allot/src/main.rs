@@ -103,6 +103,7 @@ fn log_to_stderr(cli: &Cli) {
         | Command::Controllers(_)
         | Command::Apiserver(_)
         | Command::ControllerManager(_)
+        | Command::EtcdStandIn(_)
         | Command::Release(cli::Release::Run(_)) => "warn,allot=info,kube_client::client=off",
         Command::Bootstrap(_) => "warn,kube_client::client=off",
         Command::Demo(_) => "error",

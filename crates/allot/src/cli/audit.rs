@@ -23,6 +23,12 @@ pub(crate) struct AuditFlags {
     /// Audit policy (audit.k8s.io/v1) [default: log the metadata of requests]
     #[arg(long, value_name = "FILE", requires = "audit_log_path")]
     audit_policy_file: Option<PathBuf>,
+    /// Format of the audit log
+    #[arg(long = "audit-log-format", value_name = "FORMAT", value_parser = ["json"])]
+    _format: Option<String>,
+    /// API version of the audit events
+    #[arg(long = "audit-log-version", value_name = "VERSION", value_parser = ["audit.k8s.io/v1"])]
+    _version: Option<String>,
     /// Size in MiB at which the audit log is rotated, or 0 for no rotation
     #[arg(long, value_name = "MIB", default_value_t = 100)]
     audit_log_maxsize: u32,

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use allotment_processes::control_planes::substitute_flags::IGNORED_BY_CONTROLLER_MANAGER;
 use clap::Args;
 
-use super::envtest::ignored;
+use super::ignored::{IgnoredFlags, ignored};
 
 /// `allot controller-manager`
 #[derive(Clone, Debug, Args)]
@@ -20,6 +20,8 @@ pub(crate) struct ControllerManager {
     /// Controllers to run. The list must contain `*` and disable none; other names have no effect
     #[arg(long = "controllers", value_name = "NAMES", value_parser = all_controllers)]
     _controllers: Option<String>,
+    #[command(flatten)]
+    pub(crate) ignored: IgnoredFlags,
 }
 
 fn all_controllers(list: &str) -> Result<String, &'static str> {

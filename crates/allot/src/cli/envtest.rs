@@ -1,25 +1,39 @@
 //! The flags of `allot envtest`, and of the two programs that it installs.
 
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use allotment_apiserver::builtin::Minor;
 use allotment_apiserver::server::ServiceRange;
 use allotment_machinery::version::Version;
 use allotment_processes::control_planes::substitute_flags::{IGNORED_BY_APISERVER, KUBERNETES_VERSION};
-use clap::{Arg, ArgAction, Args};
+use allotment_server::standalone::plugins::Plugins;
+use clap::{ArgAction, Args};
 
 use super::audit::AuditFlags;
+use super::ignored::{IgnoredFlags, ignored};
 use super::oidc::OidcFlags;
 use super::{EncryptionFlags, EtcdFlags};
 
 /// Flags of etcd that have no meaning without storage and peers.
 const IGNORED_BY_ETCD: &[&str] = &[
     "advertise-client-urls",
+    "auto-compaction-mode",
+    "auto-compaction-retention",
+    "election-timeout",
+    "heartbeat-interval",
+    "initial-advertise-peer-urls",
+    "initial-cluster",
     "listen-peer-urls",
     "log-level",
+    "log-outputs",
+    "logger",
     "max-request-bytes",
+    "max-txn-ops",
+    "name",
     "quota-backend-bytes",
+    "snapshot-count",
     "unsafe-no-fsync",
 ];
 
@@ -100,13 +114,16 @@ pub(crate) struct Apiserver {
     pub(crate) oidc: OidcFlags,
     #[command(flatten)]
     pub(crate) audit: AuditFlags,
-    /// IPv4 range of cluster IPs
+    /// Range of cluster IPs, or an IPv4 and an IPv6 range separated by a comma
     #[arg(long, value_name = "CIDR", default_value = "10.0.0.0/24")]
     pub(crate) service_cluster_ip_range: ServiceRange,
+    /// Range of node ports [default: 30000-32767]
+    #[arg(long, value_name = "FIRST-LAST", value_parser = port_range)]
+    pub(crate) service_node_port_range: Option<RangeInclusive<u16>>,
     /// Admission plugins to disable
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(crate) disable_admission_plugins: Vec<String>,
-    /// Admission plugins that must run. All supported ones are enabled by default
+    /// Admission plugins to run in addition to kube-apiserver's default ones
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(crate) enable_admission_plugins: Vec<String>,
     /// Privileged containers are always allowed
@@ -128,6 +145,18 @@ pub(crate) struct Apiserver {
     /// CAs that the built-in controllers publish in `kube-root-ca.crt` and in token Secrets
     #[arg(long, value_name = "FILE", requires = "built_in_controllers")]
     pub(crate) root_ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) ignored: IgnoredFlags,
+}
+
+impl Apiserver {
+    /// Checks the values that the parser cannot check alone, and returns the admission plugins.
+    pub(crate) fn check(&self) -> Result<Plugins, String> {
+        if !self.authorization_mode.is_empty() && !self.authorization_mode.iter().any(|mode| mode == "RBAC") {
+            return Err("--authorization-mode must include RBAC".to_owned());
+        }
+        Plugins::parse(&self.enable_admission_plugins, &self.disable_admission_plugins)
+    }
 }
 
 /// `allot etcd-stand-in`
@@ -140,14 +169,18 @@ pub(crate) struct EtcdStandIn {
     /// Directory that must not contain the data of a real etcd. Nothing is written to it
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) ignored: IgnoredFlags,
 }
 
 fn version(text: &str) -> Result<String, &'static str> {
     text.parse::<Version>().map(|version| version.to_string()).map_err(|_| "expected a version such as 1.36.3")
 }
 
-pub(super) fn ignored(names: &'static [&'static str]) -> impl Iterator<Item = Arg> {
-    names.iter().map(|name| Arg::new(*name).long(*name).num_args(0..=1).hide(true))
+fn port_range(text: &str) -> Result<RangeInclusive<u16>, &'static str> {
+    let range =
+        text.split_once('-').and_then(|(first, last)| Some(first.parse::<u16>().ok()?.max(1)..=last.parse().ok()?));
+    range.filter(|range| !range.is_empty()).ok_or("expected a range of ports such as 30000-32767")
 }
 
 fn apiserver_notes() -> String {

@@ -154,6 +154,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Apiserver(arguments) => Box::pin(substitutes::apiserver(*arguments)),
         Command::ControllerManager(arguments) => Box::pin(substitutes::controller_manager(target, arguments)),
         Command::EtcdStandIn(arguments) => {
+            arguments.ignored.warn();
             Box::pin(async move { etcd::run(&arguments.listen_client_urls, arguments.data_dir).await })
         }
         Command::Crds(arguments) => Box::pin(async move { crds::run(arguments) }),

@@ -6,7 +6,6 @@ use allotment_apiserver::server::{Component, ServerOptions};
 use allotment_client::connection::{self, Target};
 use allotment_server::standalone::apiserver::ApiserverOptions;
 use allotment_server::standalone::authentication::Authentication;
-use allotment_server::standalone::plugins;
 use allotment_system::exit::{Code, Failure, Outcome};
 
 use crate::cli::{Apiserver, ControllerManager};
@@ -41,13 +40,18 @@ pub(super) async fn controller_manager(target: &Target, flags: ControllerManager
     if target.kubeconfig.is_none() {
         return Err(Failure::new(Code::Usage, "--kubeconfig is required; pass the kubeconfig of an `allot apiserver`"));
     }
+    flags.ignored.warn();
     let address = SocketAddr::new(flags.bind_address, flags.secure_port);
     allotment_server::standalone::controller_manager::run(connection::connect_lazily(target)?, address).await
 }
 
 fn server_options(flags: &Apiserver) -> Result<ServerOptions, String> {
-    if !flags.authorization_mode.is_empty() && !flags.authorization_mode.iter().any(|mode| mode == "RBAC") {
-        return Err("--authorization-mode must include RBAC".to_owned());
+    let plugins = flags.check()?;
+    flags.ignored.warn();
+    if flags.authorization_mode.iter().any(|mode| mode == "Node") {
+        tracing::warn!(
+            "--authorization-mode: Node has no effect; nodes have only the permissions that RBAC gives them"
+        );
     }
     for (flag, values) in [("--feature-gates", &flags.feature_gates), ("--runtime-config", &flags.runtime_config)] {
         if !values.is_empty() {
@@ -55,8 +59,9 @@ fn server_options(flags: &Apiserver) -> Result<ServerOptions, String> {
         }
     }
     let mut options = ServerOptions::default();
-    options.disabled = plugins::disabled(&flags.enable_admission_plugins, &flags.disable_admission_plugins)?;
     options.disabled.extend((!flags.built_in_controllers).then_some(Component::ControllerManager));
     options.service_range = flags.service_cluster_ip_range;
+    options.node_port_range.clone_from(&flags.service_node_port_range);
+    plugins.apply(&mut options, &flags.kubernetes_version);
     Ok(options)
 }

@@ -87,15 +87,27 @@ async fn rejects_flags_that_it_cannot_honor() {
     for (flag, code, message) in [
         ("--audit-webhook-mode=batch", 64, "supports only some flags of kube-apiserver"),
         ("--enable-admission-plugins=AlwaysPullImages", 64, "AlwaysPullImages is not implemented"),
-        ("--disable-admission-plugins=CertificateApproval", 64, "CertificateApproval cannot be disabled"),
+        ("--service-node-port-range=2-1", 64, "expected a range of ports"),
         ("--disable-admission-plugins=ServiceAccount,Odd", 64, "Odd is not an admission plugin"),
-        ("--service-cluster-ip-range=10.0.0.0/24,fd00::/108", 64, "IPv6 is not supported"),
+        ("--service-cluster-ip-range=10.0.0.0/24,10.1.0.0/24", 64, "or one of each"),
         ("--allow-privileged=false", 64, "--allow-privileged"),
         ("--client-ca-file=missing", 1, "--client-ca-file: cannot read missing"),
         ("--v=2", 1, "--etcd-servers must be URLs"),
     ] {
         check(&finish(apiserver(env.path(), "none").arg(flag)).await, code, &[message]);
     }
+}
+
+#[tokio::test]
+async fn names_the_flags_that_have_no_effect() {
+    embedded_only!("it needs no platform");
+    let env = TestEnv::new();
+    install(&env);
+    let mut server = apiserver(env.path(), "none");
+    server.args(["--v=1", "--v=2", "--profiling", "--audit-log-format=json", "--authorization-mode=Node,RBAC"]);
+    server.arg("--enable-admission-plugins=NodeRestriction");
+    let notices = ["have no effect: --profiling, --v\n", "Node has no effect", "NodeRestriction has no effect"];
+    check(&finish(&mut server).await, 1, &notices);
 }
 
 #[tokio::test]
