@@ -1,6 +1,5 @@
 //! Finds a registry's credentials in the files that `podman login` and `docker login` write.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use allotment_http::basic_auth;
@@ -25,7 +24,9 @@ pub(super) struct Credentials {
 /// Returns the first credentials that match. A file that is unusable does not prevent pulling a public image.
 pub(super) fn find(image: &Reference) -> Credentials {
     let mut origin = "no credentials were found".to_owned();
-    for file in files() {
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    // Usually only root may look into `/run/containers`, which is no error for other users.
+    for file in files(variable, rustix::process::getuid().as_raw()).into_iter().filter(|file| file.exists()) {
         match read(&file, image) {
             Ok(basic_auth @ Some(_)) => {
                 return Credentials { basic_auth, origin: format!("the credentials are from {}", file.display()) };
@@ -37,22 +38,20 @@ pub(super) fn find(image: &Reference) -> Credentials {
     Credentials { basic_auth: None, origin }
 }
 
-fn files() -> Vec<PathBuf> {
-    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+fn files(variable: impl Fn(&str) -> Option<PathBuf>, uid: u32) -> Vec<PathBuf> {
     if let Some(file) = variable("REGISTRY_AUTH_FILE") {
         return vec![file];
     }
     let or_home = |name: &str, default: &str| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
-    let containers = [variable("XDG_RUNTIME_DIR"), or_home("XDG_CONFIG_HOME", ".config")];
+    let [runtime, config] = [variable("XDG_RUNTIME_DIR"), or_home("XDG_CONFIG_HOME", ".config")]
+        .map(|directory| Some(directory?.join("containers/auth.json")));
+    let runtime = runtime.unwrap_or_else(|| format!("/run/containers/{uid}/auth.json").into());
     let docker = or_home("DOCKER_CONFIG", ".docker").map(|directory| directory.join("config.json"));
-    containers.into_iter().flatten().map(|directory| directory.join("containers/auth.json")).chain(docker).collect()
+    [runtime].into_iter().chain(config).chain(docker).collect()
 }
 
 fn read(file: &Path, image: &Reference) -> Result<Option<HeaderValue>> {
-    let bytes = match allotment_pki::input::read_file(file) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        bytes => bytes?,
-    };
+    let bytes = allotment_pki::input::read_file(file)?;
     let config: Value = serde_json::from_slice(&bytes).context("invalid JSON")?;
     match docker_credential::get_credential_from_reader(bytes.as_slice(), &key(&config, image)) {
         Ok(DockerCredential::UsernamePassword(user, password)) => Ok(Some(basic_auth(&user, &password))),
@@ -70,4 +69,16 @@ fn key(config: &Value, image: &Reference) -> String {
     let scopes = std::iter::successors(Some(repository.as_str()), |scope| Some(scope.rsplit_once('/')?.0));
     let mut keys = scopes.chain((image.registry == DOCKER_HUB).then_some(DOCKER_HUB_KEY));
     keys.find(|key| config["auths"].get(key).is_some()).unwrap_or(&image.registry).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_the_file_of_podman_with_and_without_a_runtime_directory() {
+        assert_eq!(files(|_| None, 7), [Path::new("/run/containers/7/auth.json")]);
+        let variable = |name: &str| (name == "XDG_RUNTIME_DIR").then(|| "/runtime".into());
+        assert_eq!(files(variable, 7), [Path::new("/runtime/containers/auth.json")]);
+    }
 }

@@ -9,6 +9,7 @@ use flate2::bufread::MultiGzDecoder;
 use tar::{Archive, Entry, EntryType};
 
 use super::files::{Budget, Files};
+use super::zstd::ZstdDecoder;
 
 /// The limit for all layers together, before and after decompression.
 pub(super) const MAX_IMAGE_BYTES: u64 = 2 << 30;
@@ -27,7 +28,7 @@ pub(super) struct Layers {
 }
 
 impl Layers {
-    /// Applies a tar stream, which may be compressed with gzip, on top of the earlier ones.
+    /// Applies a tar stream, which may be compressed with gzip or zstd, on top of the earlier ones.
     pub(super) fn add(&mut self, source: impl Read) -> Result<()> {
         let allowance = Cell::new(MAX_HEADER_BYTES);
         let mut archive = Archive::new(Limited { source: decompress(source)?, allowance: &allowance });
@@ -46,7 +47,7 @@ impl Layers {
             io::copy(&mut entry, &mut io::sink())?;
             allowance.set(MAX_HEADER_BYTES);
         }
-        // gzip verifies its checksum only at the end of the stream.
+        // A checksum is verified only at the end of the stream.
         io::copy(&mut archive.into_inner().source.take(MAX_HEADER_BYTES), &mut io::sink())?;
         self.files.append(&mut added);
         Ok(())
@@ -126,7 +127,7 @@ fn decompress<'a>(mut source: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
     let source = BufReader::new(io::Cursor::new(magic).chain(source));
     match magic {
         [0x1f, 0x8b, ..] => Ok(Box::new(MultiGzDecoder::new(source))),
-        [0x28, 0xb5, 0x2f, 0xfd] => bail!("zstd compression is not supported; use gzip"),
+        [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => Ok(Box::new(ZstdDecoder::new(source))),
         _ => Ok(Box::new(source)),
     }
 }

@@ -6,6 +6,7 @@ mod challenge;
 mod credentials;
 mod digest;
 mod directory;
+mod docker_archive;
 mod files;
 mod image;
 mod layers;
@@ -13,5 +14,7 @@ mod layout;
 mod loader;
 mod reference;
 mod registry;
+mod tar_file;
+mod zstd;
 
 pub use loader::{Loader, is_local};

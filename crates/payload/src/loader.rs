@@ -9,10 +9,14 @@ use allotment_core::releases::Payload;
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 
+use super::docker_archive::{self, MANIFEST, saved_images};
 use super::files::{self, Files};
 use super::layers::Layers;
-use super::layout::{INDEX, Layout};
+use super::layout::{INDEX, Layout, MARKER};
+use super::tar_file::TarFile;
 use super::{directory, registry};
+
+const NO_TAGS: &str = "it is not an OCI layout, so it has no tags";
 
 /// The [`PayloadSource`] of the binary. It uses the files and registry credentials of the process's user.
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +50,7 @@ fn read(reference: &str) -> Result<(String, Files)> {
         Some(("docker" | "oci" | "https" | "http", rest)) if rest.starts_with("//") => {
             registry::pull(&rest[2..], reference.starts_with("http:"))
         }
-        Some(("oci" | "oci-archive", rest)) => match rest.split_once(':') {
+        Some(("oci" | "oci-archive" | "docker-archive", rest)) => match rest.split_once(':') {
             Some((path, tag)) => read_path(path, Some(tag)),
             None => read_path(rest, None),
         },
@@ -65,21 +69,33 @@ fn is_image_reference(text: &str) -> bool {
 fn read_path(path: &str, tag: Option<&str>) -> Result<(String, Files)> {
     let path = Path::new(path).canonicalize()?;
     ensure!(path.is_dir() || path.is_file(), "it is neither a directory nor a regular file");
-    let files = match Layout::open(&path)? {
-        Some(layout) => layout.read(tag)?,
-        None if tag.is_some() => bail!("it is not an OCI layout, so it has no tags"),
-        None if path.is_dir() => directory::read(&path)?,
-        None => read_archive(&path)?,
-    };
+    let files = if path.is_dir() { read_directory(&path, tag)? } else { read_archive(&path, tag)? };
     let path = path.to_str().context("the path is not UTF-8")?;
     Ok((tag.map_or_else(|| path.to_owned(), |tag| format!("oci:{path}:{tag}")), files))
 }
 
-/// Reads a tar file that contains the payload's files directly.
-fn read_archive(path: &Path) -> Result<Files> {
+fn read_directory(path: &Path, tag: Option<&str>) -> Result<Files> {
+    if path.join(MARKER).exists() {
+        return Layout::Directory(path.to_owned()).read(tag);
+    }
+    ensure!(tag.is_none(), NO_TAGS);
+    directory::read(path)
+}
+
+/// Reads a tar file that contains a saved image, or the payload's files directly.
+fn read_archive(path: &Path, tag: Option<&str>) -> Result<Files> {
+    let archive = TarFile::index(path)?;
+    if archive.size(MARKER).is_some() {
+        return Layout::Archive(archive).read(tag);
+    }
+    if let Some(images) = archive.open(MANIFEST).ok().and_then(saved_images) {
+        return docker_archive::read(&archive, images, tag);
+    }
+    ensure!(tag.is_none(), NO_TAGS);
     let mut layers = Layers::default();
     layers.add(File::open(path)?)?;
     let files = layers.into_files();
-    ensure!(!files.contains_key(INDEX), "it is a compressed OCI layout; decompress it with gunzip");
+    let is_image = files.contains_key(INDEX) || files.get(MANIFEST).and_then(|it| saved_images(&it[..])).is_some();
+    ensure!(!is_image, "it is a compressed OCI layout or Docker archive; decompress it with gunzip or unzstd");
     Ok(files)
 }

@@ -6,8 +6,9 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use allotment_http::{BlockingClient, Client, Reader};
-use anyhow::{Context as _, Result, anyhow};
-use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
+use allotment_machinery::backoff::exponential;
+use anyhow::{Context as _, Result, anyhow, bail};
+use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use serde_json::Value;
 
@@ -19,6 +20,11 @@ use super::image::{self, BlobStore, ImageManifest, MAX_MANIFEST_BYTES};
 use super::reference::Reference;
 
 const PULL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// The retries of one request. Without `Retry-After`, they span about four seconds.
+const MAX_RETRIES: u32 = 4;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+/// A longer `Retry-After` ends the pull, because an exhausted quota can last for hours.
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The limit for a token response or an error.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 const MANIFEST_TYPES: &str = "application/vnd.oci.image.manifest.v1+json, application/vnd.oci.image.index.v1+json, \
@@ -38,7 +44,14 @@ fn pull_as(image: &Reference, credentials: &Credentials, plain_http: bool) -> Re
     let client = &client.context("cannot create the registry client")?;
     let open = |scheme: &str| {
         let api = format!("{scheme}://{}/v2/", image.host());
-        let repository = Repository { client, image, credentials, api, authorization: RefCell::default() };
+        let repository = Repository {
+            client,
+            image,
+            credentials,
+            api,
+            authorization: RefCell::default(),
+            login_outage: RefCell::default(),
+        };
         let reply = repository.get(&format!("manifests/{}", image.version()));
         (repository, reply)
     };
@@ -88,6 +101,8 @@ struct Repository<'a> {
     api: String,
     /// The headers from the last login.
     authorization: RefCell<Option<HeaderMap>>,
+    /// The reason why the last login was neither accepted nor denied.
+    login_outage: RefCell<Option<String>>,
 }
 
 impl<'a> Repository<'a> {
@@ -95,7 +110,7 @@ impl<'a> Repository<'a> {
     fn get(&self, path: &str) -> Reply<'a> {
         let send = |mut headers: HeaderMap| {
             headers.insert(ACCEPT, HeaderValue::from_static(MANIFEST_TYPES));
-            self.client.get(&format!("{}{}/{path}", self.api, self.image.repository), headers)
+            self.get_with_retries(&format!("{}{}/{path}", self.api, self.image.repository), &headers)
         };
         if let Some(headers) = self.authorization.borrow().clone() {
             let response = send(headers)?;
@@ -104,25 +119,46 @@ impl<'a> Repository<'a> {
             }
         }
         // A public image may be readable although the login fails.
-        let headers = authorized(self.log_in());
+        let login = self.log_in();
+        self.login_outage.replace(login.as_ref().err().cloned());
+        let headers = authorized(login.unwrap_or_default());
         self.authorization.replace(Some(headers.clone()));
         send(headers)
     }
 
+    fn get_with_retries(&self, url: &str, headers: &HeaderMap) -> Reply<'a> {
+        for retries in 0..MAX_RETRIES {
+            let response = self.client.get(url, headers.clone())?;
+            let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+            let delay = seconds.map_or(exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries), Duration::from_secs);
+            if outage(response.status()).is_none() || delay > MAX_BACKOFF {
+                return Ok(response);
+            }
+            std::thread::sleep(delay);
+        }
+        self.client.get(url, headers.clone())
+    }
+
     /// Returns the `Authorization` header that the API's root asks for. A server to which a blob redirects therefore
     /// cannot ask for the credentials.
-    fn log_in(&self) -> Option<HeaderValue> {
-        let (root, _) = self.client.get(&self.api, HeaderMap::new()).ok()?.into_parts();
-        root.headers.get(WWW_AUTHENTICATE)?;
+    fn log_in(&self) -> Result<Option<HeaderValue>, String> {
+        let get = |url: &str, headers: HeaderMap| match self.get_with_retries(url, &headers) {
+            Ok(response) => outage(response.status()).map_or(Ok(response), Err),
+            Err(error) => Err(format!("cannot be reached: {error}")),
+        };
+        let (root, _) = get(&self.api, HeaderMap::new())?.into_parts();
+        if !root.headers.contains_key(WWW_AUTHENTICATE) {
+            return Ok(None);
+        }
         let mut challenges = root.headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
         let password = self.credentials.basic_auth.clone();
         let Some(url) = challenges.find_map(|header| token_url(header, &self.image.repository)) else {
-            return password;
+            return Ok(password);
         };
-        let response = self.client.get(&url, authorized(password)).ok().filter(|it| it.status() == StatusCode::OK)?;
-        let document = read_json(response)?;
-        let token = document["token"].as_str().or(document["access_token"].as_str())?;
-        format!("Bearer {token}").parse().ok()
+        let response = get(&url, authorized(password))?;
+        let document = (response.status() == StatusCode::OK).then(|| read_json(response)).flatten().unwrap_or_default();
+        let token = document["token"].as_str().or(document["access_token"].as_str());
+        Ok(token.and_then(|token| format!("Bearer {token}").parse().ok()))
     }
 
     /// Turns a failure into an error that names the fix.
@@ -135,12 +171,16 @@ impl<'a> Repository<'a> {
         if status.is_success() {
             return Ok(response);
         }
-        Err(match status.is_client_error().then(|| error_messages(response)).flatten() {
-            _ if status == StatusCode::UNAUTHORIZED => {
-                anyhow!(
-                    "{registry} denied access ({origin}); run `docker login {registry}` or `podman login {registry}`"
-                )
+        if let Some(outage) = outage(status) {
+            bail!("{registry} {outage}");
+        }
+        if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            if let Some(outage) = self.login_outage.take() {
+                bail!("the token service of {registry} {outage}");
             }
+            bail!("{registry} denied access ({origin}); run `docker login {registry}` or `podman login {registry}`");
+        }
+        Err(match error_messages(response) {
             Some(messages) => anyhow!("{registry} responded with {messages:?}; check the repository and tag"),
             None => anyhow!("{registry} responded with HTTP status {}", status.as_u16()),
         })
@@ -159,6 +199,16 @@ impl BlobStore for Repository<'_> {
     fn manifest(&self, digest: &Digest) -> Result<Box<dyn Read + '_>> {
         self.download(&format!("manifests/{digest}"))
     }
+}
+
+/// Describes a status that a later request may not get.
+fn outage(status: StatusCode) -> Option<String> {
+    let state = match status.as_u16() {
+        429 => "is enforcing a rate limit",
+        500.. => "is unavailable",
+        _ => return None,
+    };
+    Some(format!("{state}: it responded with HTTP status {}; try again later", status.as_u16()))
 }
 
 fn authorized(authorization: Option<HeaderValue>) -> HeaderMap {

@@ -45,6 +45,10 @@ fn ok(body: impl Into<Vec<u8>>) -> (String, Vec<u8>) {
     ("200 OK".to_owned(), body.into())
 }
 
+fn failure(status: u16, retry_after: u32) -> (String, Vec<u8>) {
+    (format!("{status} Error\r\nRetry-After: {retry_after}"), Vec::new())
+}
+
 fn pull(reference: &str, password: Option<&str>) -> Result<(String, Files), String> {
     let basic_auth = password.map(|password| allotment_http::basic_auth("a", password));
     let credentials = Credentials { basic_auth, origin: "origin".to_owned() };
@@ -113,9 +117,30 @@ fn rejects_bad_manifest_responses() {
         (":1".to_owned(), (format!("200 OK\r\nDocker-Content-Digest: {other}"), image().0), &other),
         (":1".to_owned(), ok(vec![b' '; 5 << 20]), "exceeds the limit of 4 MiB"),
         (":1".to_owned(), ("404 Not Found".to_owned(), unknown.into()), "responded with \"manifest unknown\""),
-        (":1".to_owned(), ("503 Unavailable".to_owned(), Vec::new()), "responded with HTTP status 503"),
+        (":1".to_owned(), failure(503, 0), "is unavailable: it responded with HTTP status 503"),
+        (":1".to_owned(), failure(429, 3600), "is enforcing a rate limit"),
+        (":1".to_owned(), failure(403, 0), "denied access (origin); run `docker login"),
     ] {
         let error = pull(&format!("{}/a{version}", serve(move |_| response.clone())), None).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn retries_each_request_after_a_rate_limit_or_an_outage() {
+    let requests = AtomicU32::new(0);
+    let registry = serve(move |head| match requests.fetch_add(1, Ordering::SeqCst) % 3 {
+        0 => failure(429, 0),
+        1 => failure(502, 0),
+        _ => ok(if head.contains("/blobs/") { image().1 } else { image().0 }),
+    });
+    assert_eq!(pull(&format!("{registry}/a:1"), None).unwrap().1[FILE], b"{}");
+}
+
+#[test]
+fn an_outage_of_the_token_service_is_no_denial() {
+    let challenge = format!(r#"Bearer realm="http://{}/token""#, serve(|_| failure(503, 0)));
+    let registry = serve(move |_| (format!("401 Unauthorized\r\nWWW-Authenticate: {challenge}"), Vec::new()));
+    let error = pull(&format!("{registry}/a:1"), None).unwrap_err();
+    assert!(error.starts_with(&format!("the token service of {registry} is unavailable")), "{error}");
 }

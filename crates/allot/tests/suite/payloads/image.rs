@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use flate2::write::GzEncoder;
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::json;
 use tar::{EntryType, Header};
 
@@ -42,6 +43,13 @@ pub(super) fn gzip(bytes: &[u8]) -> Vec<u8> {
     encoder.write_all(bytes).and_then(|()| encoder.finish()).expect("compressed bytes")
 }
 
+/// Compresses into several frames with skippable ones among them, as `zstd:chunked` does.
+pub(super) fn zstd(bytes: &[u8]) -> Vec<u8> {
+    let skippable = vec![0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 0xff];
+    let frames = bytes.chunks(BLOCK_BYTES).map(|chunk| compress_to_vec(chunk, CompressionLevel::Fastest));
+    frames.flat_map(|frame| [skippable.clone(), frame]).flatten().collect()
+}
+
 pub(super) fn sha256(bytes: &[u8]) -> String {
     allotment_pki::sha256(bytes).map(|byte| format!("{byte:02x}")).concat()
 }
@@ -56,8 +64,12 @@ pub(super) struct Image {
 
 impl Image {
     pub(super) fn new(layers: &[Vec<u8>]) -> Self {
+        Image::compressed(layers, gzip)
+    }
+
+    pub(super) fn compressed(layers: &[Vec<u8>], compress: fn(&[u8]) -> Vec<u8>) -> Self {
         let describe = |media_type: &str, bytes: &[u8]| json!({"mediaType": media_type, "digest": format!("sha256:{}", sha256(bytes)), "size": bytes.len()});
-        let blobs: Vec<_> = [b"{}".to_vec()].into_iter().chain(layers.iter().map(|layer| gzip(layer))).collect();
+        let blobs: Vec<_> = [b"{}".to_vec()].into_iter().chain(layers.iter().map(|layer| compress(layer))).collect();
         let layers: Vec<_> = blobs[1..].iter().map(|layer| describe(IMAGE_LAYER_GZIP_MEDIA_TYPE, layer)).collect();
         let config = describe(IMAGE_CONFIG_MEDIA_TYPE, &blobs[0]);
         let manifest =
