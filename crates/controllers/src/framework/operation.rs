@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_core::write::{Kind, ObjectKey, Write, merge_diff};
 use futures::future::BoxFuture;
 use http::header::{ACCEPT, HeaderValue};
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::Request;
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
@@ -113,6 +113,18 @@ impl<'a> Operation<'a> {
         decode_response(self.send_raw(client, manager, target).await, decode)
     }
 
+    /// Sends the operation like [`Self::send_to`], but as a dry run. Returns the object that the server would store.
+    pub(crate) async fn dry_run(
+        &self,
+        client: &Client,
+        manager: &str,
+        url_path: String,
+        name: &str,
+    ) -> Result<DynamicObject, kube::Error> {
+        let request = self.request(&Request::new(url_path), manager, name, true).map_err(kube::Error::BuildRequest)?;
+        decode(&with_timeout(client.request_text(request)).await?).map_err(kube::Error::SerdeError)
+    }
+
     /// Returns the JSON of the object in the response. The boxed future keeps the generic callers small.
     fn send_raw<'f>(
         &'f self,
@@ -121,7 +133,7 @@ impl<'a> Operation<'a> {
         target: Target<'f>,
     ) -> BoxFuture<'f, Result<Option<String>, kube::Error>> {
         Box::pin(async move {
-            let request = self.request(&Request::new(target.url_path), manager, target.name);
+            let request = self.request(&Request::new(target.url_path), manager, target.name, false);
             let mut request = request.map_err(kube::Error::BuildRequest)?;
             if target.metadata_only {
                 request.headers_mut().insert(ACCEPT, METADATA_ONLY);
@@ -138,10 +150,11 @@ impl<'a> Operation<'a> {
         collection: &Request,
         manager: &str,
         name: &str,
+        dry_run: bool,
     ) -> Result<http::Request<Vec<u8>>, kube::core::request::Error> {
-        let post = || PostParams { field_manager: Some(manager.to_owned()), ..PostParams::default() };
-        let merge = || PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
-        let apply = || PatchParams::apply(manager).force();
+        let post = || PostParams { field_manager: Some(manager.to_owned()), dry_run };
+        let merge = || PatchParams { field_manager: Some(manager.to_owned()), dry_run, ..PatchParams::default() };
+        let apply = || merge().force();
         // kube serializes patches itself, so build the request with an empty patch and then replace its body.
         let with_body = |request: http::Request<Vec<u8>>, body: &str| request.map(|_| body.as_bytes().to_vec());
         let (span_name, mut request) = match self {
@@ -162,7 +175,8 @@ impl<'a> Operation<'a> {
             }
             Operation::Delete { uid, resource_version } => {
                 let (uid, resource_version) = (Some((*uid).to_owned()), resource_version.map(str::to_owned));
-                let params = DeleteParams::default().preconditions(Preconditions { uid, resource_version });
+                let params = DeleteParams { dry_run, ..DeleteParams::default() }
+                    .preconditions(Preconditions { uid, resource_version });
                 ("delete", collection.delete(name, &params)?)
             }
         };

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 /// Metadata that an exported object carries. The URL determines the namespace.
-const IGNORED_METADATA: [&str; 6] =
+pub(super) const IGNORED_METADATA: [&str; 6] =
     ["namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"];
 
 /// Returns the manifest without the fields that belong to the server or to a controller.

@@ -13,7 +13,7 @@ use allotment_core::releases::{ObjectId, Payload, ProfileChoice, ProfileOrigin, 
 use kube::Client;
 use serde::Serialize;
 use tokio::time::sleep;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::pass::Pass;
 use super::record::Recorder;
@@ -148,6 +148,20 @@ impl<'a> Engine<'a> {
         Ok(accepted)
     }
 
+    /// Accepts and plans a release without writing. Also returns the inventory to store before the first task.
+    pub(super) async fn prepare(
+        &self,
+        record: &ClusterRecord,
+        payload: &Payload,
+    ) -> Result<(Accepted, Plan, Inventory), ApplyError> {
+        let accepted = self.accept(record, payload)?;
+        let stored = record.inventory.clone().unwrap_or_default();
+        let plan = self.plan(&accepted, &stored).await?;
+        let hash = &accepted.record.hash;
+        let intent = stored.begin(&accepted, &plan.tasks, &plan.kinds, |task| fingerprint::of_manifest(task, hash))?;
+        Ok((accepted, plan, intent))
+    }
+
     /// Runs one pass. `rejection` is the reason why the cluster does not get another, requested release.
     pub(super) async fn apply(
         &self,
@@ -155,12 +169,10 @@ impl<'a> Engine<'a> {
         payload: &Payload,
         rejection: Option<&ApplyError>,
     ) -> Result<Report, ApplyError> {
-        let accepted = self.accept(&recorder.record, payload)?;
-        let stored = recorder.record.inventory.clone().unwrap_or_default();
-        let plan = self.plan(&accepted, &stored).await?;
-        let hash = &accepted.record.hash;
-        let intent = stored.begin(&accepted, &plan.tasks, &plan.kinds, |task| fingerprint::of_manifest(task, hash))?;
-
+        let (accepted, plan, intent) = self.prepare(&recorder.record, payload).await?;
+        if let Some(warning) = recorder.record.downgrade_warning(&accepted.record.version) {
+            warn!("{warning}");
+        }
         recorder.save_inventory(&intent).await?;
         let generation = recorder.ensure_cluster_version().await?;
         let inputs = StatusInputs { accepted: &accepted, inventory: &intent, rejection, generation };

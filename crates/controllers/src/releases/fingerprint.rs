@@ -4,7 +4,7 @@
 //! the manifest stay the same, another apply has no effect, whatever the server has defaulted or normalized.
 
 use allotment_api::releases::names::FIELD_MANAGER;
-use allotment_core::releases::apply::Task;
+use allotment_core::releases::apply::{Entry, ObjectState, Task};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -34,6 +34,11 @@ pub(super) fn of_applied(live: &ObjectMeta) -> String {
 /// Returns a fingerprint that tells an object from a later one with the same name.
 pub(super) fn of_identity(live: &ObjectMeta) -> String {
     digest(live.uid.as_deref().unwrap_or_default().as_bytes())
+}
+
+/// Returns whether the entry asks to delete this object, rather than an earlier one with the same name.
+pub(super) fn is_deletion_target(entry: &Entry, live: &ObjectMeta) -> bool {
+    entry.state == ObjectState::Deleting && (entry.fingerprint.is_empty() || entry.fingerprint == of_identity(live))
 }
 
 /// Returns whether the updater has written the object.

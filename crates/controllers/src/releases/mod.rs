@@ -1,6 +1,7 @@
 //! Applies release payloads to clusters.
 //!
 //! [`apply`] runs one pass, and an [`Updater`] repeats it. Both need only a client, and keep their state in the cluster.
+//! [`preview()`] reports what a pass would change.
 
 mod body;
 mod discovery;
@@ -9,16 +10,19 @@ mod exclusive;
 mod fingerprint;
 mod objects;
 mod pass;
+mod preview;
 mod record;
 mod removal;
 mod source;
 mod updater;
 mod version_crd;
+mod write;
 
 pub use allotment_core::releases::apply::{ApplyError, Progress};
 pub(crate) use engine::apply_separately;
 pub use engine::{ApplyOptions, Report, apply};
 pub use exclusive::apply_exclusively;
+pub use preview::{PlannedChange, Preview, preview};
 pub use record::observe_record;
 pub use source::{PayloadSource, SourceError};
 pub use updater::Updater;

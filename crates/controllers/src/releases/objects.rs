@@ -19,27 +19,41 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 type Metadata = PartialObjectMeta<DynamicObject>;
 
-/// A handle to one object. Only readiness checks transfer more than its metadata.
+/// A handle to one object. Only readiness checks, repairs and dry runs transfer more than its metadata.
 pub(super) struct Object<'a> {
     client: &'a Client,
     id: &'a ObjectId,
     resource: ApiResource,
+    /// Whether [`Object::write`] stores nothing, and returns the whole object.
+    pub(super) is_dry_run: bool,
 }
 
 impl<'a> Object<'a> {
     pub(super) fn new(client: &'a Client, id: &'a ObjectId, version: &str, plural: &str) -> Self {
         let kind = GroupVersionKind::gvk(&id.group, version, &id.kind);
-        Object { client, id, resource: ApiResource::from_gvk_with_plural(&kind, plural) }
+        Object { client, id, resource: ApiResource::from_gvk_with_plural(&kind, plural), is_dry_run: false }
     }
 
     pub(super) async fn metadata(&self) -> Result<Option<ObjectMeta>, kube::Error> {
         Ok(optional(with_timeout(self.api::<Metadata>().get(&self.id.name)).await)?.map(|it| it.metadata))
     }
 
-    pub(super) async fn write(&self, operation: Operation<'_>) -> Result<ObjectMeta, kube::Error> {
+    pub(super) async fn get(&self) -> Result<Option<DynamicObject>, kube::Error> {
+        optional(with_timeout(self.api::<DynamicObject>().get(&self.id.name)).await)
+    }
+
+    pub(super) async fn write(&self, operation: Operation<'_>) -> Result<DynamicObject, kube::Error> {
+        self.write_as(FIELD_MANAGER, operation).await
+    }
+
+    pub(super) async fn write_as(&self, manager: &str, operation: Operation<'_>) -> Result<DynamicObject, kube::Error> {
         let path = self.api::<Metadata>().resource_url().to_owned();
-        let send = || operation.send_to::<Metadata>(self.client, FIELD_MANAGER, path.clone(), &self.id.name);
-        Ok(retry(send).await?.map(|written| written.metadata).unwrap_or_default())
+        if self.is_dry_run {
+            return operation.dry_run(self.client, manager, path, &self.id.name).await;
+        }
+        let send = || operation.send_to::<Metadata>(self.client, manager, path.clone(), &self.id.name);
+        let metadata = retry(send).await?.map(|written| written.metadata).unwrap_or_default();
+        Ok(DynamicObject { types: None, metadata, data: serde_json::Map::new().into() })
     }
 
     /// Deletes the object that `live` describes, with its dependents. Returns whether it no longer exists.
@@ -51,7 +65,7 @@ impl<'a> Object<'a> {
     }
 
     pub(super) async fn readiness(&self, check: &ReadinessCheck) -> Result<Readiness, kube::Error> {
-        Ok(evaluate(check, optional(with_timeout(self.api::<DynamicObject>().get(&self.id.name)).await)?))
+        Ok(evaluate(check, self.get().await?))
     }
 
     /// Watches the object until it is ready or has failed. Passes each reason for waiting to `on_wait`.

@@ -17,14 +17,12 @@ use kube::api::ObjectMeta;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::body::render_body;
 use super::objects::Object;
 use super::record::Recorder;
-use super::{fingerprint, version_crd};
-use crate::framework::{Operation, is_conflict};
+use super::{fingerprint, write};
 
 /// The number of requests in flight. Watches do not count.
-const MAX_CONCURRENCY: usize = 16;
+pub(super) const MAX_CONCURRENCY: usize = 16;
 /// The number of chains that run at once while reconciling.
 const RECONCILE_WORKERS: usize = 2;
 
@@ -194,20 +192,22 @@ impl<'a> Pass<'a> {
         let failed = |error: kube::Error| object.error("apply", &error);
         let (live, was_applied) = match self.observe_current(task, &object).await.map_err(failed)? {
             Some(live) => (live, false),
-            None => (send(task, &object).await.map_err(failed)?, true),
+            None => (write::send(task, &object).await.map_err(failed)?.metadata, true),
         };
         if was_applied {
             self.state().written += 1;
             self.set_fingerprint(task, fingerprint::of_applied(&live));
         }
-        if live.deletion_timestamp.is_some() {
-            return Err(ApplyError::failed(format!("{} is terminating; apply again after it is deleted", task.id)));
-        }
+        check_not_terminating(task, &live)?;
         Ok(was_applied)
     }
 
     /// Returns the object's metadata if it needs no write.
-    async fn observe_current(&self, task: &Task, object: &Object<'_>) -> Result<Option<ObjectMeta>, kube::Error> {
+    pub(super) async fn observe_current(
+        &self,
+        task: &Task,
+        object: &Object<'_>,
+    ) -> Result<Option<ObjectMeta>, kube::Error> {
         match self.fingerprint(task) {
             _ if task.manifest.is_create_only() => object.metadata().await,
             recorded if recorded.is_empty() => Ok(None),
@@ -215,7 +215,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn fingerprint(&self, task: &Task) -> String {
+    pub(super) fn fingerprint(&self, task: &Task) -> String {
         self.state().inventory.objects.get(&task.id).map(|entry| entry.fingerprint.clone()).unwrap_or_default()
     }
 
@@ -268,7 +268,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn object<'t>(&'t self, task: &'t Task) -> Result<Object<'t>, ApplyError> {
+    pub(super) fn object<'t>(&'t self, task: &'t Task) -> Result<Object<'t>, ApplyError> {
         let kind = self.plan.kinds.get(&task.id).ok_or_else(|| {
             let message = format!("{} needs the {}", task.id, task.missing.join(" and the "));
             ApplyError::new(UpdaterReason::PrerequisiteMissing, message)
@@ -305,16 +305,9 @@ impl<'a> Pass<'a> {
     }
 }
 
-async fn send(task: &Task, object: &Object<'_>) -> Result<ObjectMeta, kube::Error> {
-    let body = render_body(task).map_err(kube::Error::SerdeError)?;
-    if task.manifest.is_create_only() {
-        match object.write(Operation::Create(&body.to_string())).await {
-            Err(error) if is_conflict(&error) => object.metadata().await?.ok_or(error),
-            created => created,
-        }
-    } else if task.id == version_crd::id() {
-        version_crd::apply(object, body).await
-    } else {
-        object.write(Operation::Apply(&body.to_string())).await
+pub(super) fn check_not_terminating(task: &Task, live: &ObjectMeta) -> Result<(), ApplyError> {
+    match live.deletion_timestamp {
+        Some(_) => Err(ApplyError::failed(format!("{} is terminating; apply again after it is deleted", task.id))),
+        None => Ok(()),
     }
 }

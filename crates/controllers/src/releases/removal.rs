@@ -17,7 +17,7 @@ impl Pass<'_> {
         let entry = self.state().inventory.objects.get(id).cloned();
         let Some(mut entry) = entry.filter(|entry| entry.state == ObjectState::Deleting) else { return Ok(()) };
         let is_deleted = match self.observe(id).await? {
-            Some((object, live)) if ["", &fingerprint::of_identity(&live)].contains(&entry.fingerprint.as_str()) => {
+            Some((object, live)) if fingerprint::is_deletion_target(&entry, &live) => {
                 entry.fingerprint = fingerprint::of_identity(&live);
                 self.request_deletion(&object, &live).await?
             }
@@ -93,7 +93,10 @@ impl Pass<'_> {
     }
 
     /// Reads an object through any version of its kind, because the manifest's version may have been removed.
-    async fn observe<'o>(&'o self, id: &'o ObjectId) -> Result<Option<(Object<'o>, ObjectMeta)>, ApplyError> {
+    pub(super) async fn observe<'o>(
+        &'o self,
+        id: &'o ObjectId,
+    ) -> Result<Option<(Object<'o>, ObjectMeta)>, ApplyError> {
         let Some(kind) = self.plan.kinds.get(id) else {
             let is_unknown = self.plan.kinds.unavailable.contains(&id.group);
             return if is_unknown { Err(discovery::unavailable(&id.group)) } else { Ok(None) };

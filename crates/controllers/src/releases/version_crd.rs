@@ -7,7 +7,7 @@ use allotment_api::releases::names::CLUSTER_VERSION_CRD;
 use allotment_core::releases::ObjectId;
 use allotment_core::releases::apply::{ApplyError, ReadinessCheck};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::ObjectMeta;
+use kube::api::DynamicObject;
 use kube::{Api, Client};
 use serde_json::{Map, Value, json};
 
@@ -39,7 +39,7 @@ pub(super) async fn ensure(client: &Client) -> Result<(), ApplyError> {
 }
 
 /// Applies a ClusterVersion CRD with the updater's fields, and with the immutability rule if the server supports CEL.
-pub(super) async fn apply(object: &Object<'_>, crd: Value) -> Result<ObjectMeta, kube::Error> {
+pub(super) async fn apply(object: &Object<'_>, crd: Value) -> Result<DynamicObject, kube::Error> {
     match object.write(Operation::Apply(&extend(crd.clone(), true).to_string())).await {
         Err(error) if has_code(&error, 422) => object.write(Operation::Apply(&extend(crd, false).to_string())).await,
         result => result,

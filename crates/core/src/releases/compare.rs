@@ -74,12 +74,18 @@ pub fn compare_releases(before: &Release, after: &Release) -> Vec<ObjectChange> 
 }
 
 fn changed_fields(old: &Manifest, new: &Manifest) -> Vec<FieldChange> {
-    let mut fields = Vec::new();
-    // An object that is nested too deeply for serde is reported without details.
-    if let (Ok(before), Ok(after)) = (serde_json::from_slice(old.json()), serde_json::from_slice(new.json())) {
-        collect(String::new(), Some(&before), Some(&after), &mut fields);
+    match (serde_json::from_slice(old.json()), serde_json::from_slice(new.json())) {
+        (Ok(before), Ok(after)) => compare_objects(&new.id, &before, &after),
+        // An object that is nested too deeply for serde is reported without details.
+        _ => Vec::new(),
     }
-    if new.id.is("", "Secret") {
+}
+
+/// Compares two states of the object `id`.
+pub fn compare_objects(id: &ObjectId, before: &Value, after: &Value) -> Vec<FieldChange> {
+    let mut fields = Vec::new();
+    collect(String::new(), Some(before), Some(after), &mut fields);
+    if id.is("", "Secret") {
         for value in fields.iter_mut().flat_map(|field| field.before.iter_mut().chain(&mut field.after)) {
             *value = REDACTED.into();
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use allotment_machinery::yaml;
 
 use super::metadata::{self, ImageReferences};
-use super::{Manifest, Problem, ProfileDeclaration, ReleaseInfo};
+use super::{Location, Manifest, Problem, ProfileDeclaration, ReleaseInfo};
 
 /// The directories of a payload, in load order.
 pub const PAYLOAD_DIRECTORIES: [&str; 3] = [BOOTSTRAP, MANIFESTS, RELEASE_MANIFESTS];
@@ -37,9 +37,24 @@ pub(super) enum Content {
 
 #[derive(Clone)]
 pub(super) enum Documents {
-    Parsed(Vec<Arc<Manifest>>),
+    Parsed(Parsed),
     /// Text that is rendered and parsed for each profile.
     Template(String),
+}
+
+/// The documents of one or more files.
+#[derive(Clone, Default)]
+pub(super) struct Parsed {
+    pub(super) manifests: Vec<Arc<Manifest>>,
+    /// The Lists, whose items are among the manifests.
+    pub(super) lists: Vec<Location>,
+}
+
+impl Parsed {
+    pub(super) fn extend(&mut self, other: &Parsed) {
+        self.manifests.extend_from_slice(&other.manifests);
+        self.lists.extend_from_slice(&other.lists);
+    }
 }
 
 impl PayloadFile {
@@ -88,24 +103,31 @@ fn parse_content(path: &str, bytes: &[u8]) -> Result<Content, Vec<Problem>> {
         IMAGE_REFERENCES => metadata::parse_image_references(&text).map(Content::Images).map_err(invalid),
         PROFILES => metadata::parse_profiles(&text).map(Content::Profiles).map_err(invalid),
         _ if is_templated && text.contains("{{") => Ok(Content::Documents(Documents::Template(text.into_owned()))),
-        _ => parse_manifests(path, &text).map(|manifests| Content::Documents(Documents::Parsed(manifests))),
+        _ => parse_manifests(path, &text).map(|parsed| Content::Documents(Documents::Parsed(parsed))),
     }
 }
 
-pub(super) fn parse_manifests(path: &str, text: &str) -> Result<Vec<Arc<Manifest>>, Vec<Problem>> {
-    let (mut manifests, mut problems, mut bytes) = (Vec::new(), Vec::new(), 0);
+pub(super) fn parse_manifests(path: &str, text: &str) -> Result<Parsed, Vec<Problem>> {
+    let (mut parsed, mut problems, mut bytes) = (Parsed::default(), Vec::new(), 0);
     for document in yaml::parse_each(text) {
-        let items = document.map(yaml::list_items).unwrap_or_else(|error| {
+        let expand = |document: yaml::Document| {
+            let (number, items) = (document.number, yaml::list_items_with_paths(document));
+            if items.first().is_none_or(|(item_path, _)| !item_path.is_empty()) {
+                parsed.lists.push(Location { file: path.to_owned(), document: number });
+            }
+            items
+        };
+        let items = document.map(expand).unwrap_or_else(|error| {
             problems.push(Problem::new(path, Some(error.number), error.error));
             Vec::new()
         });
         let is_list = items.len() > 1;
-        for (index, item) in items.into_iter().enumerate() {
+        for (index, (_, item)) in items.into_iter().enumerate() {
             let number = Some(item.number);
             match Manifest::parse(path, item) {
                 Ok(manifest) => {
                     bytes += manifest.json().len();
-                    manifests.push(Arc::new(manifest));
+                    parsed.manifests.push(Arc::new(manifest));
                 }
                 Err(_) if problems.len() >= MAX_PROBLEMS_PER_FILE => break,
                 Err(errors) => {
@@ -127,5 +149,5 @@ pub(super) fn parse_manifests(path: &str, text: &str) -> Result<Vec<Arc<Manifest
             break;
         }
     }
-    if problems.is_empty() { Ok(manifests) } else { Err(problems) }
+    if problems.is_empty() { Ok(parsed) } else { Err(problems) }
 }

@@ -20,7 +20,7 @@ mod template;
 pub use capabilities::{
     CAPABILITY_SETS, enabled_capabilities, expand_capabilities, intended_capability, known_capabilities,
 };
-pub use compare::{ChangeType, FieldChange, ObjectChange, compare_releases};
+pub use compare::{ChangeType, FieldChange, ObjectChange, compare_objects, compare_releases};
 pub use error::{Duplicate, PayloadError, Problem};
 pub use file::{PAYLOAD_DIRECTORIES, PayloadFile, has_manifest_extension, is_payload_path, retain_payload_files};
 pub use inclusion::Exclusion;

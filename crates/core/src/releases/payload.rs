@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use super::file::{self, BOOTSTRAP, Content, Documents, IMAGE_REFERENCES, MANIFESTS, RELEASE_METADATA};
+use super::file::{self, BOOTSTRAP, Content, Documents, IMAGE_REFERENCES, MANIFESTS, Parsed, RELEASE_METADATA};
 use super::template::{self, Variables};
 use super::{
-    ClusterProfile, Duplicate, Exclusion, Manifest, ObjectId, PayloadError, PayloadFile, Problem, ProfileDeclaration,
-    ReleaseInfo, Selector, inclusion,
+    ClusterProfile, Duplicate, Exclusion, Location, Manifest, ObjectId, PayloadError, PayloadFile, Problem,
+    ProfileDeclaration, ReleaseInfo, Selector, inclusion,
 };
 
 /// The manifests of one version, for all profiles.
@@ -21,6 +21,7 @@ pub struct Payload {
     profiles: BTreeSet<ClusterProfile>,
     images: BTreeMap<String, String>,
     files: Vec<(String, Documents)>,
+    lists: Vec<Location>,
 }
 
 /// The result of the filters for one manifest.
@@ -91,10 +92,11 @@ impl Payload {
             let message = format!("metadata.name is {name:?}, but must be the release's version {version:?}");
             problems.push(Problem::new(IMAGE_REFERENCES, None, message));
         }
-        let manifests = payload.render(&ClusterProfile::default(), problems)?;
+        let Parsed { manifests, lists } = payload.render(&ClusterProfile::default(), problems)?;
         if manifests.is_empty() {
             return Err(PayloadError::Empty);
         }
+        payload.lists = lists;
         payload.profiles = manifests
             .iter()
             .filter(|manifest| !manifest.is_bootstrap())
@@ -108,6 +110,11 @@ impl Payload {
         &self.profiles
     }
 
+    /// Returns the documents that are Lists, including those without items.
+    pub fn lists(&self) -> &[Location] {
+        &self.lists
+    }
+
     /// Decides on every manifest, in load order.
     ///
     /// # Errors
@@ -118,7 +125,7 @@ impl Payload {
             let exclusion = inclusion::check(&manifest, selector, major_version).err();
             Decision { manifest, exclusion }
         };
-        Ok(self.render(&selector.profile, Vec::new())?.into_iter().map(decide).collect())
+        Ok(self.render(&selector.profile, Vec::new())?.manifests.into_iter().map(decide).collect())
     }
 
     /// Returns the manifests that [`Payload::explain`] includes. All commands and controllers select through this.
@@ -154,23 +161,23 @@ impl Payload {
     }
 
     /// Returns all manifests, or the template errors together with the given `problems`.
-    fn render(&self, profile: &ClusterProfile, mut problems: Vec<Problem>) -> Result<Vec<Arc<Manifest>>, PayloadError> {
+    fn render(&self, profile: &ClusterProfile, mut problems: Vec<Problem>) -> Result<Parsed, PayloadError> {
         let variables =
             Variables { release_image: &self.info.image, cluster_profile: profile.as_str(), images: &self.images };
-        let mut manifests = Vec::new();
+        let mut all = Parsed::default();
         for (path, documents) in &self.files {
             match documents {
-                Documents::Parsed(parsed) => manifests.extend_from_slice(parsed),
+                Documents::Parsed(parsed) => all.extend(parsed),
                 Documents::Template(text) => {
                     match template::render(path, text, &variables).and_then(|text| file::parse_manifests(path, &text)) {
-                        Ok(rendered) => manifests.extend(rendered),
+                        Ok(rendered) => all.extend(&rendered),
                         Err(errors) => problems.extend(errors),
                     }
                 }
             }
         }
         problems.sort_by(|a, b| a.file.cmp(&b.file));
-        if problems.is_empty() { Ok(manifests) } else { Err(PayloadError::Invalid(problems)) }
+        if problems.is_empty() { Ok(all) } else { Err(PayloadError::Invalid(problems)) }
     }
 }
 

@@ -100,7 +100,7 @@ impl Kinds {
     }
 
     /// Returns the ID of the CRD that would define the object's kind.
-    pub(super) fn crd_of(&self, id: &ObjectId) -> Option<ObjectId> {
+    pub fn crd_of(&self, id: &ObjectId) -> Option<ObjectId> {
         Some(ObjectId::new(CRD_GROUP, CRD_KIND, "", &format!("{}.{}", self.get(id)?.plural, id.group)))
     }
 }

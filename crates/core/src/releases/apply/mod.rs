@@ -7,6 +7,7 @@ mod kinds;
 mod plan;
 mod progress;
 mod readiness;
+mod repair;
 mod safeguards;
 mod status;
 
@@ -17,4 +18,6 @@ pub use kinds::{Kind, Kinds};
 pub use plan::{Plan, Task};
 pub use progress::{Progress, Wait};
 pub use readiness::{Readiness, ReadinessCheck};
+#[doc(hidden)]
+pub use repair::{RejectedFields, merge_manifest};
 pub use status::{Phase, StatusInputs, decide_status, release_name, with_idle_updater, with_rejection};

@@ -1,10 +1,18 @@
 //! Stops commands that are valid but would probably destroy something by accident. `--force` skips these checks.
 
 use allotment_api::reasons::UpdaterReason;
+use semver::Version;
 
 use super::{AcceptedRelease, ApplyError, ClusterRecord};
 
 impl ClusterRecord {
+    /// Returns a warning if `version` is older than the cluster's release. It is no error, so that rollbacks work.
+    pub fn downgrade_warning(&self, version: &str) -> Option<String> {
+        let (old, new) = (Version::parse(&self.current()?.version).ok()?, Version::parse(version).ok()?);
+        let risk = "the older release may not understand what the newer one has stored";
+        new.cmp_precedence(&old).is_lt().then(|| format!("this is a downgrade from {old} to {new}; {risk}"))
+    }
+
     /// Checks that `new` can take the place of the recorded release.
     ///
     /// # Errors
