@@ -90,7 +90,8 @@ pub(crate) struct Cli {
 /// Global flags that select the API server.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TargetFlags {
-    /// Path to the platform's kubeconfig, which `allot up` writes [default: $KUBECONFIG, or the one from `allot up`]
+    /// Kubeconfig of the platform, or of the cluster that `allot release` or `allot node` works on [default:
+    /// $KUBECONFIG; for a platform, also the one from `allot up`]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
     /// Name of the kubeconfig context to use

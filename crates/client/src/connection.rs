@@ -15,7 +15,7 @@ use http::response::Parts;
 
 use crate::errors::{request_error, root_cause};
 
-pub use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, selected_daemon};
+pub use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, is_platform, selected_daemon};
 pub use inline::INLINE_KUBECONFIG;
 
 /// Timeout for the first request, which costs a working server nothing.
@@ -119,22 +119,37 @@ pub fn connect_external(
     on_status: Box<dyn Fn(http::StatusCode) + Send + Sync>,
 ) -> LocalBoxFuture<'_, anyhow::Result<kube::Client>> {
     Box::pin(async move {
-        connect_explicit(target, Retry::Reads, Box::new(move |response| on_status(response.status))).await
+        Ok(connect_explicit(target, Retry::Reads, Box::new(move |response| on_status(response.status))).await?.client)
     })
 }
 
 /// Connects to the cluster that kubectl would use, and never to the platform that granted it.
 pub fn connect_cluster(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<kube::Client>> {
-    Box::pin(async move {
-        let mut target = target.clone();
-        if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
-            target.kubeconfig = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
-        }
-        connect_explicit(&target, Retry::ReadsAndWrites, Box::new(|_| {})).await
-    })
+    Box::pin(async move { Ok(ClusterClient::connect(target).await?.client) })
 }
 
-async fn connect_explicit(target: &Target, retry: Retry, observe: OnResponse) -> anyhow::Result<kube::Client> {
+/// A connection to any cluster.
+pub struct ClusterClient {
+    pub client: kube::Client,
+    /// The URL of the API server.
+    pub server: String,
+}
+
+impl ClusterClient {
+    /// Connects like [`connect_cluster`].
+    pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let mut target = target.clone();
+            if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
+                target.kubeconfig =
+                    std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
+            }
+            connect_explicit(&target, Retry::ReadsAndWrites, Box::new(|_| {})).await
+        })
+    }
+}
+
+async fn connect_explicit(target: &Target, retry: Retry, observe: OnResponse) -> anyhow::Result<ClusterClient> {
     let (client, server, path) = if target.kubeconfig.is_some() || has_kubeconfig_variable() {
         let selection = select(target)?;
         (selection.client(retry, observe)?, selection.config.server(), Some(selection.kubeconfig))
@@ -147,7 +162,7 @@ async fn connect_explicit(target: &Target, retry: Retry, observe: OnResponse) ->
         (config.client_with_observer(observe).map_err(|error| unavailable(&error))?, config.server(), None)
     };
     check_reachable(&client, &server, path.as_deref(), "check that the API server is running").await?;
-    Ok(client)
+    Ok(ClusterClient { client, server })
 }
 
 /// Builds a client from the text of a kubeconfig that Allotment wrote.

@@ -153,7 +153,8 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
     cluster.finalizers().iter().any(|finalizer| finalizer == VIRTUAL_FINALIZER)
 }
 
-async fn is_workerless(platform: &PlatformClient, cluster: &Cluster) -> Option<bool> {
+/// Returns whether the Cluster's profile has no nodes, if the profile is published.
+pub async fn is_workerless(platform: &PlatformClient, cluster: &Cluster) -> Option<bool> {
     let reference = &cluster.spec.cluster_provider_ref;
     let Ok(provider) = Api::<ClusterProvider>::all(platform.client.clone()).get(&reference.name).await else {
         // Requesters cannot read providers, but the default one has a known name.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_system::duration;
 use clap::Args;
 
-use super::{ExplainFormat, PayloadArg, SelectorArgs};
+use super::{ExplainFormat, NodeCluster, PayloadArg, SelectorArgs, object_name};
 
 /// `allot release apply`
 #[derive(Clone, Debug, Args)]
@@ -14,9 +14,10 @@ use super::{ExplainFormat, PayloadArg, SelectorArgs};
 Examples:
   allot release apply ./payload --profile single-node-developer
   allot release apply ./payload --kubeconfig dev.kubeconfig --no-wait --prune
+  allot release apply ./payload --cluster dev --dry-run
 
-The command uses the same cluster as kubectl. The first apply records the profile, which cannot be changed. Run the \
-command again to resume it or to correct drift.")]
+Without --cluster, the command uses the same cluster as kubectl. The first apply records the profile, which \
+cannot be changed. Run the command again to resume it or to correct drift.")]
 pub(crate) struct ReleaseApply {
     #[command(flatten)]
     pub(crate) payload: PayloadArg,
@@ -24,6 +25,14 @@ pub(crate) struct ReleaseApply {
     pub(crate) selector: SelectorArgs,
     #[command(flatten)]
     pub(crate) pass: PassArgs,
+    #[command(flatten)]
+    pub(crate) selection: NodeCluster,
+    /// Show what would change on the cluster, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask before applying to a platform
+    #[arg(short, long)]
+    pub(crate) yes: bool,
     /// Start even if CRDs or Namespaces are missing, for a release whose operators create them
     #[arg(long)]
     pub(crate) allow_missing: bool,
@@ -58,10 +67,13 @@ Examples:
   allot release status --kubeconfig dev.kubeconfig -o json")]
 pub(crate) struct ReleaseStatus {
     /// Show the rollout to all of the platform's Clusters that get a release from their ProviderConfig
-    #[arg(long, conflicts_with = "profile")]
+    #[arg(long, conflicts_with = "profile", group = "scope")]
     pub(crate) all: bool,
-    /// With --all, show only the Clusters in this namespace
-    #[arg(short, long, requires = "all")]
+    /// Cluster from `allot create cluster` [default: the cluster that kubectl would use]
+    #[arg(long, value_name = "NAME", value_parser = object_name, group = "scope")]
+    pub(crate) cluster: Option<String>,
+    /// Namespace of --cluster. With --all, show only the Clusters in this namespace
+    #[arg(short, long, requires = "scope")]
     pub(crate) namespace: Option<String>,
     /// Profile to report for a cluster that has recorded none [default: $CLUSTER_PROFILE, or the default profile]
     #[arg(long, value_name = "ID")]

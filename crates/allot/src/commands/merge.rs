@@ -403,7 +403,7 @@ fn marker(entry: &Value) -> Option<&Value> {
 }
 
 /// Prompts for confirmation. The default is no.
-fn confirm(lines: &[String]) -> anyhow::Result<bool> {
+pub(super) fn confirm(lines: &[String]) -> anyhow::Result<bool> {
     let mut terminal = io::stderr().lock();
     write!(terminal, "{}\nContinue? [y/N] ", lines.join("\n"))?;
     terminal.flush()?;

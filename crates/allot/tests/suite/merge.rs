@@ -132,7 +132,7 @@ async fn prompts_for_confirmation_on_a_terminal() {
 }
 
 /// A Python script that runs a command on a pseudo-terminal and answers its prompt.
-const TERMINAL: &str = r#"
+pub(crate) const TERMINAL: &str = r#"
 import os, pty, sys
 answer, *command = sys.argv[1:]
 pid, terminal = pty.fork()

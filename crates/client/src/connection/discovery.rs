@@ -166,11 +166,18 @@ async fn probe(target: &Target, timeout: Duration) -> anyhow::Result<Option<Plat
     // The timeout excludes the credential plugin. A slow login must not make a command fall back to another platform.
     let request = http::Request::get(format!("/apis/{API_VERSION}")).extension(RequestTimeout(timeout));
     match platform.client.request::<APIResourceList>(request.body(Vec::new())?).await {
-        Ok(list) => {
-            Ok(list.resources.iter().any(|resource| resource.name == "clusterrequestgrants").then_some(platform))
-        }
+        Ok(list) => Ok(has_grants(&list).then_some(platform)),
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         Err(error @ kube::Error::Api(_)) => bail!(explain(&error)),
         Err(error) => bail!("cannot reach {server}: {}", root_cause(&error)),
     }
+}
+
+/// Returns whether the server is known to serve the Allotment API.
+pub async fn is_platform(client: &kube::Client) -> bool {
+    client.list_api_group_resources(API_VERSION).await.is_ok_and(|list| has_grants(&list))
+}
+
+fn has_grants(list: &APIResourceList) -> bool {
+    list.resources.iter().any(|resource| resource.name == "clusterrequestgrants")
 }

@@ -27,6 +27,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::kubeconfig_file::{self, is_stdout};
+use super::simulation;
 use crate::cli::CreateCluster;
 use crate::commands::release::Installation;
 use crate::commands::{local, merge, request_spec};
@@ -58,6 +59,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let remaining = arguments.timeout.saturating_sub(started.elapsed());
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), remaining);
     super::kind::ensure_provider(&scope, &request_spec::spec(&arguments.spec_args)).await?;
+    simulation::ensure_profile(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     let name = arguments.object.name.as_str();
     let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args), arguments.nodes).await?;
     let request = wait_until_ready(&scope, name).await?;
@@ -97,7 +99,13 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         note(&format!("Your role applies only in {namespace}. To get more namespaces, list them in an AccessRequest."));
     }
     let release = match installation {
-        Some(installation) => Some(installation.apply(&connect(&scope, &granted)?, scope.remaining()).await?),
+        Some(mut installation) => {
+            let client = connect(&scope, &granted)?;
+            if installation.waits_for_workloads() && simulation::lacks_rollouts(&scope, &request, &client).await {
+                installation.skip_waiting();
+            }
+            Some(installation.apply(&client, scope.remaining()).await?)
+        }
         None => None,
     };
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);

@@ -6,4 +6,6 @@ pub(crate) mod get;
 mod kind;
 mod kubeconfig_file;
 pub(crate) mod nodes;
+pub(crate) mod selection;
 pub(crate) mod share;
+mod simulation;

@@ -1,16 +1,12 @@
 //! `allot node`: joins, lists and removes the nodes of a cluster.
 
 use allotment_api::nodes::SourceKind;
-use allotment_client::connection::{self, Target};
+use allotment_client::connection::Target;
 use allotment_client::nodes::{self, JoinCommand, Pools};
-use allotment_client::scope::Scope;
-use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_system::exit::Outcome;
 use allotment_views::node::{self, NodeSummary};
-use anyhow::ensure;
 use jiff::Timestamp;
 
-use super::kubeconfig_file;
 use crate::cli::{Format, NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 use crate::output::{self, note, sanitize};
 
@@ -66,14 +62,5 @@ async fn remove(target: &Target, arguments: NodeRemove) -> Outcome {
 }
 
 async fn connect(target: &Target, selection: &NodeCluster) -> anyhow::Result<kube::Client> {
-    let Some(name) = &selection.cluster else { return connection::connect_cluster(target).await };
-    let platform = connection::discover(target).await?.connect().await?;
-    let path =
-        kubeconfig_file::default_path(&Scope::new(platform, selection.namespace.as_deref(), STARTUP_TIMEOUT), name)?;
-    ensure!(
-        path.is_file(),
-        "cluster {name} has no kubeconfig at {}; check the name with `allot get clusters`, or pass --kubeconfig instead of --cluster",
-        path.display()
-    );
-    connection::connect_cluster(&Target { kubeconfig: Some(path), context: None }).await
+    Ok(super::selection::connect(target, selection).await?.client)
 }

@@ -4,10 +4,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
-use allotment_client::connection::{self, Target};
+use allotment_api::traits::SIMULATED_ROLLOUTS;
+use allotment_client::connection::{self, ClusterClient, Target};
 use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
-use allotment_core::releases::apply::release_name;
+use allotment_core::releases::apply::{ReadinessCheck, release_name};
+use allotment_core::releases::graph::Mode;
 use allotment_core::releases::{Payload, ProfileOrigin};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_server::env::system_env;
@@ -16,17 +18,28 @@ use allotment_system::progress::Progress;
 use allotment_system::signal::stop_signal;
 use kube::Client;
 
-use super::load;
+use super::{dry_run, load};
 use crate::cli::{ExplainFormat, InstallArgs, ReleaseApply, SelectorArgs};
+use crate::commands::{clusters, merge};
 use crate::output::{self, counted, note};
 
 /// Applies a payload to the selected cluster.
 pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
     let (selector, profile) = arguments.selector.resolve()?;
     let (timeout, started) = (arguments.timeout, tokio::time::Instant::now());
-    let prepare =
-        async { Ok((load(arguments.payload.reference()).await?, connection::connect_cluster(target).await?)) };
-    let (payload, client) = with_timeout(timeout, Box::pin(prepare)).await?;
+    let prepare = async {
+        let payload = load(arguments.payload.reference()).await?;
+        let ClusterClient { client, server } = clusters::selection::connect(target, &arguments.selection).await?;
+        let name = arguments.selection.cluster.as_ref().map(|name| format!("cluster {name} at ")).unwrap_or_default();
+        note(&format!("Target: {name}{server}"));
+        warn_about_downgrade(&client, &payload).await?;
+        Ok((payload, connection::is_platform(&client).await, client))
+    };
+    let (payload, is_platform, client) = with_timeout(timeout, Box::pin(prepare)).await?;
+    let remaining = timeout.saturating_sub(started.elapsed()).max(timeout.min(STARTUP_TIMEOUT));
+    if is_platform {
+        confirm_platform(arguments)?;
+    }
     let options = ApplyOptions {
         selector,
         origin: Some(profile.origin),
@@ -36,8 +49,13 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
         force: arguments.force,
         is_fleet: false,
         // The pass ends itself, so that it can record its status.
-        timeout: Some(timeout.saturating_sub(started.elapsed()).max(timeout.min(STARTUP_TIMEOUT))),
+        timeout: Some(remaining),
     };
+    if arguments.dry_run {
+        let preview = async { Ok(releases::preview(&client, &system_env(), &payload, &options).await) };
+        let preview = with_timeout(remaining, Box::pin(preview)).await?.map_err(with_hint)?;
+        return dry_run::report(&preview, arguments.output);
+    }
     let report = apply(&client, &payload, &options).await?;
     output::data(&match arguments.output {
         ExplainFormat::Text => describe(&report),
@@ -50,6 +68,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
 pub(crate) struct Installation {
     payload: Arc<Payload>,
     options: ApplyOptions,
+    has_workloads: bool,
 }
 
 impl Installation {
@@ -63,22 +82,55 @@ impl Installation {
         };
         let (selector, profile) = arguments.selector.resolve_for_installer()?;
         let payload = load(reference).await?;
-        payload.select(&selector)?;
+        let has_workloads = payload.select(&selector)?.manifests.iter().any(|manifest| {
+            ReadinessCheck::of(manifest, Mode::Initializing, "").is_some_and(|check| check != ReadinessCheck::Crd)
+        });
         let options = ApplyOptions {
             selector,
             origin: Some(profile.origin),
             no_wait: arguments.no_wait,
             ..ApplyOptions::default()
         };
-        Ok(Some(Installation { payload, options }))
+        Ok(Some(Installation { payload, options, has_workloads }))
+    }
+
+    pub(crate) fn waits_for_workloads(&self) -> bool {
+        self.has_workloads && !self.options.no_wait
+    }
+
+    /// Turns on `--no-wait` for a cluster that runs no Pods, and says so.
+    pub(crate) fn skip_waiting(&mut self) {
+        self.options.no_wait = true;
+        note(&format!(
+            "Not waiting for the release's workloads, which cannot run here. To simulate their rollouts, create a \
+             cluster with `--trait {SIMULATED_ROLLOUTS}`."
+        ));
     }
 
     /// Applies the release, and describes the result on stderr.
     pub(crate) async fn apply(self, client: &Client, timeout: Duration) -> Result<Report, Failure> {
+        warn_about_downgrade(client, &self.payload).await?;
         let report = apply(client, &self.payload, &ApplyOptions { timeout: Some(timeout), ..self.options }).await?;
         note(&describe(&report));
         Ok(report)
     }
+}
+
+async fn warn_about_downgrade(client: &Client, payload: &Payload) -> Outcome {
+    if let Some(warning) = releases::observe_record(client).await?.downgrade_warning(&payload.info.version) {
+        note(&format!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+fn confirm_platform(arguments: &ReleaseApply) -> Outcome {
+    let warning = "warning: the target is the platform itself; to apply to one of its clusters, pass --cluster NAME";
+    if arguments.yes || arguments.dry_run || !merge::can_prompt() {
+        note(warning);
+    } else if !merge::confirm(&[warning.to_owned()])? {
+        return Err(Failure::new(Code::Failed, "cancelled; nothing was applied"));
+    }
+    Ok(())
 }
 
 async fn apply(client: &Client, payload: &Payload, options: &ApplyOptions) -> Result<Report, Failure> {

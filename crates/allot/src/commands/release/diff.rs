@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_core::releases::{ChangeType, ObjectChange, Release, compare_releases};
+use allotment_core::releases::{ChangeType, FieldChange, ObjectId, Release, compare_releases};
 use allotment_payload::is_local;
 use allotment_system::exit::{Failure, Outcome};
 use anyhow::Context as _;
@@ -37,13 +37,16 @@ async fn report(arguments: &ReleaseDiff) -> Result<usize, Failure> {
 
     let changes = compare_releases(&before, &after);
     let side = |release: &Release| json!({"version": release.info.version, "digest": release.info.digest, "profile": release.profile});
-    print(arguments.output, &json!({"from": side(&before), "to": side(&after), "items": changes}), || text(&changes))?;
+    print(arguments.output, &json!({"from": side(&before), "to": side(&after), "items": changes}), || {
+        output::lines(&lines(&Vec::from_iter(changes.iter().map(|it| (it.change, &it.id, &it.fields[..])))))
+    })?;
     Ok(changes.len())
 }
 
-fn text(changes: &[ObjectChange]) -> String {
+/// Describes each object with its changed fields, and then counts the objects.
+pub(super) fn lines(changes: &[(ChangeType, &ObjectId, &[FieldChange])]) -> Vec<String> {
     let mut lines = Vec::new();
-    for ObjectChange { change, id, fields, .. } in changes {
+    for &(change, id, fields) in changes {
         let sign = match change {
             ChangeType::Added => '+',
             ChangeType::Removed => '-',
@@ -63,11 +66,11 @@ fn text(changes: &[ObjectChange]) -> String {
     if !changes.is_empty() {
         let [added, changed, removed, deleted] =
             [ChangeType::Added, ChangeType::Changed, ChangeType::Removed, ChangeType::Deleted]
-                .map(|wanted| changes.iter().filter(|object| object.change == wanted).count());
+                .map(|wanted| changes.iter().filter(|(change, ..)| *change == wanted).count());
         let deleted = if deleted == 0 { String::new() } else { format!(", {deleted} deleted") };
         lines.push(format!("{added} added, {changed} changed, {removed} removed{deleted}"));
     }
-    output::lines(&lines)
+    lines
 }
 
 fn shorten(value: Option<&Value>) -> String {

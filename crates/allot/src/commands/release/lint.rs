@@ -1,20 +1,23 @@
 //! `allot release lint`
 
-use allotment_core::releases::{ClusterProfile, LintFinding, LintScope, ProfileOrigin, lint_payload};
+use allotment_core::releases::{ClusterProfile, LintFinding, LintScope, Location, ProfileOrigin, lint_payload};
 use allotment_system::exit::{Failure, Outcome};
 use serde::Serialize;
 use serde_json::json;
 
-use super::load;
 use super::selection::{check_outcome, print};
+use super::{content, load};
 use crate::cli::ReleaseLint;
 use crate::output::{self, counted};
 
 #[derive(Serialize)]
-struct Item<'a> {
+struct Item {
     severity: &'static str,
-    #[serde(flatten)]
-    finding: &'a LintFinding,
+    file: String,
+    document: Option<usize>,
+    rule: String,
+    message: String,
+    profiles: Vec<ClusterProfile>,
 }
 
 pub(super) async fn run(arguments: &ReleaseLint) -> Outcome {
@@ -29,14 +32,18 @@ async fn report(arguments: &ReleaseLint) -> Result<usize, Failure> {
         ProfileOrigin::Default => (LintScope::AllProfiles, payload.profiles().iter().collect()),
         _ => (LintScope::SelectedProfile, vec![&selector.profile]),
     };
-    let findings = lint_payload(&payload, &selector, scope)?;
-    let is_error = |finding: &LintFinding| arguments.strict || !finding.rule.is_warning();
-    let errors = findings.iter().filter(|finding| is_error(finding)).count();
-    let warnings = findings.len() - errors;
-    let items: Vec<_> = findings
-        .iter()
-        .map(|finding| Item { severity: if is_error(finding) { "error" } else { "warning" }, finding })
-        .collect();
+    let (warning, mut items) = (if arguments.strict { "error" } else { "warning" }, Vec::new());
+    for LintFinding { file, document, rule, message, profiles } in lint_payload(&payload, &selector, scope)? {
+        let severity = if rule.is_warning() { warning } else { "error" };
+        items.push(Item { severity, file, document, rule: format!("{rule:?}"), message, profiles });
+    }
+    for ((Location { file, document }, rule, message), profiles) in content::lint(&payload, &selector, &profiles)? {
+        let rule = format!("{rule:?}");
+        items.push(Item { severity: warning, file, document: Some(document), rule, message, profiles });
+    }
+    items.sort_by(|a, b| (&a.file, a.document).cmp(&(&b.file, b.document)));
+    let errors = items.iter().filter(|item| item.severity == "error").count();
+    let warnings = items.len() - errors;
     let report = json!({"profiles": profiles, "errors": errors, "warnings": warnings, "items": items});
     print(arguments.output, &report, || {
         let mut lines: Vec<_> = items.iter().flat_map(Item::lines).collect();
@@ -47,11 +54,11 @@ async fn report(arguments: &ReleaseLint) -> Result<usize, Failure> {
     Ok(errors)
 }
 
-impl Item<'_> {
+impl Item {
     fn lines(&self) -> Vec<String> {
-        let LintFinding { file, document, rule, message, profiles } = self.finding;
+        let Item { severity, file, document, rule, message, profiles } = self;
         let document = document.map(|number| format!(", document {number}")).unwrap_or_default();
-        let mut lines = vec![format!("{}: {file}{document}: {rule:?}", self.severity), format!("  {message}")];
+        let mut lines = vec![format!("{severity}: {file}{document}: {rule}"), format!("  {message}")];
         if !profiles.is_empty() {
             lines.push(format!(
                 "  profiles: {}",

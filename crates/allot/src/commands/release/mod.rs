@@ -1,7 +1,9 @@
 //! The `allot release` commands and `allot create manifests`.
 
 mod apply;
+mod content;
 mod diff;
+mod dry_run;
 mod fleet;
 mod inspect;
 mod lint;

@@ -1,7 +1,7 @@
 //! `allot release status` for one cluster.
 
 use allotment_api::releases::UpdateHistory;
-use allotment_client::connection::{self, Target};
+use allotment_client::connection::Target;
 use allotment_controllers::releases::observe_record;
 use allotment_core::releases::apply::{ObjectState, release_name};
 use allotment_core::releases::{ObjectId, ProfileChoice};
@@ -9,7 +9,8 @@ use allotment_system::exit::Outcome;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Serialize;
 
-use crate::cli::{ExplainFormat, ReleaseStatus, SelectorArgs};
+use crate::cli::{ExplainFormat, NodeCluster, ReleaseStatus, SelectorArgs};
+use crate::commands::clusters;
 use crate::output;
 
 #[derive(Serialize)]
@@ -31,7 +32,8 @@ struct Status {
 /// Prints the release of the selected cluster.
 pub(super) async fn run(target: &Target, arguments: &ReleaseStatus) -> Outcome {
     let (_, requested) = SelectorArgs { profile: arguments.profile.clone(), ..SelectorArgs::default() }.resolve()?;
-    let record = observe_record(&connection::connect_cluster(target).await?).await?;
+    let selection = NodeCluster { cluster: arguments.cluster.clone(), namespace: arguments.namespace.clone() };
+    let record = observe_record(&clusters::selection::connect(target, &selection).await?.client).await?;
     let objects = |state| record.inventory.as_ref().map(|inventory| inventory.in_state(state)).unwrap_or_default();
     let (version, image) = record.current().map(|current| (current.version, current.image)).unzip();
     let reported = record.status().cloned().unwrap_or_default();

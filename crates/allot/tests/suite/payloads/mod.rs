@@ -2,6 +2,7 @@
 
 mod archives;
 mod commands;
+mod content;
 mod image;
 mod registry;
 

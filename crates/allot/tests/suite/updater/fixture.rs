@@ -57,6 +57,15 @@ impl<'a> Cluster<'a> {
         error
     }
 
+    /// Runs an `allot release` command that must succeed, and returns its stderr.
+    #[track_caller]
+    pub(super) fn notes(&self, arguments: &[&str]) -> String {
+        let output = self.command(arguments).output().expect("allot runs");
+        let notes = String::from_utf8_lossy(&output.stderr).into_owned();
+        succeeded(output);
+        notes
+    }
+
     pub(super) async fn try_send(&self, method: &str, path: &str, body: Value) -> Result<Value, kube::Error> {
         let content_type = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
         let request = http::Request::builder().method(method).uri(path).header("content-type", content_type);
@@ -154,6 +163,22 @@ pub(super) fn crd(group: &str, kind: &str, scope: &str) -> Value {
     let spec =
         json!({"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}, "versions": [version]});
     manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", &format!("{plural}.{group}"), json!({"spec": spec}))
+}
+
+/// Returns a workload with one container, whose fields `container` extends.
+pub(super) fn workload(kind: &str, name: &str, mut spec: Value, mut container: Value) -> Value {
+    (container["name"], container["image"]) = (json!("main"), json!("main:1"));
+    spec["selector"] = json!({"matchLabels": {"app": name}});
+    spec["template"]["metadata"] = json!({"labels": {"app": name}});
+    spec["template"]["spec"]["containers"] = json!([container]);
+    manifest("apps/v1", kind, name, json!({"spec": spec}))
+}
+
+/// Returns the CRD of a cluster-scoped kind in the group `typed.example`, with a schema for its `spec`.
+pub(super) fn typed_crd(kind: &str, spec: Value) -> Value {
+    let mut crd = crd("typed.example", kind, "Cluster");
+    crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"] = json!({"type": "object", "properties": {"spec": spec}});
+    crd
 }
 
 /// Returns one field of each item of a list.

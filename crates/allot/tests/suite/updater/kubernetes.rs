@@ -15,7 +15,7 @@ use kube::config::Kubeconfig;
 use serde_json::{Value, json};
 
 use super::fixture::{CRDS, Cluster, VERSION, config_map, config_map_path, crd, manifest, marked, payload};
-use super::{objects, profiles};
+use super::{dry_run, objects, profiles, repairs};
 use crate::harness::{TestEnv, embedded_only, retry_forbidden};
 
 /// Logs each client's write before it is handled, so the log is complete when the client exits.
@@ -35,6 +35,10 @@ async fn applies_releases_to_kube_apiserver() {
     let env = TestEnv::new();
     let (kubernetes, audit) = start(&env).await;
     let cluster = &Cluster::connect(&env, kubernetes.kubeconfig()).await;
+    dry_run::preview_releases(cluster).await;
+    cluster.forget_release().await;
+    repairs::repair_objects(cluster).await;
+    cluster.forget_release().await;
     objects::manage_objects(cluster).await;
     cluster.forget_release().await;
     applies_real_operators(cluster, &audit).await;
@@ -91,7 +95,11 @@ async fn applies_real_operators(cluster: &Cluster<'_>, audit: &AuditLog) {
             _ => {}
         }
     }
+    let dry_run = [&command[..], &["--dry-run"]].concat();
+    let preview = cluster.run(&dry_run);
     let report = cluster.run(&command);
+    assert_eq!(report["written"], preview["items"].as_array().expect("a list").len());
+    assert_eq!(cluster.run(&dry_run)["items"], json!([]));
     assert_eq!(report["written"], report["total"]);
     assert!(audit.take_writes().len() > 100);
     cluster.run(&command);
