@@ -76,6 +76,10 @@ metrics:
     enabled: false
     labels: {}
 
+# Helm hooks that let administrators delete Allotment's objects after an uninstall. Set this to false unless Helm itself
+# installs the chart: kubectl would apply the hooks over the running webhooks, and Argo CD cannot run them.
+uninstallHooks: true
+
 # Further flags of `allot controllers`, such as --tenant-max-bytes=1Gi.
 extraArgs: []
 extraEnv: []

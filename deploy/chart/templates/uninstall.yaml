@@ -5,6 +5,8 @@ administrators delete the objects. The next leader overwrites them (ADR 47).
 Helm deletes the object that has a hook's name before it creates the hook. The weights make it replace one configuration
 at a time, so the other one rejects writes meanwhile. The controllers have lost their permissions by then.
 */}}
+{{- /* An upgrade with --reuse-values may lack the value, and must keep the hooks. */}}
+{{- if ne (toString .Values.uninstallHooks) "false" }}
 {{- $rules := include "allotment.rules" . }}
 {{- range $weight, $kind := list "Mutating" "Validating" }}
 {{- $webhooks := include "allotment.uninstalledWebhooks" (dict "kind" $kind "rules" $rules) | fromYamlArray }}
@@ -23,4 +25,5 @@ metadata:
     cluster.openmcp.cloud/webhooks-digest: {{ toRawJson $webhooks | sha256sum | quote }}
 webhooks:
 {{ toYaml $webhooks }}
+{{- end }}
 {{- end }}

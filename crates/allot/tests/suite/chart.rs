@@ -19,7 +19,7 @@ const ON_ETCD: &str = "replicas=3,storage.type=etcd,storage.etcd.servers={https:
 #[ignore = "needs Helm"]
 fn chart_passes_lint_and_names_this_version() {
     embedded_only!("it needs no API server");
-    for values in ["", ON_ETCD, "inClusterHost=true"] {
+    for values in ["", ON_ETCD, "inClusterHost=true", "enabled=true,uninstallHooks=false"] {
         for result in helm(&["lint", "--strict"], values) {
             result.expect(values);
         }
@@ -193,6 +193,18 @@ fn uninstall_hooks_cover_the_crds_of_enabled_features() {
                 let uncovered = names.filter(|(plural, group)| !is_covered(plural, group)).map(|(plural, _)| plural);
                 assert_eq!(Vec::from_iter(uncovered).join(" "), omitted, "{kind} with {values}");
             }
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn uninstall_hooks_are_left_out_only_on_request() {
+    embedded_only!("it needs no API server");
+    let without_hooks = render("").len();
+    for (values, hooks) in [("uninstallHooks=false", 0), ("uninstallHooks=null", 2)] {
+        for result in helm(&["template"], values) {
+            assert_eq!(parse(&result.expect(values)).len(), without_hooks + hooks, "{values}");
         }
     }
 }
