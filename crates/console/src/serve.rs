@@ -28,7 +28,7 @@ pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> 
         // A warning would be printed again at every refresh.
         let platform = PlatformClient::connect_with_warnings(target, Box::new(|_| {})).await?;
         let listener = net::bind(listen).await?;
-        let address = listener.local_addr()?;
+        let address = listener.address;
 
         namespaces.push(platform.namespace.clone());
         let is_explicit = target.kubeconfig.is_some() || target.context.is_some() || has_kubeconfig_variable();
@@ -50,7 +50,7 @@ pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> 
         terminal::note(&format!("Serving the console for {} until you press Ctrl-C. Open:", console.platform.server));
         terminal::data(&console.guard.url())?;
         // One thread renders the views of one user. The watches run on the others.
-        LocalSet::new().run_until(server::serve(listener, Rc::new(console), stop)).await;
+        LocalSet::new().run_until(server::serve(listener.socket, Rc::new(console), stop)).await;
         Ok(())
     })
 }

@@ -5,8 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use allotment_store::{Embedded, Options};
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
-use allotment_system::net::bind;
-use tokio::net::TcpListener;
+use allotment_system::net::{Listener, bind};
 
 use crate::store_errors::store_failure;
 
@@ -29,7 +28,7 @@ pub(crate) async fn claim(
     dir: &DataDir,
     requested: Option<SocketAddr>,
     on_conflict: PortConflict,
-) -> Result<(TcpListener, Embedded), Failure> {
+) -> Result<(Listener, Embedded), Failure> {
     dir.check_unmarked()?;
     if dir.is_new() {
         let listener = bind(choose_address(requested, None)).await?;
@@ -47,7 +46,7 @@ pub(crate) async fn rebind(
     requested: Option<SocketAddr>,
     previous: Option<SocketAddr>,
     on_conflict: PortConflict,
-) -> Result<TcpListener, Failure> {
+) -> Result<Listener, Failure> {
     let fallback = requested.filter(|address| address.port() == 0 && on_conflict == PortConflict::PickAnother);
     match (bind(choose_address(requested, previous)).await, fallback) {
         (Err(failure), Some(any_port)) if failure.code == Code::AddressInUse => bind(any_port).await,

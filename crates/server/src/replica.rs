@@ -39,11 +39,11 @@ use allotment_pki::{RandomKeys, SubjectName};
 use allotment_store::{EtcdOptions, Keyring};
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
+use allotment_system::net::{Listener, bind_flag};
 use anyhow::Context as _;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
-use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
@@ -172,14 +172,7 @@ impl Replica {
             {
                 check_reachable("--listen", listen, "--url")?;
             }
-            let listener = TcpListener::bind(options.webhook_listen).await;
-            let listener = listener.map_err(|error| {
-                let code =
-                    if error.kind() == std::io::ErrorKind::AddrInUse { Code::AddressInUse } else { Code::Failed };
-                let message = format!("--webhook-listen: cannot listen on {}: {error}", options.webhook_listen);
-                Failure::new(code, message)
-            })?;
-            let address = listener.local_addr().context("cannot determine the webhook listen address")?;
+            let Listener { socket, address } = bind_flag("--webhook-listen", options.webhook_listen).await?;
             let is_shared_address = options.webhook_address.is_some();
             let advertised =
                 options.webhook_address.unwrap_or_else(|| WebhookAddress::Url(format!("https://{address}")));
@@ -218,7 +211,7 @@ impl Replica {
             };
             let store_id: DataDirId = match &claimed {
                 Some(claimed) => {
-                    dir.set_address(storage::local_address(&claimed.listener)?)?;
+                    dir.set_address(claimed.listener.address)?;
                     let id = claimed.identity.authority.certificate().fingerprint();
                     Arc::new(move || Some(id.clone()))
                 }
@@ -230,7 +223,7 @@ impl Replica {
             let is_strict =
                 webhooks::track_strict_defaults(&tasks, &options.client, &external, is_shared_address).await?;
             let endpoints = Endpoints::new(options.client, metrics.clone(), is_strict.clone(), stop.clone());
-            let webhooks = Webhooks::start(&tasks, external.clone(), listener, names.to_vec(), endpoints);
+            let webhooks = Webhooks::start(&tasks, external.clone(), socket, names.to_vec(), endpoints);
             let mut replica = Replica {
                 external,
                 elector,

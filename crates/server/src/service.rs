@@ -6,8 +6,8 @@ use allotment_apiserver::listener::{self, Limits, RequestHandler};
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::ApiService;
 use allotment_controllers::framework::Tasks;
+use allotment_system::net::Listener;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::net::TcpListener;
 use tracing::{error, warn};
 
 /// File descriptors reserved for the store, the listener and the runtime.
@@ -16,7 +16,7 @@ const RESERVED_DESCRIPTORS: u64 = 128;
 const MIN_CONNECTIONS: u64 = 64;
 
 /// Serves the API on `listener` until `tasks` end.
-pub(crate) fn serve(tasks: &Tasks, listener: TcpListener, config: Arc<rustls::ServerConfig>, server: &ApiServer) {
+pub(crate) fn serve(tasks: &Tasks, listener: Listener, config: Arc<rustls::ServerConfig>, server: &ApiServer) {
     let mut limits = limits();
     let by_memory = server.share_limits().max_connections().unwrap_or(usize::MAX);
     limits.connections = limits.connections.min(by_memory.max(MIN_CONNECTIONS as usize));
@@ -26,7 +26,7 @@ pub(crate) fn serve(tasks: &Tasks, listener: TcpListener, config: Arc<rustls::Se
 /// Like [`serve`], with any handler.
 pub(crate) fn serve_handler(
     tasks: &Tasks,
-    listener: TcpListener,
+    listener: Listener,
     config: Arc<rustls::ServerConfig>,
     service: impl RequestHandler,
 ) {
@@ -35,14 +35,14 @@ pub(crate) fn serve_handler(
 
 fn spawn(
     tasks: &Tasks,
-    listener: TcpListener,
+    listener: Listener,
     config: Arc<rustls::ServerConfig>,
     service: impl RequestHandler,
     limits: Limits,
 ) {
     let stop = tasks.stopping();
     tasks.spawn_draining(async move {
-        if let Err(error) = listener::serve(listener, Some(config), service, limits, stop).await {
+        if let Err(error) = listener::serve(listener.socket, Some(config), service, limits, stop).await {
             error!(%error, "the API listener failed");
         }
     });

@@ -11,8 +11,8 @@ use allotment_store::{Embedded, Etcd, Store};
 use allotment_system::data_dir::{CA_LIFETIME_SECS, DataDir, Identity, unusable};
 use allotment_system::exit::{Code, Failure};
 use allotment_system::lock_file::try_lock;
+use allotment_system::net::Listener;
 use anyhow::Context as _;
-use tokio::net::TcpListener;
 use tracing::{info, warn};
 
 use crate::env::system_env;
@@ -32,7 +32,7 @@ pub(crate) enum Storage {
 
 /// The resources with which a server starts.
 pub(crate) struct Claimed {
-    pub(crate) listener: TcpListener,
+    pub(crate) listener: Listener,
     pub(crate) storage: Storage,
     pub(crate) identity: Identity,
     /// The `https://HOST[:PORT]` in issued kubeconfigs.
@@ -76,12 +76,12 @@ impl Claimed {
     /// Uses an embedded store, and creates the platform's keys unless they are `existing`.
     pub(crate) fn embedded(
         dir: &DataDir,
-        (listener, store): (TcpListener, Embedded),
+        (listener, store): (Listener, Embedded),
         existing: Option<Identity>,
         url: Option<String>,
     ) -> Result<Self, Failure> {
         let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, system_env().now().as_second()), Ok)?;
-        let address = local_address(&listener)?;
+        let address = listener.address;
         // The server must start on a full disk.
         if let Err(failure) = dir.set_url(url.as_deref()) {
             warn!(error = %format!("{:#}", failure.error), "failed to record --url");
@@ -102,7 +102,7 @@ impl Claimed {
             transfer::check_servable(&store).await?;
             let dir_lock = claim_for_etcd(dir)?;
             let listener = listen::rebind(listen, dir.address()?, PortConflict::PickAnother).await?;
-            let SharedIdentity { identity, url, .. } = join(&store, local_address(&listener)?, url, platform).await?;
+            let SharedIdentity { identity, url, .. } = join(&store, listener.address, url, platform).await?;
             let storage = Storage::Etcd { store: store.clone(), _dir_lock: Arc::new(dir_lock) };
             Ok::<_, Failure>(Claimed { listener, storage, identity, url })
         };
@@ -113,10 +113,6 @@ impl Claimed {
         }
         claimed
     }
-}
-
-pub(crate) fn local_address(listener: &TcpListener) -> anyhow::Result<SocketAddr> {
-    listener.local_addr().context("cannot determine the listen address")
 }
 
 /// Loads the store's identity or creates it. A `url` replaces the stored one, which defaults to the first `address`.

@@ -169,7 +169,7 @@ impl PlatformServer {
         )?;
         let env = system_env();
         let Claimed { listener, storage: store, identity, url: public_url } = claim(&dir, &options).await?;
-        let address = storage::local_address(&listener)?;
+        let address = listener.address;
         let own_url = format!("https://{address}");
         if let Some(previous) = dir.address()?.filter(|previous| *previous != address && public_url == own_url) {
             warn!("{}", address_change(previous, address));

@@ -12,9 +12,9 @@ use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
+use allotment_system::net::Listener;
 use anyhow::Context as _;
 use kube::Client;
-use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -22,7 +22,7 @@ use super::{Replica, check_reachable};
 use crate::certificates::{self, Issuer};
 use crate::env::system_env;
 use crate::metrics::Metrics;
-use crate::storage::{Claimed, Storage, local_address};
+use crate::storage::{Claimed, Storage};
 use crate::{bootstrap, fatal, fleets, listen, service};
 
 /// Delay between attempts to acquire a data directory or address that the previous leader still holds.
@@ -44,7 +44,7 @@ pub(super) struct ClusterServer {
 
 /// A bound listener that does not accept connections yet, and its certificates.
 struct PendingListener {
-    listener: TcpListener,
+    listener: Listener,
     tls: Arc<rustls::ServerConfig>,
     certificates: Arc<ServingCertificates>,
     issuer: Issuer,
@@ -57,7 +57,7 @@ impl Replica {
         let Claimed { listener, storage: store, identity, url } = claimed;
         let env = system_env();
         let since = env.now();
-        let names = certificates::server_names(&url, local_address(&listener)?);
+        let names = certificates::server_names(&url, listener.address);
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
         let config = LogicalClustersConfig {
@@ -114,7 +114,7 @@ impl Replica {
             match listen::claim(&dir, self.listen, listen::PortConflict::Fail).await {
                 Ok((listener, store)) => {
                     dir.set_platform(&self.platform)?;
-                    let address = local_address(&listener)?;
+                    let address = listener.address;
                     dir.set_address(address)?;
                     if self.url.is_none() {
                         check_reachable("the previous listen address", address, "--url")?;

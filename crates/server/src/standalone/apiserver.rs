@@ -61,7 +61,7 @@ pub fn run(options: ApiserverOptions) -> LocalBoxFuture<'static, Outcome> {
         let mut stop = pin!(stop_signal()?);
         // A client that connects from now on waits for its response instead of polling again.
         let socket = net::bind_flag("--secure-port", address).await?;
-        let url = format!("https://{}", socket.local_addr()?);
+        let url = format!("https://{}", socket.address);
         let env = system_env();
         let template = Arc::new(options.bootstrap_template(env.now()));
         let builtin = Registry::new(builtin::kinds());

@@ -48,7 +48,7 @@ pub fn run(listen_client_urls: &str, data_dir: Option<PathBuf>) -> LocalBoxFutur
             return Err(Failure::new(Code::DataDirForeign, message));
         }
         let stop = stop_signal()?;
-        let socket = net::bind_flag("--listen-client-urls", address).await?;
+        let socket = net::bind_flag("--listen-client-urls", address).await?.socket;
         tokio::select! {
             biased;
             () = stop => Ok(()),

@@ -8,9 +8,9 @@ use allotment_controllers::releases::{ApplyOptions, Updater};
 use allotment_payload::Loader;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::net::Listener;
 use allotment_system::signal::stop_signal;
 use anyhow::Context as _;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -33,13 +33,13 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseRun) -> Outcome {
     let (tasks, metrics, stop) = (Tasks::default(), Metrics::default(), CancellationToken::new());
     if let Some(address) = arguments.metrics_listen {
         let listener =
-            TcpListener::bind(address).await.with_context(|| format!("cannot use --metrics-listen {address}"))?;
+            Listener::bind(address).await.with_context(|| format!("cannot use --metrics-listen {address}"))?;
         let scheme = if arguments.metrics_secure { "https" } else { "http" };
-        info!("serving metrics on {scheme}://{}/metrics", listener.local_addr()?);
+        info!("serving metrics on {scheme}://{}/metrics", listener.address);
         if !arguments.metrics_secure && !address.ip().is_loopback() {
             warn!("other machines can read the metrics without authentication; pass --metrics-secure");
         }
-        metrics.serve(&tasks, listener, &client, arguments.metrics_secure)?;
+        metrics.serve(&tasks, listener.socket, &client, arguments.metrics_secure)?;
     }
     let (stopped, on_signal) = (stop_signal()?, stop.clone());
     tasks.spawn(async move {
