@@ -1,4 +1,4 @@
-//! Verifies a TLS server against a CA bundle, for all of the workspace's clients.
+//! Verifies a TLS server against a CA bundle and loads client certificates, for all of the workspace's clients.
 
 use std::sync::Arc;
 
@@ -7,9 +7,10 @@ use rustls::client::{WantsClientCert, verify_server_cert_signed_by_trust_anchor,
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 /// Starts a client configuration that verifies servers with `verifier`.
@@ -19,6 +20,38 @@ pub fn client_builder(verifier: Arc<dyn ServerCertVerifier>) -> ConfigBuilder<Cl
         .expect("aws-lc-rs supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(verifier)
+}
+
+/// An unusable client certificate or key. The message completes a sentence such as "the file has".
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum IdentityError {
+    /// There is no certificate.
+    #[error("a client certificate that is not PEM")]
+    Certificate,
+    /// There is no supported key.
+    #[error("a client key that is not an unencrypted ECDSA, Ed25519 or RSA key of at least 2048 bits")]
+    Key,
+    /// The certificate is for another key.
+    #[error("a client key that does not belong to its client certificate")]
+    Mismatch,
+}
+
+/// Pairs a client certificate with its key, both as PEM. Like Go, and unlike rustls, it accepts X.509 version 1.
+///
+/// # Errors
+/// Fails if either is malformed, or if they do not match.
+pub fn client_identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>, IdentityError> {
+    let chain: Vec<_> = CertificateDer::pem_slice_iter(certificate).map_while(Result::ok).collect();
+    let leaf = chain.first().ok_or(IdentityError::Certificate)?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| IdentityError::Key)?;
+    let key = default_provider().key_provider.load_private_key(key).map_err(|_| IdentityError::Key)?;
+    // Only the server has to understand the certificate.
+    let certified = X509Certificate::from_der(leaf).ok().map(|(_, parsed)| parsed.public_key().raw.to_vec());
+    if certified.zip(key.public_key()).is_some_and(|(certified, own)| certified != *own) {
+        return Err(IdentityError::Mismatch);
+    }
+    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }
 
 /// A verifier that, like Go's, also accepts a serving certificate that is itself in the bundle. `openssl req -x509`

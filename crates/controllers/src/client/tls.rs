@@ -6,16 +6,12 @@
 use std::sync::Arc;
 
 use allotment_http::is_https;
-use allotment_pki::tls::{ServerVerifier, client_builder};
-use allotment_pki::{Certificate, Zeroizing};
+use allotment_pki::Zeroizing;
+use allotment_pki::tls::{ServerVerifier, client_builder, client_identity};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::ParsedCertificate;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::pki_types::CertificateDer;
 
 use super::config::ClientConfig;
 use super::error::{ConfigError, invalid};
@@ -40,14 +36,15 @@ pub(super) fn configure(config: &ClientConfig, material: &Material) -> Result<ru
         _ if config.is_insecure => Arc::new(ServerVerifier::insecure()),
         _ if !uses_tls => Arc::new(ServerVerifier::reject_all()),
         Some(pem) => Arc::new(bundle(pem)?),
-        None => Arc::new(rustls_platform_verifier::Verifier::new(provider.clone()).map_err(|error| {
+        None => Arc::new(rustls_platform_verifier::Verifier::new(provider).map_err(|error| {
             invalid(format!("has no certificate-authority-data, and the system's CAs are unusable: {error}"))
         })?),
     };
     let builder = client_builder(verifier);
     Ok(match &material.identity {
         Some((certificate, key)) => {
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity(certificate, key, &provider)?)))
+            let identity = client_identity(certificate, key).map_err(|error| invalid(format!("has {error}")))?;
+            builder.with_client_cert_resolver(identity)
         }
         None => builder.with_no_client_auth(),
     })
@@ -65,24 +62,6 @@ pub(super) fn certificates_only(pem: &[u8]) -> Result<String, ConfigError> {
 fn bundle(pem: &[u8]) -> Result<ServerVerifier, ConfigError> {
     ServerVerifier::from_pem(pem)
         .ok_or_else(|| invalid("has no certificate in clusters[].cluster.certificate-authority-data or its file"))
-}
-
-/// Pairs a client certificate with its key. Only the server has to understand the certificate.
-fn identity(certificate: &[u8], key: &[u8], provider: &CryptoProvider) -> Result<CertifiedKey, ConfigError> {
-    let chain: Vec<_> = CertificateDer::pem_slice_iter(certificate).map_while(Result::ok).collect();
-    let leaf = chain.first().ok_or_else(|| invalid("has a client certificate that is not PEM"))?;
-    let key = PrivateKeyDer::from_pem_slice(key).ok().and_then(|key| provider.key_provider.load_private_key(key).ok());
-    let key = key.ok_or_else(|| {
-        invalid("has a client key that is not an unencrypted ECDSA, Ed25519 or RSA key of at least 2048 bits")
-    })?;
-    let certified_key = match ParsedCertificate::try_from(leaf) {
-        Ok(parsed) => Some(parsed.subject_public_key_info().to_vec()),
-        Err(_) => Certificate::from_der(leaf).ok().map(|parsed| parsed.public_key().der().to_vec()),
-    };
-    if certified_key.zip(key.public_key()).is_some_and(|(certified, own)| certified != *own) {
-        return Err(invalid("has a client key that does not belong to its client certificate"));
-    }
-    Ok(CertifiedKey::new(chain, key))
 }
 
 #[cfg(test)]

@@ -12,13 +12,11 @@ use allotment_etcd::admin::{
     MemberRemoveRequest, MoveLeaderRequest, SnapshotRequest,
 };
 use allotment_etcd::proto::{RangeRequest, StatusRequest, Unary};
-use allotment_etcd::{Connection, Leader, Status, Target};
-use allotment_pki::tls::{ServerVerifier, client_builder};
+use allotment_etcd::{ConnectError, Connection, Leader, Status, Target};
+use allotment_pki::tls::{ServerVerifier, client_builder, client_identity};
 use futures::stream::{BoxStream, iter, try_unfold};
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::Timestamp;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde::{Deserialize, Deserializer};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -37,6 +35,8 @@ const MAX_WRITE_BYTES: u64 = 1536 * 1024;
 /// More revisions than a control plane produces on average.
 const REVISIONS_PER_MILLISECOND: u64 = 10;
 const FILE_CHUNK_BYTES: usize = 64 * 1024;
+/// The name in the certificate of every member that Allotment runs.
+const LOCALHOST: &str = "localhost";
 /// The key that `allot apiserver` writes before any object.
 const SUBSTITUTE_KEY: &str = "/allotment/meta";
 
@@ -184,14 +184,13 @@ impl EtcdClient {
     pub fn new(url: &str, credentials: EtcdCredentials<'_>) -> Result<Self, EtcdError> {
         let url: http::Uri = url.parse().map_err(|_| EtcdError::Config("URL"))?;
         let verifier = ServerVerifier::from_pem(credentials.ca).ok_or(EtcdError::Config("CA certificate"))?;
-        let chain = CertificateDer::pem_slice_iter(credentials.certificate).map_while(Result::ok).collect();
-        let key = PrivateKeyDer::from_pem_slice(credentials.key).ok();
-        let tls = key.and_then(|key| client_builder(Arc::new(verifier)).with_client_auth_cert(chain, key).ok());
-        let tls = tls.ok_or(EtcdError::Config("client certificate or key"))?;
+        let identity = client_identity(credentials.certificate, credentials.key);
+        let identity = identity.map_err(|_| EtcdError::Config("client certificate or key"))?;
+        let tls = client_builder(Arc::new(verifier)).with_client_cert_resolver(identity);
         let target = Target {
             tls: (url.scheme_str() != Some("http")).then_some(tls),
             url,
-            server_name: Some("localhost"),
+            server_name: Some(LOCALHOST),
             // A forwarded port carries no pings while the reader of a snapshot pauses.
             ping_interval: None,
             max_response_bytes: MAX_MESSAGE_BYTES,
@@ -213,6 +212,12 @@ impl EtcdClient {
             if secrets.contains_key(&SecretKind::EtcdPeer) { SecretKind::EtcdPeer } else { SecretKind::EtcdClient };
         let (certificate, key) = (value(leaf, "tls.crt")?, value(leaf, "tls.key")?);
         Self::new(url, EtcdCredentials { ca: value(SecretKind::EtcdCa, "tls.crt")?, certificate, key })
+    }
+
+    /// Also accepts a certificate for the URL's host, as an external etcd has.
+    pub(crate) fn verifying_host(mut self) -> Self {
+        Arc::make_mut(&mut self.target).server_name = None;
+        self
     }
 
     /// Starts a snapshot of the database.
@@ -320,7 +325,17 @@ impl EtcdClient {
         let idle = self.idle.lock().await.take();
         match idle.filter(|connection| !connection.is_closed()) {
             Some(connection) => Ok(connection),
-            None => Connection::open(Target::clone(&self.target)).await.map_err(unreachable),
+            None => self.connect().await.map_err(unreachable),
+        }
+    }
+
+    async fn connect(&self) -> Result<Connection, ConnectError> {
+        let open = |server_name| Connection::open(Target { server_name, ..Target::clone(&self.target) });
+        match open(self.target.server_name).await {
+            Err(error @ ConnectError::Tls(_)) if self.target.server_name.is_none() => {
+                open(Some(LOCALHOST)).await.or(Err(error))
+            }
+            result => result,
         }
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_etcd::{Code, ConnectError, Connection, Leader, Responses, Status, Target};
-use allotment_pki::tls::{ServerVerifier, client_builder};
+use allotment_pki::tls::{IdentityError, ServerVerifier, client_builder, client_identity};
 use futures::Stream;
 use http::Uri;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::proto::{Unary, WatchRequest, WatchResponse};
@@ -69,31 +69,33 @@ fn tls_config(options: &EtcdOptions) -> Result<Option<ClientConfig>, EtcdError> 
         }
     };
     let Some(ca_file) = &options.ca_file else { return Ok(None) };
-    let invalid = |flag: &str, error: rustls::Error| EtcdError::Options(format!("{flag}: {error}"));
-    let authorities = read_pem::<CertificateDer<'static>>("--etcd-cafile", ca_file, "certificate")?;
-    // The verifier would skip a malformed certificate.
-    for ca in &authorities {
-        RootCertStore::empty().add(ca.clone()).map_err(|error| invalid("--etcd-cafile", error))?;
-    }
-    let builder = client_builder(Arc::new(ServerVerifier::new(authorities).unwrap_or_else(ServerVerifier::reject_all)));
-    let config = match client_pair {
-        None => builder.with_no_client_auth(),
-        Some((cert_file, key_file)) => {
-            let chain = read_pem("--etcd-certfile", cert_file, "certificate")?;
-            let key = read_pem::<PrivateKeyDer<'static>>("--etcd-keyfile", key_file, "private key")?.remove(0);
-            builder.with_client_auth_cert(chain, key).map_err(|error| invalid("--etcd-keyfile", error))?
-        }
-    };
-    Ok(Some(config))
+    let builder = client_builder(Arc::new(verifier(ca_file)?));
+    let Some((cert_file, key_file)) = client_pair else { return Ok(Some(builder.with_no_client_auth())) };
+    let identity = client_identity(&read("--etcd-certfile", cert_file)?, &read("--etcd-keyfile", key_file)?);
+    let identity = identity.map_err(|error| {
+        let (flag, file) = match error {
+            IdentityError::Certificate => ("--etcd-certfile", cert_file),
+            _ => ("--etcd-keyfile", key_file),
+        };
+        EtcdError::Options(format!("{flag}: {} has {error}", file.display()))
+    })?;
+    Ok(Some(builder.with_client_cert_resolver(identity)))
 }
 
-/// Returns at least one item. Errors do not quote the file.
-fn read_pem<T: PemObject>(flag: &str, path: &Path, kind: &str) -> Result<Vec<T>, EtcdError> {
-    let file = path.display();
-    let text = allotment_pki::input::read_file(path)
-        .map_err(|error| EtcdError::Options(format!("{flag}: cannot read {file}: {error}")))?;
-    let items = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>().ok().filter(|items| !items.is_empty());
-    items.ok_or_else(|| EtcdError::Options(format!("{flag}: {file} contains no {kind} in PEM format")))
+fn verifier(ca_file: &Path) -> Result<ServerVerifier, EtcdError> {
+    let invalid = |cause: String| EtcdError::Options(format!("--etcd-cafile: {cause}"));
+    let authorities: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read("--etcd-cafile", ca_file)?).collect();
+    // The verifier would skip a malformed certificate.
+    for ca in authorities.iter().flatten() {
+        RootCertStore::empty().add(ca.clone()).map_err(|error| invalid(error.to_string()))?;
+    }
+    let verifier = authorities.ok().and_then(ServerVerifier::new);
+    verifier.ok_or_else(|| invalid(format!("{} contains no certificate in PEM format", ca_file.display())))
+}
+
+fn read(flag: &str, path: &Path) -> Result<Vec<u8>, EtcdError> {
+    allotment_pki::input::read_file(path)
+        .map_err(|error| EtcdError::Options(format!("{flag}: cannot read {}: {error}", path.display())))
 }
 
 /// A failed call.

@@ -15,7 +15,7 @@ use tokio::process::{Child, Command};
 use super::lifecycle::{create_example, use_example};
 use crate::commands::check;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, create, embedded_only, external_in_soak, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, create, embedded_only, external_in_soak, wait_for, wait_for_deletion,
 };
 
 const CONTROLLER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/control-planes/external-etcd.sh");
@@ -72,6 +72,7 @@ async fn run_with_operator(controllers: &str, managed_by: &str) {
     let (_etcd, ()) = tokio::join!(operator, async { check(&controller.output().await.expect("sh runs"), 0, &[]) });
     wait_for(&apiservers, "demo", |apiserver| json!(apiserver.status)["ready"] == true).await;
     use_example(&admin, "default").await;
+    back_up_with_access_control(&env, &assets, ports[0]).await;
 
     let secrets = Api::<Secret>::default_namespaced(admin.clone());
     assert_eq!(secrets.get_opt("demo-etcd-server").await.expect("a response"), None);
@@ -79,6 +80,25 @@ async fn run_with_operator(controllers: &str, managed_by: &str) {
     planes.delete("demo", &DeleteParams::default()).await.expect("the write succeeds");
     wait_for_deletion(&planes, "demo").await;
     secrets.get("demo-etcd").await.expect("the supplied CA remains");
+}
+
+/// Etcd's certificate is only for servers and only for 127.0.0.1.
+async fn back_up_with_access_control(env: &TestEnv, assets: &str, port: u16) {
+    let script = r#"for user in root kube-apiserver-etcd-client; do
+        "$@" user add $user --no-password; "$@" user grant-role $user root
+    done; "$@" auth enable"#;
+    let mut enable = Command::new("sh");
+    enable.args(["-ec", script, "sh", &format!("{assets}/etcdctl"), &format!("--endpoints=127.0.0.1:{port}")]);
+    enable.args(["--cacert=tls.crt", "--cert=tls.crt", "--key=tls.key", "--dial-timeout=1m", "--command-timeout=1m"]);
+    check(&enable.current_dir(env.path()).output().await.expect("sh runs"), 0, &[]);
+
+    let back_up = |flags: &[&str]| {
+        let mut command = allot(env);
+        command.env("KUBECONFIG", env.kubeconfig()).current_dir(env.path());
+        command.args(["cp", "backup", "demo", "backup", "-n", "default"]).args(flags).output().expect("allot runs")
+    };
+    check(&back_up(&["--etcd-endpoint", &format!("https://localhost:{port}")]), 1, &["not valid for name"]);
+    check(&back_up(&[]), 0, &[]);
 }
 
 async fn install_operator(client: &Client) -> Api<DynamicObject> {
@@ -100,7 +120,7 @@ fn start_etcd(env: &TestEnv, assets: &str, [client_port, peer_port]: [u16; 2]) -
     let ca = CertificateAuthority::new("operator", key(), now, lifetime_secs).expect("a CA");
     let names = vec!["127.0.0.1".into()];
     let leaf =
-        Leaf { common_name: "etcd".to_owned(), organization: None, usage: LeafUsage::Peer, names, lifetime_secs };
+        Leaf { common_name: "etcd".to_owned(), organization: None, usage: LeafUsage::Server, names, lifetime_secs };
     for (name, pair) in [("tls", ca.pair()), ("server", &ca.issue(&leaf, key(), now).expect("a certificate"))] {
         std::fs::write(env.path().join(format!("{name}.crt")), pair.certificate().to_pem()).expect("a file");
         std::fs::write(env.path().join(format!("{name}.key")), pair.key().to_pem().as_str()).expect("a file");

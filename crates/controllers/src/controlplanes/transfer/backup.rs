@@ -127,14 +127,14 @@ impl Backup {
 
     /// Starts a snapshot on the etcd member at `url`.
     pub async fn snapshot_from(&self, url: &str) -> Result<Snapshot, EtcdError> {
-        EtcdClient::from_secrets(url, &self.secrets())?.snapshot().await
+        self.etcd(url)?.snapshot().await
     }
 
     /// Returns whether the data belongs to the substitute `allot apiserver`. Etcd must be reachable without a tunnel.
     pub(super) async fn has_substitute_data(&self, location: &Location) -> Result<bool, RuntimeError> {
         let mut cause = "it is not running".to_owned();
         for url in self.etcd_addresses().iter().filter_map(EtcdAddress::url) {
-            match async { EtcdClient::from_secrets(&url, &self.secrets())?.has_substitute_data().await }.await {
+            match async { self.etcd(&url)?.has_substitute_data().await }.await {
                 Ok(found) => return Ok(found),
                 Err(error) => cause = error.to_string(),
             }
@@ -187,6 +187,10 @@ impl Backup {
             }
         }
         Ok(())
+    }
+
+    fn etcd(&self, url: &str) -> Result<EtcdClient, EtcdError> {
+        EtcdClient::from_secrets(url, &self.secrets()).map(EtcdClient::verifying_host)
     }
 
     fn secrets(&self) -> Secrets {

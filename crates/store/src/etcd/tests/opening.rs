@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+
 use super::fixture::{Server, call, create, read};
 use crate::conformance::{create_tenant, key};
 use crate::etcd::proto::{KeyValue, RangeRequest, RequestOp, TxnRequest};
@@ -22,6 +25,8 @@ async fn explains_wrong_options() {
     for (error, expected) in [
         (error(&|options| options.ca_file = Some(server.file("other-ca.crt"))).await, "UnknownIssuer"),
         (error(&|options| options.ca_file = Some(server.file("leaf.key"))).await, "contains no certificate"),
+        (error(&|options| options.cert_file = Some(server.file("leaf.key"))).await, "--etcd-certfile: "),
+        (error(&|options| options.cert_file = Some(server.file("ca.crt"))).await, "key that does not belong"),
         (error(&|options| options.key_file = Some(server.file("missing"))).await, "--etcd-keyfile: cannot read"),
         (error(&|options| options.endpoints[0] = options.endpoints[0].replace("https", "http")).await, "must be https"),
         (error(&|options| options.prefix = "/registry/".to_owned()).await, "data of another program"),
@@ -29,6 +34,32 @@ async fn explains_wrong_options() {
     ] {
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[tokio::test]
+async fn accepts_a_self_signed_server_and_a_version_1_client() {
+    const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, pem: String| {
+        std::fs::write(dir.path().join(name), pem).unwrap();
+        dir.path().join(name).display().to_string()
+    };
+    let (pair, mut params) = (KeyPair::generate().unwrap(), CertificateParams::new(["127.0.0.1".to_owned()]).unwrap());
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let (serving, key) =
+        (write("serving", params.self_signed(&pair).unwrap().pem()), write("key", pair.serialize_pem()));
+    // The edit breaks the signature, which etcd does not check for a certificate in its CA file.
+    let mut der = CertificateParams::default().self_signed(&pair).unwrap().der().to_vec();
+    let start = der.windows(VERSION_3.len()).position(|bytes| bytes == VERSION_3).unwrap();
+    der[start + VERSION_3.len() - 1] = 0;
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", BASE64_STANDARD.encode(der));
+    let client = write("client", pem);
+
+    let flags = ["--cert-file", &serving, "--key-file", &key, "--trusted-ca-file", &client];
+    let Some(server) = Server::start(&flags).await else { return };
+    let mut options = server.options();
+    [options.ca_file, options.cert_file, options.key_file] = [serving, client, key].map(|path| Some(path.into()));
+    assert!(create_tenant(&Etcd::open(options).await.unwrap(), "t").await > Revision(0));
 }
 
 #[tokio::test]
