@@ -12,7 +12,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
 
-use super::proto::{Unary, WatchRequest, WatchResponse};
+use super::proto::{StatusRequest, StatusResponse, Unary, WatchRequest, WatchResponse};
 use super::{EtcdError, EtcdOptions};
 
 const PING_INTERVAL: Duration = Duration::from_secs(30);
@@ -108,6 +108,8 @@ pub(super) enum CallError {
     Compacted,
     #[error("the lease has expired")]
     LeaseExpired,
+    #[error("permission denied: the user that the client certificate names needs readwrite on --etcd-prefix")]
+    Denied,
     /// etcd did not apply the request.
     #[error("{0}")]
     Rejected(String),
@@ -123,7 +125,10 @@ impl From<Status> for CallError {
             (Code::ResourceExhausted, Some("mvcc: database space exceeded")) => CallError::NoSpace,
             (Code::OutOfRange, Some("mvcc: required revision has been compacted")) => CallError::Compacted,
             (Code::NotFound, Some("requested lease not found")) => CallError::LeaseExpired,
-            (Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated, _)
+            (Code::PermissionDenied, _) => CallError::Denied,
+            // A handler that does not convert the error reports it without a code.
+            (Code::Unknown, _) if status.message() == "auth: permission denied" => CallError::Denied,
+            (Code::InvalidArgument | Code::Unauthenticated, _)
             | (Code::ResourceExhausted, Some("too many requests")) => CallError::Rejected(status.message().to_owned()),
             _ => {
                 let causes = std::iter::successors(std::error::Error::source(&status), |error| error.source());
@@ -161,6 +166,14 @@ impl Client {
         match tokio::time::timeout(self.timeout, self.connection.call(message, Leader::Required)).await {
             Ok(response) => Ok(response?),
             Err(_) => Err(CallError::Interrupted(format!("no response within {:?}", self.timeout))),
+        }
+    }
+
+    /// Returns `None` if the user may not read the status, which needs the role `root` in etcd 3.6.0 to 3.6.11.
+    pub(super) async fn status(&self) -> Result<Option<StatusResponse>, CallError> {
+        match self.call(StatusRequest {}).await {
+            Err(CallError::Denied) => Ok(None),
+            result => result.map(Some),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,8 +16,8 @@ use super::engine::{Engine, Link};
 use super::layout::Meta;
 use super::mirror::Mirror;
 use super::proto::{
-    Compare, KeyValue, RangeRequest, RequestOp, StatusRequest, TxnRequest, Unary, WatchCreateRequest,
-    WatchProgressRequest, WatchRequest,
+    Compare, KeyValue, RangeRequest, RequestOp, TxnRequest, Unary, WatchCreateRequest, WatchProgressRequest,
+    WatchRequest,
 };
 use crate::Revision;
 use crate::state::State;
@@ -149,8 +150,13 @@ impl Engine {
 
     async fn greet<'a>(&self, endpoint: &'a Endpoint) -> Result<Member<'a>, EtcdError> {
         let member = Member { endpoint, client: Client::connect(endpoint, &self.options).await? };
-        let version = member.call(StatusRequest {}).await?.version;
-        if is_supported(&version) { Ok(member) } else { Err(EtcdError::Version { endpoint: endpoint.name(), version }) }
+        match member.client.status().await.map_err(|error| endpoint.unreachable(error))? {
+            Some(status) if !is_supported(&status.version) => {
+                Err(EtcdError::Version { endpoint: endpoint.name(), version: status.version })
+            }
+            // Only supported versions withhold their status.
+            Some(_) | None => Ok(member),
+        }
     }
 
     async fn create_if_empty(&self, member: &Member<'_>) -> Result<(), EtcdError> {
@@ -277,12 +283,25 @@ impl Engine {
         loop {
             let check = async {
                 link.client.call(RangeRequest::count(self.layout.meta())).await?;
-                link.client.call(StatusRequest {}).await
+                match link.client.status().await? {
+                    Some(status) => Ok(status.errors.iter().any(|error| error.contains("NOSPACE"))),
+                    None if self.quota_exceeded.load(Ordering::Relaxed) => self.rejects_writes(link).await,
+                    None => Ok(false),
+                }
             };
-            let status = timeout(HEALTH_TIMEOUT, check).await;
-            let status = status.map_err(|_| CallError::Interrupted("the health check timed out".to_owned()))??;
-            self.set_quota_exceeded(status.errors.iter().any(|error| error.contains("NOSPACE")));
+            let timed_out = |_| CallError::Interrupted("the health check timed out".to_owned());
+            self.set_quota_exceeded(timeout(HEALTH_TIMEOUT, check).await.map_err(timed_out)??);
             sleep(HEALTH_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether etcd is over its quota. It then rejects even a write whose condition cannot hold.
+    pub(super) async fn rejects_writes(&self, link: &Link) -> Result<bool, CallError> {
+        let key = self.layout.final_state();
+        let never = vec![Compare::absent(key.clone()), Compare::exists(key.clone())];
+        match link.client.call(TxnRequest::new(never, vec![RequestOp::put(key, "")])).await {
+            Err(CallError::NoSpace) => Ok(true),
+            result => result.map(|_| false),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Compaction of etcd's history, and encryption of stored values with the current key.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -17,6 +17,7 @@ impl Engine {
     /// Compacts etcd up to the revision of one interval ago. All servers do this, because repeating it is harmless.
     pub(super) async fn compact_periodically(self: Arc<Self>) {
         let interval = self.options.compaction_interval;
+        let denial = Once::new();
         loop {
             let (meta, revision) = {
                 let mirror = self.mirror();
@@ -33,6 +34,12 @@ impl Engine {
             };
             match clean_up.await {
                 Ok(()) | Err(CallError::Compacted) => (),
+                Err(CallError::Denied) => denial.call_once(|| {
+                    tracing::error!(
+                        "etcd lets only the role root compact its history, which otherwise grows until writes fail; \
+                         start etcd with --auto-compaction-retention=5m and pass --etcd-compaction-interval=0s"
+                    );
+                }),
                 Err(error) => tracing::warn!(%error, "failed to compact etcd, retrying after the next interval"),
             }
         }

@@ -123,6 +123,8 @@ async fn the_quota_is_a_full_disk_until_it_is_lifted() {
         }
     }
     eventually(async || store.writable().await.err().filter(StoreError::is_disk_full)).await;
+    let rejects_writes = async || store.engine.rejects_writes(&store.engine.link().await.unwrap()).await.unwrap();
+    assert!(rejects_writes().await);
     for (key, expect) in created {
         store.commit(Write::Delete { key, expect, last: None }).await.unwrap();
     }
@@ -131,5 +133,6 @@ async fn the_quota_is_a_full_disk_until_it_is_lifted() {
     server.etcdctl(&["defrag"]).await;
     server.etcdctl(&["alarm", "disarm"]).await;
     eventually(async || store.writable().await.ok()).await;
+    assert!(!rejects_writes().await);
     create(&store, &key("t", "a", "again"), "x").await;
 }

@@ -7,7 +7,8 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 
 use super::fixture::{Server, call, create, read};
 use crate::conformance::{create_tenant, key};
-use crate::etcd::proto::{KeyValue, RangeRequest, RequestOp, TxnRequest};
+use crate::etcd::client::CallError;
+use crate::etcd::proto::{CompactionRequest, KeyValue, RangeRequest, RequestOp, TxnRequest};
 use crate::{Etcd, EtcdError, EtcdOptions, Key, Keyring, Resource, Revision, Store};
 
 #[tokio::test]
@@ -60,6 +61,24 @@ async fn accepts_a_self_signed_server_and_a_version_1_client() {
     let mut options = server.options();
     [options.ca_file, options.cert_file, options.key_file] = [serving, client, key].map(|path| Some(path.into()));
     assert!(create_tenant(&Etcd::open(options).await.unwrap(), "t").await > Revision(0));
+}
+
+#[tokio::test]
+async fn a_role_for_the_prefix_allows_all_but_compaction() {
+    const USER: &str = "rcgen self signed cert";
+    let Some(server) = Server::start(&[]).await else { return };
+    server.etcdctl(&["role", "add", "store"]).await;
+    server.etcdctl(&["role", "grant-permission", "store", "--prefix", "readwrite", "/allotment/"]).await;
+    for (user, role) in [("root", "root"), (USER, "store")] {
+        server.etcdctl(&["user", "add", user, "--no-password"]).await;
+        server.etcdctl(&["user", "grant-role", user, role]).await;
+    }
+    server.etcdctl(&["auth", "enable"]).await;
+
+    let store = server.open().await;
+    create_tenant(&store, "t").await;
+    let compaction = store.engine.link().await.unwrap().client.call(CompactionRequest { revision: 1 }).await;
+    assert!(matches!(compaction, Err(CallError::Denied)), "{compaction:?}");
 }
 
 #[tokio::test]
