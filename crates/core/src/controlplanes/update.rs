@@ -10,6 +10,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{Problem, Readiness, Role, Workload, WorkloadState};
 use crate::metadata::annotation;
 
+/// The oldest etcd that can update to 3.6. Older ones can keep stale members in their data, which stop 3.6 from starting.
+const MIN_ETCD_FOR_3_6: Version = Version::new(3, 5, 26);
+
 /// What a component should run, and why that differs from its spec.
 #[derive(Clone, Debug, Default)]
 pub struct UpdatePlan {
@@ -194,6 +197,13 @@ fn check_skew(role: Role, reached: Option<&str>, target: &str, peer: Option<(Rol
         let why = format!("skips a minor version after {reached}; set spec.version to a {major}.{minor} release first");
         return blocked(Reason::SkippedMinor, why);
     }
+    if kind == ComponentKind::Etcd && minor(&target) == (3, 6) && reached < MIN_ETCD_FOR_3_6 {
+        let why = format!(
+            "may not start on the data of {reached}; set spec.version to {MIN_ETCD_FOR_3_6} or a later 3.5 release \
+             from `allot cp templates` first"
+        );
+        return blocked(Reason::SkippedMinor, why);
+    }
     let (peer, behind) = peer.filter(|(_, peer)| minor(&target) > next_minor(peer))?;
     let why =
         format!("is too new for {} {behind}; update the {} first", peer.program(), peer.suffix().replace('-', " "));
@@ -231,6 +241,9 @@ mod tests {
             (ControllerManager, Some("1.36.3"), "1.34.0", Some("1.36.3"), Some(Reason::Downgrade)),
             (Etcd, Some("3.6.2"), "3.6.1", None, None),
             (Etcd, Some("3.6.2"), "3.5.21", None, Some(Reason::Downgrade)),
+            (Etcd, Some("3.5.25"), "3.6.16", None, Some(Reason::SkippedMinor)),
+            (Etcd, Some("3.5.21"), "3.5.32", None, None),
+            (Etcd, Some("3.5.26"), "3.6.16", None, None),
             (Etcd, Some("3.5.21"), "3.7.0", None, Some(Reason::SkippedMinor)),
         ] {
             let reason = check_skew(kind.into(), reached, target, peer.map(|peer| (Role::Scheduler, peer)))

@@ -12,8 +12,9 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 
-use super::peer_url;
+use super::{VERSION, peer_url};
 use crate::controlplanes::ControlPlane;
+use crate::controlplanes::update::parse;
 use crate::metadata::annotation;
 
 const SHELL_IMAGE: &str = "controlplane.allotment.dev/shell-image";
@@ -69,6 +70,7 @@ impl RestorePlan {
     pub fn new(plane: &ControlPlane, set: &StatefulSet, revision_bump: u64) -> Result<Self, &'static str> {
         let shell_image = annotation(&set.metadata, SHELL_IMAGE).ok_or(SHELL_IMAGE)?;
         let spec = set.spec.clone().unwrap_or_default();
+        let version = spec.template.metadata.as_ref().and_then(|metadata| annotation(metadata, VERSION));
         let template = spec.template.spec.unwrap_or_default();
         let etcd = template.containers.iter().find(|it| it.name == Etcd.program()).ok_or("the container etcd")?;
         let data_dir = etcd.args.iter().flatten().find_map(|it| it.strip_prefix("--data-dir=")).ok_or("--data-dir")?;
@@ -85,7 +87,8 @@ impl RestorePlan {
             |name, script| Container { image: Some(shell_image.to_owned()), ..container(etcd, name, shell(script)) };
         let upload = Exec { container: "upload", command: shell(UPLOAD) };
         let replace = Exec { container: "replace", command: shell(REPLACE) };
-        let unpack = container(etcd, "unpack", unpack_command(plane, data_dir, revision_bump));
+        let program = restore_program(etcd.image.as_deref().unwrap_or_default(), version);
+        let unpack = container(etcd, "unpack", unpack_command(program, plane, data_dir, revision_bump));
         let pod_spec = PodSpec {
             init_containers: Some(vec![waiting(upload.container, AWAIT_UPLOAD), unpack]),
             containers: vec![waiting(replace.container, AWAIT_REPLACE)],
@@ -135,9 +138,16 @@ impl ContainerPhase {
     }
 }
 
-fn unpack_command(plane: &ControlPlane, data_dir: &str, revision_bump: u64) -> Vec<String> {
+/// Kubernetes' images of etcd before 3.5.23 lack etcdutl, and the etcdctl of 3.6 cannot restore.
+fn restore_program(image: &str, template_version: Option<&str>) -> &'static str {
+    let tag = image.split('@').next().and_then(|name| name.rsplit(':').next());
+    let version = tag.and_then(parse).filter(|version| version.major == 3).or_else(|| parse(template_version?));
+    if version.is_some_and(|version| (version.major, version.minor) < (3, 6)) { "etcdctl" } else { "etcdutl" }
+}
+
+fn unpack_command(program: &str, plane: &ControlPlane, data_dir: &str, revision_bump: u64) -> Vec<String> {
     let (member, url) = (format!("{}-0", plane.workload_name(Etcd)), peer_url(plane, 0));
-    let words = ["etcdutl", "snapshot", "restore", "/snapshot/etcd.db", "--mark-compacted"].map(str::to_owned);
+    let words = [program, "snapshot", "restore", "/snapshot/etcd.db", "--mark-compacted"].map(str::to_owned);
     let flags = [
         format!("--bump-revision={revision_bump}"),
         format!("--data-dir={data_dir}.restored"),

@@ -101,3 +101,20 @@ fn endpoint_follows_the_service_type() {
         assert_eq!(network.map(|network| network.endpoint.to_string()).as_deref(), expected);
     }
 }
+
+#[test]
+fn restores_with_a_program_that_the_image_has() {
+    for (version, image, expected) in [
+        ("3.5.21", "registry.k8s.io/etcd:3.5.21-0", "etcdctl"),
+        ("3.5.21", "mirror.example:5000/etcd@sha256:00", "etcdctl"),
+        ("3.5.21", "mirror.example/etcd:v3.6.8@sha256:00", "etcdutl"),
+        ("3.6.16", "mirror.example/etcd:1.0.0", "etcdutl"),
+    ] {
+        let template = json!({"metadata": {"annotations": {VERSION: version}},
+            "spec": {"containers": [{"name": "etcd", "image": image, "args": ["--data-dir=/data"]}]}});
+        let set = json!({"metadata": {"annotations": {"controlplane.allotment.dev/shell-image": "shell"}},
+            "spec": {"template": template, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}});
+        let plan = RestorePlan::new(&plane(true), &serde_json::from_value(set).unwrap(), 1).unwrap();
+        assert_eq!(json!(plan.pod)["spec"]["initContainers"][1]["command"][0], expected, "{image}");
+    }
+}
