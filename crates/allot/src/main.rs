@@ -6,6 +6,7 @@ mod output;
 
 use std::process::ExitCode;
 
+use allotment_client::errors;
 use allotment_server::memory::limit_arenas;
 use allotment_system::exit::{Code, Failure};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -88,7 +89,7 @@ fn usage_code() -> Code {
 
 /// Prints the error with its causes, and returns its exit code.
 fn report(failure: &Failure) -> ExitCode {
-    let text = format!("{:#}", failure.error);
+    let text = errors::describe(&failure.error);
     if !text.is_empty() {
         output::note(&format!("error: {text}"));
     }

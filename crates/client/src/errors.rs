@@ -1,10 +1,16 @@
 //! Turns client errors into readable messages.
 
 use allotment_controllers::client::RequestError;
+use allotment_controllers::framework::error_chain;
 
 pub(crate) fn request_error(error: &kube::Error) -> Option<&RequestError> {
     let first: &(dyn std::error::Error + 'static) = error;
     std::iter::successors(Some(first), |cause| cause.source()).find_map(|cause| cause.downcast_ref())
+}
+
+/// Formats any error with its causes. Use it instead of `{:#}`, which prints an API status as a Rust value.
+pub fn describe(error: &anyhow::Error) -> String {
+    error_chain(error.as_ref())
 }
 
 /// Formats a client error for the user, with a hint for common causes.
@@ -35,7 +41,7 @@ pub fn explain(error: &kube::Error) -> String {
             Some(cause @ (RequestError::Plugin { .. } | RequestError::Config(_))) => cause.to_string(),
             Some(_) | None => format!("lost the connection to the server: {}", root_cause(error)),
         },
-        other => chain(other),
+        other => error_chain(other),
     }
 }
 
@@ -47,20 +53,6 @@ fn is_about(status: &kube::core::Status, kind: &str) -> bool {
 /// Returns whether a 404 message refers to a resource type rather than an object.
 pub(crate) fn is_unknown_resource(message: &str) -> bool {
     message.contains("page not found") || message.contains("could not find the requested resource")
-}
-
-/// Joins an error and its sources, skipping sources that the text already includes.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let message = cause.to_string();
-        if !text.contains(&message) {
-            text = format!("{text}: {message}");
-        }
-        source = cause.source();
-    }
-    text
 }
 
 /// Returns the root cause, which is the only informative part of a connection error.

@@ -13,6 +13,7 @@ use kube::ResourceExt;
 use kube::api::{Patch, PatchParams, ValidationDirective};
 use serde_json::json;
 
+use crate::errors;
 use crate::request_status;
 use crate::scope::{Scope, post_params};
 use crate::wait::{WaitStatus, until};
@@ -66,7 +67,10 @@ pub async fn wait(scope: &Scope, request: &ClusterRequest) -> Result<(), Failure
         pending("nodes", current.map_or_else(|| Some("scaling the pool".to_owned()), |pool| pool.problem))
     };
     until(api.clone(), &name, scope.remaining(), has_nodes).await.map_err(|failure| {
-        anyhow!("{:#}\nhint: to get a kubeconfig without waiting for the nodes, omit --nodes", failure.error)
+        anyhow!(
+            "{}\nhint: to get a kubeconfig without waiting for the nodes, omit --nodes",
+            errors::describe(&failure.error)
+        )
     })?;
     let has_add_ons =
         |cluster: &Cluster| pending("add-ons", NodesSummary::of(cluster).and_then(|it| it.add_on_problem));

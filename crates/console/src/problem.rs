@@ -67,7 +67,7 @@ impl From<kube::Error> for Problem {
 
 impl From<anyhow::Error> for Problem {
     fn from(error: anyhow::Error) -> Self {
-        Problem::Failed(format!("{error:#}"))
+        Problem::Failed(errors::describe(&error))
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use allotment_apiserver::listener;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::Tasks;
+use allotment_controllers::framework::{Tasks, error_chain};
 use allotment_landscape::ExternalLandscape;
 use allotment_landscape::webhook::needs_renewal;
 use allotment_pki::{CertificatePair, RandomKeys, SubjectName};
@@ -53,7 +53,7 @@ impl Webhooks {
         let (group, on_ready, cause_slot, on_failure) = (tasks.clone(), served.clone(), cause.clone(), failed.clone());
         tasks.spawn(async move {
             let Err(error) = run(&group, &external, listener, names, endpoints, &on_ready).await;
-            cause_slot.get_or_init(|| format!("cannot serve webhooks: {error:#}"));
+            cause_slot.get_or_init(|| format!("cannot serve webhooks: {}", error_chain(error.as_ref())));
             on_failure.cancel();
         });
         Webhooks { served, failed, cause }
@@ -113,7 +113,7 @@ async fn run(
             },
             Ok(None) => {}
             Err(error) => {
-                warn!(error = %format!("{error:#}"), "failed to issue the webhook certificate, retrying")
+                warn!(error = %error_chain(error.as_ref()), "failed to issue the webhook certificate, retrying")
             }
         }
         tokio::time::sleep(INITIAL_CA_POLL_INTERVAL).await;
@@ -146,7 +146,7 @@ async fn run(
                 }
             }
             Ok(None) => {}
-            Err(error) => warn!(error = %format!("{error:#}"), "failed to renew the webhook certificate"),
+            Err(error) => warn!(error = %error_chain(error.as_ref()), "failed to renew the webhook certificate"),
         }
     }
 }

@@ -27,6 +27,7 @@ use std::time::Duration;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
 use allotment_client::connection::{self, Target};
+use allotment_client::errors;
 use allotment_client::request_status;
 use allotment_controllers::framework::FailureSignal;
 use allotment_core::conditions;
@@ -280,11 +281,11 @@ impl Steps<'_> {
                 );
             }
             Ok(Holder::Bootstrap | Holder::Unclaimed) => {}
-            Err(error) => note(&format!("warning: copies remain until the next run: {error:#}")),
+            Err(error) => note(&format!("warning: copies remain until the next run: {}", errors::describe(&error))),
         }
         match (Record { state: State::Preparing, ..record.clone() }).write(&self.source).await {
             Ok(()) => note("Preparing: rolled back, and the bootstrap server is in charge again"),
-            Err(error) => note(&format!("warning: the bootstrap server stays frozen: {error:#}")),
+            Err(error) => note(&format!("warning: the bootstrap server stays frozen: {}", errors::describe(&error))),
         }
     }
 
@@ -388,7 +389,7 @@ async fn retry<T>(operation: impl AsyncFn() -> Result<T>) -> Result<T> {
         match operation().await {
             Ok(value) => return Ok(value),
             Err(_) if started.elapsed() < SETTLE_TIMEOUT => sleep(POLL_INTERVAL).await,
-            Err(error) => bail!("{error:#} (tried for {} s)", SETTLE_TIMEOUT.as_secs()),
+            Err(error) => bail!("{} (tried for {} s)", errors::describe(&error), SETTLE_TIMEOUT.as_secs()),
         }
     }
 }

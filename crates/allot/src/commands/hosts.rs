@@ -3,6 +3,7 @@
 pub(super) mod local_host;
 
 use allotment_client::connection::{self, Target};
+use allotment_client::errors;
 use allotment_client::hosts::{self, Addition, HostTarget, MANIFESTS, Settings, Source};
 use allotment_client::scope::Scope;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -73,7 +74,9 @@ async fn prepare_local(scope: &Scope, settings: &mut Settings) -> Result<Source,
             settings.busybox_image = Some(local_host::BUSYBOX_IMAGE.to_owned())
         }
         Ok(()) => {}
-        Err(failure) => note(&format!("warning: the checks must download their image: {:#}", failure.error)),
+        Err(failure) => {
+            note(&format!("warning: the checks must download their image: {}", errors::describe(&failure.error)))
+        }
     }
     Ok(Source::Cluster(cluster))
 }

@@ -221,9 +221,9 @@ impl Addition<'_> {
         };
         let host = until(api, self.name, scope.remaining(), check).await.map_err(|failure| {
             anyhow!(
-                "host {}: {:#}\nhint: follow the checks with `allot host list`; if they do not start, see `allot top providers`",
+                "host {}: {}\nhint: follow the checks with `allot host list`; if they do not start, see `allot top providers`",
                 self.name,
-                failure.error
+                errors::describe(&failure.error)
             )
         })?;
         Ok(HostSummary::new(&host))

@@ -3,6 +3,7 @@
 use allotment_api::controlplanes::{Component, NestedAPIServer, NestedControllerManager, NestedEtcd, names};
 use allotment_client::certificates::{SecretSummary, read_certificates};
 use allotment_client::control_planes::read_components;
+use allotment_client::errors;
 use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::cluster_name;
 use allotment_machinery::printable::counted;
@@ -46,7 +47,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     }
     let certificates = match &secrets {
         Ok(secrets) => certificates(cx, secrets),
-        Err(error) => ui::empty("The certificates cannot be read", format!("{error:#}")),
+        Err(error) => ui::empty("The certificates cannot be read", errors::describe(&error)),
     };
     let body = html! {
         (reader.caveats())

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::{LogThrottle, Tasks};
+use allotment_controllers::framework::{LogThrottle, Tasks, error_chain};
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;
@@ -97,7 +97,7 @@ impl Replica {
         };
         while let Err(error) = record().await {
             if throttle.record(&error.to_string()).is_some() {
-                warn!(error = %format!("{error:#}"), "failed to prepare for the controllers, retrying");
+                warn!(error = %error_chain(error.as_ref()), "failed to prepare for the controllers, retrying");
             }
             tokio::time::sleep(RECORD_RETRY_INTERVAL).await;
         }

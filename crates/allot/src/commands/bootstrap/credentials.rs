@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_client::errors;
 use allotment_controllers::providers::Endpoint;
 use allotment_machinery::yaml;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -101,7 +102,7 @@ pub(crate) async fn renew_controllers_token(client: Client, kubeconfig: Option<&
         };
         loop {
             if let Err(error) = timeout(RENEWAL_TIMEOUT, renew()).await.unwrap_or_else(|error| Err(error.into())) {
-                tracing::warn!(error = format!("{error:#}"), "failed to renew the controllers' token, retrying");
+                tracing::warn!(error = errors::describe(&error), "failed to renew the controllers' token, retrying");
             }
             sleep(RENEWAL_INTERVAL).await;
         }

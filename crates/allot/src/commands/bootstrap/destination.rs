@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_client::connection::{self, Target};
+use allotment_client::errors;
 use allotment_controllers::client::{ClientConfig, Kubeconfig as LoadedKubeconfig};
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, Term};
 use allotment_controllers::providers::{AdminAccess, Endpoint};
@@ -77,7 +78,11 @@ impl Destination {
         let path = dir.moved_kubeconfig();
         let client = connection::connect_cluster(&Target { kubeconfig: Some(path.clone()), context: None }).await;
         let client = client.map_err(|error| {
-            anyhow!("{error:#}\nhint: if its token has expired, replace {} with an admin kubeconfig", path.display())
+            anyhow!(
+                "{}\nhint: if its token has expired, replace {} with an admin kubeconfig",
+                errors::describe(&error),
+                path.display()
+            )
         });
         Ok(Destination { client: faults.layer(client?), identity: identity(dir)? })
     }

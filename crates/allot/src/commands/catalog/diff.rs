@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use allotment_client::catalog::private_with_parent;
 use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::errors;
 use allotment_core::catalog;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -48,7 +49,7 @@ async fn compare(target: &Target, arguments: &CatalogDiff) -> Result<bool, Failu
 
 /// Joins the errors for several profiles into one.
 fn join_errors(failed: &[anyhow::Error]) -> anyhow::Error {
-    anyhow!("{}", failed.iter().map(|error| format!("{error:#}")).collect::<Vec<_>>().join("; "))
+    anyhow!("{}", failed.iter().map(errors::describe).collect::<Vec<_>>().join("; "))
 }
 
 fn compare_files(arguments: &CatalogDiff) -> Result<Vec<Comparison>, Failure> {

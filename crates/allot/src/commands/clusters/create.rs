@@ -8,6 +8,7 @@ use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
 use allotment_client::connection::{self, Target};
+use allotment_client::errors;
 use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
@@ -201,7 +202,10 @@ pub(crate) async fn wait_until_ready(scope: &Scope, name: &str) -> Result<Cluste
     let wait = async || {
         let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
         waited.map_err(|failure| {
-            anyhow!("{:#}\nhint: run this command again to keep waiting, or {delete} to cancel", failure.error)
+            anyhow!(
+                "{}\nhint: run this command again to keep waiting, or {delete} to cancel",
+                errors::describe(&failure.error)
+            )
         })
     };
     let mut request = wait().await?;

@@ -3,6 +3,7 @@
 use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{self, Target};
 use allotment_client::deletion::delete;
+use allotment_client::errors;
 use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 
@@ -21,7 +22,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
             None => note(&format!("Cluster {name} does not exist in namespace {}.", scope.namespace)),
         }
         if let Err(error) = remove_kubeconfigs(&scope, name) {
-            note(&format!("warning: cannot remove the kubeconfig of cluster {name}: {error:#}"));
+            note(&format!("warning: cannot remove the kubeconfig of cluster {name}: {}", errors::describe(&error)));
         }
     }
     Ok(())

@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use allotment_client::connection::PlatformClient;
+use allotment_client::errors;
 use allotment_client::listing::Unauthorized;
 use allotment_client::overview;
 use allotment_server::env::system_env;
@@ -45,7 +46,7 @@ pub(super) async fn run(platform: &PlatformClient, arguments: &Top, interval: Du
         let update = match result {
             Ok(snapshot) => screen.on_frame(Frame::of(&snapshot, arguments, system_env().now())?),
             Err(error) if screen.last.is_none() || error.is::<Unauthorized>() => return Err(error.into()),
-            Err(error) => screen.on_error(&format!("{error:#}")),
+            Err(error) => screen.on_error(&errors::describe(&error)),
         };
         if let Some(note) = update.note {
             output::note(&note);
