@@ -105,6 +105,14 @@ impl From<TargetFlags> for Target {
     }
 }
 
+/// Flags of the commands that read manifests.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct ReadFlags {
+    /// Also read the manifests in subdirectories
+    #[arg(short = 'R', long)]
+    pub(crate) recursive: bool,
+}
+
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {

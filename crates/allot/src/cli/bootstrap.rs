@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_system::duration;
 use clap::Args;
 
-use super::ExplainFormat;
+use super::{ExplainFormat, ReadFlags};
 
 /// `allot bootstrap`
 #[derive(Clone, Debug, Args)]
@@ -21,6 +21,8 @@ pub(crate) struct Bootstrap {
     /// File or directory with the landscape's manifests, or `-` for stdin. Repeatable
     #[arg(short, long = "filename", value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Directory of the temporary server. It cannot run a platform after the move [default: `allot-bootstrap` in the
     /// user's data directory]
     #[arg(long, value_name = "DIR")]

@@ -9,7 +9,7 @@ use allotment_system::duration;
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::Timestamp;
 
-use super::{ExplainFormat, namespace};
+use super::{ExplainFormat, ReadFlags, namespace};
 
 /// `allot catalog`
 #[derive(Debug, Subcommand)]
@@ -40,6 +40,8 @@ pub(crate) struct CatalogRender {
     /// Files or directories with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
     #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
@@ -64,6 +66,8 @@ pub(crate) struct CatalogLint {
     /// Files or directories with CloudProfiles and PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
     #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
@@ -91,6 +95,8 @@ pub(crate) struct CatalogDiff {
     /// Files or directories with CloudProfiles and PrivateCloudProfiles or, with -n, names of PrivateCloudProfiles
     #[arg(required = true, value_name = "FILE|NAME")]
     pub(crate) inputs: Vec<String>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Read the PrivateCloudProfiles from this namespace on the server
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
@@ -122,6 +128,8 @@ pub(crate) struct CatalogExpiring {
     /// Files or directories with CloudProfiles, PrivateCloudProfiles and Shoots [default: read from the server]
     #[arg(value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Include versions that expire within this period
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) within: Duration,

@@ -7,7 +7,7 @@ use allotment_system::duration;
 use clap::{ArgGroup, Args, ValueEnum};
 
 use super::requests::SPEC_OPTIONS;
-use super::{ExplainFormat, Format, SpecArgs, namespace, namespaced_name};
+use super::{ExplainFormat, Format, ReadFlags, SpecArgs, namespace, namespaced_name};
 
 /// `allot tree`
 #[derive(Clone, Debug, Args)]
@@ -155,6 +155,8 @@ pub(crate) struct Simulate {
     /// File or directory with new or changed Purposes (repeatable)
     #[arg(long, value_name = "FILE")]
     pub(crate) purpose_file: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Simulate that this Cluster accepts no new requests (repeatable)
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
     pub(crate) drain: Vec<String>,

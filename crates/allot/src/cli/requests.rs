@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_system::duration;
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::{ExplainFormat, Format, namespace, object_name};
+use super::{ExplainFormat, Format, ReadFlags, namespace, object_name};
 
 /// The name and namespace of an object.
 #[derive(Clone, Debug, Args)]
@@ -164,6 +164,8 @@ pub(crate) struct ExplainShoot {
     /// File or directory with the Shoot or with profiles, or `-` for stdin (repeatable)
     #[arg(short, long = "file", value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,
@@ -212,6 +214,8 @@ pub(crate) struct ExplainRequest {
     /// File or directory with the ClusterRequest, or `-` for stdin
     #[arg(short, long, value_name = "FILE", conflicts_with = "purposes")]
     pub(crate) file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) read: ReadFlags,
     #[command(flatten)]
     pub(crate) spec_args: SpecArgs,
     /// Output format

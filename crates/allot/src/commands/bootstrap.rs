@@ -73,7 +73,7 @@ pub(crate) async fn run(target: &Target, mut arguments: Bootstrap) -> Outcome {
                        Cluster. To use a running cluster, import it with the provider `existing`";
         return Err(Failure::new(Code::Usage, message));
     }
-    let landscape = Landscape::read(&arguments.files)?;
+    let landscape = Landscape::read(&arguments.files, arguments.read)?;
     arguments.assets = arguments.assets.map(std::path::absolute).transpose()?;
     let (options, failure_signal) = (options(&arguments)?, FailureSignal::default());
     let stop = stop_signal()?;

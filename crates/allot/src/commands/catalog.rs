@@ -24,7 +24,7 @@ pub(crate) use expiring::run as expiring;
 /// Prints rendered profiles.
 pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
-    let rendered = Validation::accepted(&arguments.files, now, Operation::RENDER)?;
+    let rendered = Validation::accepted(&arguments.files, arguments.read, now, Operation::RENDER)?;
     let mut all = rendered.into_iter().map(MergedProfile::object).collect::<anyhow::Result<Vec<Value>>>()?;
     match arguments.output {
         DocumentFormat::Yaml => {
@@ -47,7 +47,7 @@ pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
 /// Validates the profiles in the files. With `--server`, fetches missing parents from the server.
 async fn validate_files(target: &Target, arguments: &CatalogLint) -> Result<Validation, Failure> {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
-    let (documents, skipped) = profile_files::read_with_skipped(&arguments.files, &Kind::PROFILES)?;
+    let (documents, skipped) = profile_files::read_with_skipped(&arguments.files, arguments.read, &Kind::PROFILES)?;
     if documents.is_empty() {
         skipped.iter().for_each(|text| manifests::warn(text));
         return Err(profile_files::no_profiles(&arguments.files).into());

@@ -14,7 +14,7 @@ use crate::output;
 
 /// Previews the request described by the flags or the file.
 pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
-    let mut manifest = request_spec::manifest(arguments.file.as_deref(), &arguments.spec_args)?;
+    let mut manifest = request_spec::manifest(arguments.file.as_deref(), arguments.read, &arguments.spec_args)?;
     if !matches!(arguments.output, ExplainFormat::Text) {
         ask_for_all_findings(&mut manifest);
     }

@@ -3,7 +3,7 @@
 mod manifest;
 mod select;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -14,6 +14,7 @@ use allotment_pki::input::read_limited;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use self::select::Selection;
+use crate::cli::ReadFlags;
 use crate::output;
 
 pub(crate) use manifest::{Manifest, decode_error, unquoted_error};
@@ -47,20 +48,20 @@ impl Input {
     ///
     /// # Errors
     /// Fails if a file is unreadable, exceeds a limit, or is neither YAML nor JSON.
-    pub(super) fn read(paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
-        Input::default().read_all(paths, wanted)
+    pub(super) fn read(paths: &[impl AsRef<Path>], flags: ReadFlags, wanted: &[GroupKind]) -> Result<Self> {
+        Input::default().read_all(paths, flags, wanted)
     }
 
     /// Like [`Input::read`], but also limits the sum of all files.
-    pub(super) fn read_bounded(paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
-        Input { budget: Some((MAX_TOTAL_VALUES, MAX_TOTAL_BYTES)), ..Input::default() }.read_all(paths, wanted)
+    pub(super) fn read_bounded(paths: &[impl AsRef<Path>], flags: ReadFlags, wanted: &[GroupKind]) -> Result<Self> {
+        Input { budget: Some((MAX_TOTAL_VALUES, MAX_TOTAL_BYTES)), ..Input::default() }.read_all(paths, flags, wanted)
     }
 
-    fn read_all(self, paths: &[impl AsRef<Path>], wanted: &[GroupKind]) -> Result<Self> {
+    fn read_all(self, paths: &[impl AsRef<Path>], flags: ReadFlags, wanted: &[GroupKind]) -> Result<Self> {
         let mut input = self;
         for path in paths.iter().map(AsRef::as_ref) {
             let is_directory = path != Path::new("-") && path.is_dir();
-            let files = if is_directory { list(path) } else { Ok(vec![path.to_owned()]) };
+            let files = if is_directory { list(path, flags) } else { Ok(vec![path.to_owned()]) };
             for file in files.with_context(|| format!("cannot read {}", path.display()))? {
                 let name = display_name(&file);
                 let text = text(&file).with_context(|| format!("cannot read {name}"))?;
@@ -150,23 +151,31 @@ fn count_values(value: &Value) -> usize {
     }
 }
 
-/// Lists the manifest files of a directory by name. Like kubectl without `--recursive`, it omits subdirectories.
-fn list(directory: &Path) -> Result<Vec<PathBuf>> {
-    let (subdirectories, mut files): (Vec<_>, Vec<_>) = entries(directory)?.into_iter().partition(|path| path.is_dir());
-    for subdirectory in subdirectories.iter().filter(|path| !file_name(path).starts_with('.')) {
-        if entries(subdirectory).is_ok_and(|paths| paths.iter().any(|path| is_manifest(path))) {
-            output::note(&output::sanitize(&format!("skipped the subdirectory {}", subdirectory.display())));
+/// Lists the manifest files of a directory as kubectl does: by name, depth first, and without following links to
+/// directories.
+fn list(directory: &Path, flags: ReadFlags) -> Result<Vec<PathBuf>> {
+    let (mut files, mut pending) = (Vec::new(), entries(directory)?);
+    while let Some(path) = pending.pop_first() {
+        if !path.is_dir() {
+            files.extend(is_manifest(&path).then_some(path));
+        } else if flags.recursive && !path.is_symlink() {
+            pending.extend(entries(&path).with_context(|| format!("cannot list {}", path.display()))?);
+        } else if may_have_manifests(&path) {
+            let fix = if path.is_symlink() { "it is a link, so pass its path" } else { "pass -R" };
+            output::note(&output::sanitize(&format!("skipped the subdirectory {}; {fix} to read it", path.display())));
         }
     }
-    files.retain(|path| is_manifest(path));
     ensure!(!files.is_empty(), "the directory has no .yaml, .yml or .json files");
     Ok(files)
 }
 
-fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
-    let mut paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
-    paths.sort();
-    Ok(paths)
+fn may_have_manifests(directory: &Path) -> bool {
+    !file_name(directory).starts_with('.')
+        && entries(directory).is_ok_and(|paths| paths.iter().any(|path| is_manifest(path) || path.is_dir()))
+}
+
+fn entries(directory: &Path) -> Result<BTreeSet<PathBuf>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
 }
 
 fn file_name(path: &Path) -> String {

@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
 
 use super::manifests::{self, GroupKind, Input, Manifest, decode_error, display_name, unquoted_error};
+use crate::cli::ReadFlags;
 
 /// Gardener's name for the private profile kind.
 const NAMESPACED: &str = "NamespacedCloudProfile";
@@ -79,8 +80,8 @@ pub(super) struct Document {
 }
 
 /// Reads the objects of the given kinds in file order, and warns about skipped input. Fails if there are none.
-pub(super) fn read(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let found = read_any(paths, kinds)?;
+pub(super) fn read(paths: &[PathBuf], flags: ReadFlags, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
+    let found = read_any(paths, flags, kinds)?;
     if found.is_empty() {
         return Err(no_profiles(paths));
     }
@@ -93,16 +94,20 @@ pub(super) fn no_profiles(paths: &[PathBuf]) -> anyhow::Error {
 }
 
 /// Reads like [`read`], but allows an empty result.
-pub(super) fn read_any(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let (documents, skipped) = read_with_skipped(paths, kinds)?;
+pub(super) fn read_any(paths: &[PathBuf], flags: ReadFlags, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
+    let (documents, skipped) = read_with_skipped(paths, flags, kinds)?;
     skipped.iter().for_each(|text| manifests::warn(text));
     Ok(documents)
 }
 
 /// Reads like [`read_any`], but returns the messages about skipped input.
-pub(super) fn read_with_skipped(paths: &[PathBuf], kinds: &[Kind]) -> anyhow::Result<(Vec<Document>, Vec<String>)> {
+pub(super) fn read_with_skipped(
+    paths: &[PathBuf],
+    flags: ReadFlags,
+    kinds: &[Kind],
+) -> anyhow::Result<(Vec<Document>, Vec<String>)> {
     let wanted: Vec<GroupKind> = kinds.iter().map(|kind| kind.group_kind()).collect();
-    let (manifests, skipped) = Input::read(paths, &wanted)?.into_parts();
+    let (manifests, skipped) = Input::read(paths, flags, &wanted)?.into_parts();
     Ok((manifests.into_iter().filter_map(Document::new).collect(), skipped))
 }
 

@@ -10,7 +10,7 @@ use anyhow::bail;
 use serde_json::Value;
 
 use super::manifests::{GroupKind, Input, Manifest, display_name};
-use crate::cli::SpecArgs;
+use crate::cli::{ReadFlags, SpecArgs};
 
 pub(super) const KIND: GroupKind = (names::GROUP, "ClusterRequest");
 
@@ -28,9 +28,9 @@ pub(crate) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
 }
 
 /// Returns the ClusterRequest in `file`, or builds one from the flags if there is no file.
-pub(crate) fn manifest(file: Option<&Path>, spec_args: &SpecArgs) -> anyhow::Result<Value> {
+pub(crate) fn manifest(file: Option<&Path>, flags: ReadFlags, spec_args: &SpecArgs) -> anyhow::Result<Value> {
     let Some(path) = file else { return unnamed_manifest(&spec(spec_args)) };
-    only_request(path, &Input::read(&[path], &[KIND])?.strict()?)?.validated()
+    only_request(path, &Input::read(&[path], flags, &[KIND])?.strict()?)?.validated()
 }
 
 /// Returns the only ClusterRequest among the objects of `path`.

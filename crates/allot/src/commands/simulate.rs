@@ -41,7 +41,7 @@ const DECISIONS_PER_UPDATE: usize = 100;
 /// Runs the simulation and prints its report.
 pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     let wanted = [[request_spec::KIND].as_slice(), &KINDS].concat();
-    let objects = Input::read(arguments.file.as_slice(), &wanted)?.strict()?;
+    let objects = Input::read(arguments.file.as_slice(), arguments.read, &wanted)?.strict()?;
     if let Some(changes) = Changes::read(&arguments, &objects)? {
         return simulate::run(target, &arguments, changes).await;
     }
@@ -49,7 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     let manifest = match source {
         Some(source) => Some(source.validated()?),
         None if arguments.spec_args.purposes.is_empty() => None,
-        None => Some(request_spec::manifest(None, &arguments.spec_args)?),
+        None => Some(request_spec::manifest(None, arguments.read, &arguments.spec_args)?),
     };
     let purposes = purposes(&arguments)?;
     let platform = PlatformClient::connect(target).await?;
@@ -93,7 +93,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
 fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
     let mut purposes = Vec::new();
     for path in &arguments.purpose_file {
-        let sources = Input::read(&[path], &[(names::GROUP, "Purpose")])?.strict();
+        let sources = Input::read(&[path], arguments.read, &[(names::GROUP, "Purpose")])?.strict();
         let sources = sources.context("cannot read the Purposes")?;
         ensure!(!sources.is_empty(), "{} contains no Purpose", display_name(path));
         for source in &sources {

@@ -118,6 +118,36 @@ fn reads_the_manifests_of_a_directory() {
 }
 
 #[test]
+fn every_command_reads_subdirectories_on_request() {
+    embedded_only!("uses no server");
+    let env = TestEnv::new();
+    let write = |name, text| fs::write(env.path().join(name), text).expect("a file is written");
+    fs::create_dir_all(env.path().join("a/b")).expect("directories");
+    std::os::unix::fs::symlink("..", env.path().join("a/loop")).expect("a link");
+    write("in.yaml", PRIVATE);
+    write("a/b/parent.yaml", PROFILE);
+    check(&run_in(&env, "catalog render ."), 1, "skipped the subdirectory ./a; pass -R");
+    let output = run_in(&env, "catalog render --recursive .");
+    check(&output, 0, "name: south");
+    check(&output, 0, "./a/loop; it is a link");
+
+    write("a/b/first.yaml", "[");
+    write("a/second.yaml", "[");
+    for (command, code) in [
+        ("catalog lint", 2),
+        ("catalog diff", 1),
+        ("catalog expiring", 1),
+        ("explain shoot -f", 1),
+        ("explain request --dry-run -f", 1),
+        ("simulate -f", 1),
+        ("simulate --purpose mcp --purpose-file", 1),
+        ("bootstrap --data-dir data -f", 1),
+    ] {
+        check(&run_in(&env, &format!("{command} a -R")), code, "cannot read a/b/first.yaml");
+    }
+}
+
+#[test]
 fn lint_reports_skipped_profiles_and_misspelled_fields() {
     embedded_only!("uses no server");
     for (from, to, expected) in [

@@ -11,6 +11,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
+use crate::cli::ReadFlags;
 use crate::commands::manifests::{ALL_KINDS, Input, decode_error};
 
 pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
@@ -27,8 +28,8 @@ pub(super) struct Landscape {
 }
 
 impl Landscape {
-    pub(super) fn read(paths: &[PathBuf]) -> Result<Self> {
-        Landscape::of(decode(Input::read_bounded(paths, ALL_KINDS)?)?)
+    pub(super) fn read(paths: &[PathBuf], flags: ReadFlags) -> Result<Self> {
+        Landscape::of(decode(Input::read_bounded(paths, flags, ALL_KINDS)?)?)
     }
 
     pub(super) fn of(mut objects: Vec<DynamicObject>) -> Result<Self> {

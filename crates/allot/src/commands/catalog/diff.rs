@@ -55,7 +55,7 @@ fn join_errors(failed: &[anyhow::Error]) -> anyhow::Error {
 fn compare_files(arguments: &CatalogDiff) -> Result<Vec<Comparison>, Failure> {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
     let files: Vec<PathBuf> = arguments.inputs.iter().map(Into::into).collect();
-    let accepted = Validation::accepted(&files, now, Operation::COMPARE).map_err(|failure| {
+    let accepted = Validation::accepted(&files, arguments.read, now, Operation::COMPARE).map_err(|failure| {
         let is_file = |file: &PathBuf| file.as_os_str() == "-" || file.exists();
         match files.iter().all(is_file) {
             true => failure,

@@ -14,7 +14,7 @@ use allotment_views::versions;
 use anyhow::{anyhow, bail};
 use serde_json::json;
 
-use crate::cli::{CatalogExpiring, ExplainFormat};
+use crate::cli::{CatalogExpiring, ExplainFormat, ReadFlags};
 use crate::commands::profile_files::{self, Kind};
 use crate::output;
 
@@ -25,7 +25,7 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
     let namespace = arguments.namespace.as_deref();
     let view = match arguments.files.as_slice() {
         [] => read_catalog(&PlatformClient::connect(target).await?, namespace).await?,
-        files => load_files(files)?,
+        files => load_files(files, arguments.read)?,
     };
     view.note_warnings(namespace, output::note);
     let rows = expiring_versions(&view, now, until);
@@ -46,9 +46,9 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
     }
 }
 
-fn load_files(files: &[PathBuf]) -> anyhow::Result<CatalogView> {
+fn load_files(files: &[PathBuf], flags: ReadFlags) -> anyhow::Result<CatalogView> {
     let mut view = CatalogView::default().with_all_private_profiles();
-    for document in profile_files::read(files, &Kind::ALL)? {
+    for document in profile_files::read(files, flags, &Kind::ALL)? {
         document.print_warnings();
         let invalid = |cause: String| anyhow!(document.describe(&cause));
         let object = document.metadata().map_err(invalid)?;

@@ -15,6 +15,7 @@ use allotment_system::exit::{Code, Failure};
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
+use crate::cli::ReadFlags;
 use crate::commands::profile_files::{self, Document, Kind};
 use crate::output;
 
@@ -128,10 +129,11 @@ impl Validation {
     /// Validates the files, prints the findings and returns the rendered profiles. Fails if there is any error.
     pub(super) fn accepted(
         files: &[PathBuf],
+        flags: ReadFlags,
         now: Timestamp,
         operation: Operation,
     ) -> Result<Vec<MergedProfile>, Failure> {
-        let validation = Validation::from_files(files, now)?;
+        let validation = Validation::from_files(files, flags, now)?;
         for warning in validation.findings.iter().filter(|finding| finding.level != Level::Error) {
             output::note(&output::sanitize(&format!("warning: {warning}")));
         }
@@ -151,8 +153,8 @@ impl Validation {
         Ok(validation.rendered)
     }
 
-    fn from_files(files: &[PathBuf], now: Timestamp) -> Result<Validation, Failure> {
-        Ok(Validation::from_documents(&profile_files::read(files, &Kind::PROFILES)?, None, now))
+    fn from_files(files: &[PathBuf], flags: ReadFlags, now: Timestamp) -> Result<Validation, Failure> {
+        Ok(Validation::from_documents(&profile_files::read(files, flags, &Kind::PROFILES)?, None, now))
     }
 
     /// Validates `documents`. Parents come from the documents and, if given, from `server_parents`.

@@ -9,6 +9,7 @@ use anyhow::{anyhow, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
+use crate::cli::ReadFlags;
 use crate::commands::profile_files::{self, Document, Kind};
 
 /// The objects in the input files.
@@ -21,8 +22,8 @@ pub(super) struct Files {
 
 impl Files {
     /// Reads the files and prints their warnings. They must contain exactly one Shoot.
-    pub(super) fn read(paths: &[PathBuf]) -> anyhow::Result<Files> {
-        let documents = profile_files::read_any(paths, &Kind::ALL)?;
+    pub(super) fn read(paths: &[PathBuf], flags: ReadFlags) -> anyhow::Result<Files> {
+        let documents = profile_files::read_any(paths, flags, &Kind::ALL)?;
         documents.iter().for_each(Document::print_all_warnings);
         Files::from_documents(&documents, &profile_files::display_names(paths))
     }

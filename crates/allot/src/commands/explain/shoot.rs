@@ -13,7 +13,7 @@ use crate::output;
 
 /// Explains one Shoot.
 pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
-    let files = (!arguments.files.is_empty()).then(|| Files::read(&arguments.files)).transpose()?;
+    let files = (!arguments.files.is_empty()).then(|| Files::read(&arguments.files, arguments.read)).transpose()?;
     let platform = PlatformClient::connect(target).await?;
     let named = arguments.namespace.clone().or_else(|| files.as_ref().and_then(|files| files.shoot.namespace()));
     let namespace = named.unwrap_or_else(|| platform.namespace.clone());
