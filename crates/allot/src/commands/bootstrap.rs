@@ -150,12 +150,12 @@ impl Steps<'_> {
         let admin = connection::PlatformClient::connect(&target).await?;
         let (writer, (objects, other_requests)) = (self.faults.layer(admin.client.clone()), self.landscape.stages());
         // The scheduler must not see a request before the Purposes and providers that follow it in the files.
-        manifests::apply(&writer, objects).await?;
+        self.landscape.apply(&writer, &objects).await?;
         let controllers = self.server.start_controllers().await;
 
         note(&format!("Preparing: waiting for {}", self.landscape.request));
         let cluster = self.wait_for_cluster(&admin).await?;
-        manifests::apply(&writer, other_requests.iter().copied()).await?;
+        self.landscape.apply(&writer, &other_requests).await?;
         for Key { namespace, name, .. } in other_requests.into_iter().map(Key::of) {
             // A pending request moves as it is, but the creation of a cluster should not be interrupted.
             let is_pending =
@@ -311,7 +311,7 @@ impl Steps<'_> {
         let remaining = self.landscape.objects.iter().filter(|object| !is_copied(object));
         let (now, pending): (Vec<_>, Vec<_>) =
             remaining.partition(|object| has_admission || !needs_admission(kind_of(object).0));
-        manifests::apply(&destination.client, now).await?;
+        self.landscape.apply(&destination.client, &now).await?;
         // This comes last, because a new image interrupts admission.
         let controllers = self.ensure_controllers(&destination, &transfer.plan).await?;
         let pending = pending.into_iter().filter(|object| !transfer.plan.has_applied(object));

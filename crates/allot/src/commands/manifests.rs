@@ -17,7 +17,7 @@ use self::select::Selection;
 use crate::cli::ReadFlags;
 use crate::output;
 
-pub(crate) use manifest::{Manifest, decode_error, unquoted_error};
+pub(crate) use manifest::{Manifest, Origin, decode_error, unquoted_error};
 pub(crate) use select::{ALL_KINDS, GroupKind};
 
 /// Maximum number of problems to list. A file that is no manifest at all has one in every document.

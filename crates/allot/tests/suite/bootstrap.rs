@@ -270,6 +270,30 @@ fn denial_names_the_missing_secret() {
     assert!(output.status.code() == Some(2) && is_explained, "{output:?}");
 }
 
+#[test]
+fn errors_name_the_file_and_the_line_once() {
+    embedded_only!("it needs no other API server");
+    let platform = "cluster.openmcp.cloud/v1alpha1";
+    for (api_version, kind, spec, expected, needs_server) in [
+        (platform, "Clusterprovider", json!({}), "use ClusterProvider", false),
+        (platform, "ProviderConfig", json!({}), "has no such kind", false),
+        ("v1", "secret", json!({}), "use Secret", false),
+        ("cluster.openmcp.cloud/v9", "Purpose", json!({}), "is not served", false),
+        (platform, "ClusterRequest", json!({"trait": []}), "spec.trait: unknown field; use traits", false),
+        ("v1", "Secret", json!({}), "field not declared in schema", true),
+    ] {
+        let env = TestEnv::new();
+        let file = env.path().join("more.json");
+        let object = json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}, "spec": spec});
+        std::fs::write(&file, object.to_string()).expect("a file");
+        let text = stderr(&bootstrap(&env, &file, &["-f", EXAMPLE]));
+        for part in ["more.json: ", &format!("{kind} a: "), expected, "(line 1)"] {
+            assert_eq!(text.matches(part).count(), 1, "{part} in {text}");
+        }
+        assert_eq!(text.contains("Preparing"), needs_server, "{text}");
+    }
+}
+
 #[tokio::test]
 async fn logical_cluster_is_not_movable() {
     embedded_only!("it needs no other API server");

@@ -1,10 +1,13 @@
 //! Reads and applies manifests: those of the user's landscape, and those that install the controllers.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_client::errors;
+use allotment_core::kind_schema::KindSchema;
 use allotment_core::requests::PLATFORM_PURPOSE;
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use kube::api::{DynamicObject, GroupVersionKind, Patch, PatchParams};
 use kube::discovery::{Scope, pinned_kind};
 use kube::{Api, Client, ResourceExt};
@@ -12,7 +15,7 @@ use serde_json::json;
 
 use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
 use crate::cli::ReadFlags;
-use crate::commands::manifests::{ALL_KINDS, Input, decode_error};
+use crate::commands::manifests::{ALL_KINDS, Input, Manifest, Origin, decode_error};
 
 pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
 const RBAC: &str = include_str!("../../../embedded/controllers/rbac.yaml");
@@ -25,18 +28,25 @@ pub(super) struct Landscape {
     pub(super) objects: Vec<DynamicObject>,
     /// The ClusterRequest with the purpose `platform`.
     pub(super) request: Key,
+    origins: BTreeMap<Key, Origin>,
 }
 
 impl Landscape {
     pub(super) fn read(paths: &[PathBuf], flags: ReadFlags) -> Result<Self> {
-        Landscape::of(decode(Input::read_bounded(paths, flags, ALL_KINDS)?)?)
+        let (mut objects, mut origins) = (Vec::new(), BTreeMap::new());
+        for manifest in Input::read_bounded(paths, flags, ALL_KINDS)?.strict()? {
+            let mut object = decode(&manifest)?;
+            if kind_of(&object) == REQUEST {
+                object.metadata.namespace.get_or_insert_with(|| "default".to_owned());
+            }
+            origins.insert(Key::of(&object), manifest.origin);
+            objects.push(object);
+        }
+        Ok(Landscape { origins, ..Landscape::of(objects)? })
     }
 
     pub(super) fn of(mut objects: Vec<DynamicObject>) -> Result<Self> {
         objects.sort_by_key(|object| kind_of(object) != NAMESPACE);
-        for request in objects.iter_mut().filter(|object| kind_of(object) == REQUEST) {
-            request.metadata.namespace.get_or_insert_with(|| "default".to_owned());
-        }
         let is_platform = |object: &&DynamicObject| {
             let mut purposes = object.data["spec"]["purposes"].as_array().into_iter().flatten();
             kind_of(object) == REQUEST && purposes.any(|purpose| purpose == PLATFORM_PURPOSE)
@@ -46,7 +56,17 @@ impl Landscape {
             [] => bail!("the files have no ClusterRequest with the purpose {PLATFORM_PURPOSE}; add one"),
             [first, second, ..] => bail!("{first} and {second} both have the purpose {PLATFORM_PURPOSE}; keep one"),
         };
-        Ok(Landscape { objects, request })
+        Ok(Landscape { objects, request, origins: BTreeMap::new() })
+    }
+
+    /// Works like [`apply`] for objects of the files. An error names the file and the line.
+    pub(super) async fn apply(&self, client: &Client, objects: &[&DynamicObject]) -> Result<()> {
+        for object in objects {
+            let Err(error) = apply(client, [*object]).await else { continue };
+            let Some(origin) = self.origins.get(&Key::of(object)) else { return Err(error) };
+            bail!("{}: {}", origin.file(), origin.with_line(&errors::describe(&error)));
+        }
+        Ok(())
     }
 
     /// Returns the bootstrap server's objects, with the other ClusterRequests in a second list. Those wait for the
@@ -79,23 +99,21 @@ pub(super) fn deployment(image: &str) -> Result<Vec<DynamicObject>> {
 fn embedded(name: &str, text: &str) -> Result<Vec<DynamicObject>> {
     let mut input = Input::default();
     input.add(name, text.to_owned(), ALL_KINDS)?;
-    decode(input)
+    input.strict()?.iter().map(decode).collect()
 }
 
-fn decode(input: Input) -> Result<Vec<DynamicObject>> {
-    let mut objects = Vec::new();
-    for manifest in input.strict()? {
-        if !manifest.duplicates.is_empty() {
-            return Err(manifest.error(&manifest.duplicates));
-        }
-        let object = serde_json::from_slice::<DynamicObject>(&manifest.value.to_vec());
-        let object = object.map_err(|error| manifest.error(&[decode_error(&error)]))?;
-        if object.metadata.name.is_none() {
-            return Err(manifest.error(&["metadata.name: Required value".to_owned()]));
-        }
-        objects.push(object);
+fn decode(manifest: &Manifest) -> Result<DynamicObject> {
+    ensure!(manifest.duplicates.is_empty(), manifest.error(&manifest.duplicates));
+    let object = serde_json::from_slice::<DynamicObject>(&manifest.value.to_vec());
+    let object = object.map_err(|error| manifest.error(&[decode_error(&error)]))?;
+    ensure!(object.metadata.name.is_some(), manifest.error(&["metadata.name: Required value".to_owned()]));
+    let (group, kind) = kind_of(&object);
+    if let Some(schema) = KindSchema::find(group, kind) {
+        // An apply may omit required fields that the stored object has, so only the server checks the values.
+        let errors = [manifest.header_errors(schema), schema.mistakes(&manifest.value).unknown].concat();
+        ensure!(errors.is_empty(), manifest.error(&errors));
     }
-    Ok(objects)
+    Ok(object)
 }
 
 /// Applies the objects in order, as `kubectl apply --server-side --force-conflicts` does.

@@ -1,6 +1,7 @@
 //! Decides whether a command reads an object, and recognizes objects that it would skip only because of a mistake.
 
-use allotment_core::kind_schema::KindSchema;
+use std::sync::LazyLock;
+
 use allotment_core::spelling::intended_name;
 use allotment_machinery::json::Value;
 
@@ -20,6 +21,9 @@ const GARDENER_KINDS: [&str; 11] = [
     "SecretBinding",
     "ShootState",
 ];
+
+/// The built-in kinds that the platform's objects refer to.
+const CORE_KINDS: [&str; 3] = ["ConfigMap", "Namespace", "Secret"];
 
 /// An API group and a kind.
 pub(crate) type GroupKind = (&'static str, &'static str);
@@ -46,8 +50,15 @@ pub(super) fn select(value: &Value, wanted: &[GroupKind]) -> Selection {
     let text = |path: &[&str]| value.at(path).and_then(Value::as_str).unwrap_or_default();
     let (api_version, kind) = (text(&["apiVersion"]), text(&["kind"]));
     let group = api_version.split('/').next().unwrap_or_default();
-    if wanted.contains(&(group, kind)) || (wanted == ALL_KINDS && !kind.is_empty() && !api_version.is_empty()) {
+    let mistake = |cause: String| {
+        let subject = format!("{} {}", if kind.is_empty() { "object" } else { kind }, text(&["metadata", "name"]));
+        Selection::Mistake(format!("skipped {}: {cause}", subject.trim_end()))
+    };
+    if wanted.contains(&(group, kind)) {
         return Selection::Wanted;
+    }
+    if wanted == ALL_KINDS && !kind.is_empty() && !api_version.is_empty() {
+        return unknown_kind(group, kind).map_or(Selection::Wanted, mistake);
     }
     let kinds: Vec<&str> = wanted.iter().map(|(_, kind)| *kind).collect();
     let is_wanted_group = wanted.iter().any(|(wanted, _)| *wanted == group);
@@ -61,12 +72,23 @@ pub(super) fn select(value: &Value, wanted: &[GroupKind]) -> Selection {
         Some((expected, _)) => format!("its apiVersion is {api_version}; use the group {expected}"),
         None => match intended_name(kind, &kinds) {
             Some(intended) => format!("the kind is unknown; use {intended}"),
-            None if is_wanted_group && !GARDENER_KINDS.contains(&kind) && KindSchema::find(group, kind).is_none() => {
+            None if is_wanted_group && unknown_kind(group, kind).is_some() => {
                 format!("{group} has no such kind; this command reads {}", kinds.join(", "))
             }
             None => return Selection::Other,
         },
     };
-    let subject = format!("{} {}", if kind.is_empty() { "object" } else { kind }, text(&["metadata", "name"]));
-    Selection::Mistake(format!("skipped {}: {cause}", subject.trim_end()))
+    mistake(cause)
+}
+
+/// Explains why no server has this kind. Returns `None` if one may have it.
+fn unknown_kind(group: &str, kind: &str) -> Option<String> {
+    static PLATFORM_KINDS: LazyLock<Vec<(String, String)>> =
+        LazyLock::new(|| allotment_api::crds().into_iter().map(|crd| (crd.spec.group, crd.spec.names.kind)).collect());
+    let own: Vec<&str> = PLATFORM_KINDS.iter().filter(|(of, _)| of == group).map(|(_, kind)| kind.as_str()).collect();
+    match intended_name(kind, if group == "v1" { &CORE_KINDS } else { &own }) {
+        Some(intended) => Some(format!("the kind is unknown; use {intended}")),
+        None if own.is_empty() || own.contains(&kind) || GARDENER_KINDS.contains(&kind) => None,
+        None => Some(format!("{group} has no such kind; check the apiVersion, or use one of {}", own.join(", "))),
+    }
 }
