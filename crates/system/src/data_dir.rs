@@ -250,6 +250,11 @@ impl DataDir {
         write_private(&path, format!("{destination}\n").as_bytes()).map_err(|error| unusable("write", &path, &error))
     }
 
+    /// Returns the data directory of the controllers that run on this machine after the landscape has moved.
+    pub fn moved_controllers(&self) -> PathBuf {
+        self.root.join("controllers")
+    }
+
     /// Returns the path of the admin kubeconfig of the cluster that the landscape moves to.
     pub fn moved_kubeconfig(&self) -> PathBuf {
         self.root.join("platform.kubeconfig")

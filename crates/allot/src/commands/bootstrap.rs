@@ -21,7 +21,6 @@ mod report;
 mod tests;
 mod transfer;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, Verdict};
@@ -321,7 +320,7 @@ impl Steps<'_> {
 
     /// Moves the directories of the process runtime into the controllers' data directory.
     async fn hand_over_control_planes(&self, destination: &Destination, transfer: &Transfer) -> Outcome {
-        let (from, to) = (self.server.dir().root(), self.controllers_dir());
+        let (from, to) = (self.server.dir().root(), self.server.dir().moved_controllers());
         let mut remaining = Vec::new();
         for plane in transfer.plan.local_control_planes() {
             let uid = plane.metadata.uid.as_deref().unwrap_or_default();
@@ -336,11 +335,12 @@ impl Steps<'_> {
             let missing = || anyhow!("the copy of {} was deleted; its data is in {}", Key::of(plane), from.display());
             handover::hand_over((from, uid), (&to, uids.copy_of(plane).ok_or_else(missing)?))?;
         }
+        note(&format!("Moved: the control planes keep running until `allot down --data-dir {}`", quote_path(&to)));
         Ok(())
     }
 
     async fn ensure_controllers(&self, destination: &Destination, plan: &Plan) -> Result<Controllers> {
-        let (dir, data_dir) = (self.server.dir(), self.controllers_dir());
+        let (dir, data_dir) = (self.server.dir(), self.server.dir().moved_controllers());
         let has_local_control_planes = plan.local_control_planes().next().is_some();
         let hosting =
             Hosting { image: self.arguments.image.as_deref(), has_local_control_planes, ..Hosting::default() };
@@ -357,11 +357,6 @@ impl Steps<'_> {
             command.extend(["--controlplane-runtime", "process"].map(str::to_owned));
         }
         Ok(Controllers::Process { reason, command })
-    }
-
-    /// Returns the data directory for controllers outside the cluster.
-    fn controllers_dir(&self) -> PathBuf {
-        self.server.dir().root().join("controllers")
     }
 }
 

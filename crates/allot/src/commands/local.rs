@@ -12,6 +12,7 @@ use allotment_client::errors;
 use allotment_processes::assets::Assets;
 use allotment_processes::{control_planes, nodes};
 use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
+use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::paths;
 use allotment_system::shell::quote_path;
@@ -167,6 +168,16 @@ pub(super) async fn down(target: &Target, arguments: Down) -> Outcome {
         true => format!("Stopped the platform and kept its data. To start it again, run `{command}`."),
         false => format!("No platform is running in {dir}."),
     });
+    // These control planes can include the platform Cluster, so cleaning up after a bootstrap must not stop them.
+    if let Ok(moved) = DataDir::inspect(daemon.data_dir()).map(|dir| dir.moved_controllers())
+        && moved.is_dir()
+    {
+        note(&format!(
+            "Its landscape has moved. To stop its control planes on this machine, stop `allot controllers` and run \
+             `allot down --data-dir {}`.",
+            quote_path(&moved)
+        ));
+    }
     Ok(())
 }
 

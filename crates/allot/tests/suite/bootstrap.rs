@@ -294,6 +294,17 @@ fn errors_name_the_file_and_the_line_once() {
     }
 }
 
+#[test]
+fn down_names_the_directory_of_moved_control_planes() {
+    embedded_only!("it needs no other API server");
+    let env = TestEnv::new();
+    bootstrap(&env, Path::new(EXAMPLE), &["--kill-after", "1"]);
+    let moved = env.data().join("controllers");
+    std::fs::create_dir(&moved).expect("a directory");
+    let output = allot(&env).args(["down", "--data-dir"]).arg(env.data()).output().expect("allot runs");
+    assert!(stderr(&output).contains(&format!("allot down --data-dir {}", moved.display())), "{output:?}");
+}
+
 #[tokio::test]
 async fn logical_cluster_is_not_movable() {
     embedded_only!("it needs no other API server");

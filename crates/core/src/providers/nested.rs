@@ -6,7 +6,7 @@ use allotment_api::controlplanes::{
     ComponentKind, ComponentSettings, ComponentSpec, NestedConfigSpec, NestedControlPlane, RuntimeKind, names,
 };
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_api::reasons::{ClusterConditionReason, ConditionType};
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, ControlPlaneReason};
 use allotment_api::requests::{Cluster, NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::NESTED;
 use serde_json::Value;
@@ -166,6 +166,8 @@ fn health(cluster: &Cluster, plane: &NestedControlPlane) -> Health {
         return Health::Healthy { version };
     }
     let ready = status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
+    // The provider is about to create the components of a new control plane, so the user has nothing to do.
+    let ready = ready.filter(|it| is_provisioned(cluster) || it.reason != ControlPlaneReason::RefNotFound.as_str());
     let message = ready.map_or("the control plane is starting", |condition| &condition.message).to_owned();
     match is_provisioned(cluster) {
         true => Health::Unhealthy { reason: ClusterConditionReason::NotServed, message },
@@ -212,6 +214,18 @@ mod tests {
                 json!({"ready": false, "version": "1.36.3", "conditions": [condition("Available", available)]});
             let plane = serde_json::from_value(json!({"metadata": {}, "spec": {}, "status": status})).unwrap();
             assert_eq!(matches!(health(&cluster("1.36", provisioned), &plane), Health::Healthy { .. }), expected);
+        }
+    }
+
+    #[test]
+    fn reports_a_missing_component_only_after_provisioning() {
+        let mut ready = condition("Ready", false);
+        (ready["reason"], ready["message"]) = (json!("RefNotFound"), json!("create it"));
+        let plane = json!({"metadata": {}, "spec": {}, "status": {"ready": false, "conditions": [ready]}});
+        let plane = serde_json::from_value(plane).unwrap();
+        for provisioned in [false, true] {
+            let health = format!("{:?}", health(&cluster("1.36", provisioned), &plane));
+            assert_eq!(health.contains("create it"), provisioned, "{health}");
         }
     }
 
