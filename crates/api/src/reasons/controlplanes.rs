@@ -77,7 +77,7 @@ string_enums! {
         QuotaExceeded,
         /// The requested version is older than the running one.
         Downgrade,
-        /// The requested version skips a minor version. Update one minor version at a time.
+        /// The requested version skips a minor version, or a patch release that etcd needs. Update in steps.
         SkippedMinor,
         /// The channel has a newer version. Set `spec.version` or `spec.updatePolicy` to use it.
         NewChannelHead,
