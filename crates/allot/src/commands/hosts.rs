@@ -75,7 +75,7 @@ async fn prepare_local(scope: &Scope, settings: &mut Settings) -> Result<Source,
         }
         Ok(()) => {}
         Err(failure) => {
-            note(&format!("warning: the checks must download their image: {}", errors::describe(&failure.error)))
+            note(&format!("warning: the checks must download their image: {}", errors::describe(&failure.error)));
         }
     }
     Ok(Source::Cluster(cluster))

@@ -47,7 +47,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     }
     let certificates = match &secrets {
         Ok(secrets) => certificates(cx, secrets),
-        Err(error) => ui::empty("The certificates cannot be read", errors::describe(&error)),
+        Err(error) => ui::empty("The certificates cannot be read", errors::describe(error)),
     };
     let body = html! {
         (reader.caveats())

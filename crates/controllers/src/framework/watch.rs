@@ -181,10 +181,9 @@ pub fn error_chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = String::new();
     let mut next = Some(error);
     while let Some(cause) = next {
-        let api_error = cause.downcast_ref::<kube::Error>().and_then(|error| match error {
-            kube::Error::Api(status) => Some(format!("{} ({})", status.message, status.code)),
-            _ => None,
-        });
+        // A transparent wrapper hides the type of a `kube::Error`, but not that of its source.
+        let status = cause.source().and_then(|source| source.downcast_ref::<Box<kube::core::Status>>());
+        let api_error = status.map(|status| format!("{} ({})", status.message, status.code));
         if let Some(watch_error) = cause.downcast_ref::<watcher::Error>() {
             // The watcher's own message repeats its source.
             let (message, source): (_, Option<&(dyn std::error::Error + 'static)>) = match watch_error {
@@ -248,6 +247,8 @@ mod tests {
     fn formats_api_status_once() {
         let text = error_chain(&ReconcileError::Api(forbidden()));
         assert_eq!(text, "API request failed: namespace team is being terminated (403)");
+        let transparent = crate::controlplanes::RuntimeError::other(forbidden());
+        assert_eq!(error_chain(&transparent), "namespace team is being terminated (403)");
     }
 
     #[test]
