@@ -10,7 +10,7 @@ use allotment_core::agent::{
     shoot_status, technical_id,
 };
 use allotment_core::providers::gardener::{
-    Placeholders, offered_versions, render_shoot, shoot_health, shoot_name, without_workers,
+    Placeholders, is_version_confirmed, offered_versions, render_shoot, shoot_health, shoot_name, without_workers,
 };
 use allotment_core::write::ObjectKey;
 use k8s_openapi::jiff::Timestamp;
@@ -151,6 +151,35 @@ fn a_routine_reconcile_in_gardener_leaves_the_cluster_healthy() {
         let shoot = json!({"status": {"lastOperation": {"state": state}, "conditions": conditions}});
         assert!(format!("{:?}", shoot_health(&shoot, provisioned)).starts_with(expected), "{shoot}");
     }
+}
+
+#[test]
+fn version_in_the_spec_counts_only_after_gardener_has_rolled_it_out() {
+    for (observed, state, is_confined, expected) in [
+        (2, "Succeeded", false, true),
+        (1, "Succeeded", false, false),
+        (2, "Processing", false, false),
+        (2, "Failed", false, false),
+        (2, "Succeeded", true, false),
+    ] {
+        let mut shoot = json!({"metadata": {"generation": 2},
+            "spec": {"maintenance": {"confineSpecUpdateRollout": is_confined}},
+            "status": {"observedGeneration": observed, "lastOperation": {"state": state}}});
+        assert_eq!(is_version_confirmed(&shoot), expected, "{shoot}");
+        shoot["status"]["kubernetes"] = json!({"version": "1.36.3"});
+        assert!(is_version_confirmed(&shoot), "{shoot}");
+    }
+}
+
+#[test]
+fn workerless_template_has_no_node_masks_or_ssh_keys() {
+    let spec = |manager: Value, credentials: Value| {
+        json!({"kubernetes": {"kubeControllerManager": manager},
+            "maintenance": {"autoRotation": {"credentials": credentials}}})
+    };
+    let full = spec(json!({"nodeCIDRMaskSizeIPv6": 80}), json!({"sshKeypair": {}, "observability": {}}));
+    let template = decode(json!({"metadata": {"namespace": "garden-p"}, "spec": full}));
+    assert_eq!(json!(without_workers(&template).spec), spec(json!({}), json!({"observability": {}})));
 }
 
 #[test]

@@ -13,8 +13,7 @@ use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, Profile};
 use allotment_api::traits::COMPUTE;
-use allotment_core::providers::gardener::{profiles, shoot_health};
-use allotment_core::requests::is_provisioned;
+use allotment_core::providers::gardener::profiles;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
@@ -207,7 +206,8 @@ impl Provider for Gardener {
 
     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let shoot = self.locate(context).await?.and_then(|located| located.shoot).ok_or_else(|| absent(context))?;
-        Ok(shoot_health(&json!(shoot), is_provisioned(self.cluster(context)?.as_ref())))
+        let cluster = self.cluster(context)?;
+        Ok(self.health(context, &cluster, &json!(shoot)).await)
     }
 
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {

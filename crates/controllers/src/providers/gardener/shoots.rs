@@ -12,8 +12,10 @@ use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::Cluster;
 use allotment_core::agent::workers::{selected_source, selects_local_nodes};
 use allotment_core::providers::gardener::machines::template_spec;
-use allotment_core::providers::gardener::{Placeholders, render_shoot, shoot_health, shoot_removal, without_workers};
-use allotment_core::providers::one_line;
+use allotment_core::providers::gardener::{
+    Placeholders, is_version_confirmed, render_shoot, shoot_health, shoot_removal, without_workers,
+};
+use allotment_core::providers::{one_line, served_version};
 use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, has_local_nodes, is_provisioned};
 use allotment_core::write::merge_diff;
 use allotment_machinery::sync::IgnorePoison;
@@ -27,7 +29,7 @@ use super::garden::{Address, Garden};
 use super::{FIELD_MANAGER, Gardener};
 use crate::contract::records;
 use crate::framework::{ObjectKey, Writer, emit, new_event, redacted_error, with_timeout};
-use crate::providers::{ClusterContext, Health, ProviderError, Removal};
+use crate::providers::{ClusterContext, Health, Provider as _, ProviderError, Removal};
 
 const MAX_REJECTION_BYTES: usize = 1024;
 
@@ -110,7 +112,23 @@ impl Gardener {
             }
             _ => json!(self.create(context, cluster, located.as_ref().map(|located| &located.secret)).await?),
         };
-        Ok(shoot_health(&shoot, is_provisioned(cluster)))
+        Ok(self.health(context, cluster, &shoot).await)
+    }
+
+    /// Returns the Cluster's health. Its version changes only when the garden or the API server confirms another one.
+    pub(super) async fn health(&self, context: &ClusterContext, cluster: &Cluster, shoot: &Value) -> Health {
+        let previous = cluster.status.as_ref().and_then(|status| status.kubernetes.as_ref()?.version.clone());
+        match (shoot_health(shoot, is_provisioned(cluster)), previous) {
+            (Health::Healthy { version }, Some(previous)) if version != previous && !is_version_confirmed(shoot) => {
+                Health::Healthy { version: self.probe_version(context).await.unwrap_or(previous) }
+            }
+            (health, _) => health,
+        }
+    }
+
+    async fn probe_version(&self, context: &ClusterContext) -> Option<String> {
+        let client = self.admin_access(context).await.ok()?.client;
+        served_version(&with_timeout(client.apiserver_version()).await.ok()?.git_version)
     }
 
     pub(super) async fn remove_shoot(&self, context: &ClusterContext) -> Result<Removal, Fault> {

@@ -34,6 +34,18 @@ pub fn shoot_health(shoot: &Value, provisioned: bool) -> Health {
     }
 }
 
+/// Returns whether the Shoot certainly runs the version that [`shoot_health`] reports.
+///
+/// Gardener's status has no version, so the spec counts once it has been reconciled. A change that waits for the
+/// maintenance window does not raise the generation, and thus looks reconciled.
+pub fn is_version_confirmed(shoot: &Value) -> bool {
+    let status = &shoot["status"];
+    let is_reconciled = status["observedGeneration"] == shoot["metadata"]["generation"]
+        && status["lastOperation"]["state"] == "Succeeded"
+        && shoot["spec"]["maintenance"]["confineSpecUpdateRollout"] != true;
+    status["kubernetes"]["version"].is_string() || is_reconciled
+}
+
 /// Returns the progress of a terminating Shoot.
 pub fn shoot_removal(shoot: &Value) -> Removal {
     let operation = &shoot["status"]["lastOperation"];

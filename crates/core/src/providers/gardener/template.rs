@@ -9,16 +9,23 @@ use serde_json::{Value, json};
 use crate::write::{ObjectKey, merge_apply};
 
 /// The workers, their source, and what Gardener forbids without them, by the JSON pointer to their parent in the spec.
-const WORKER_FIELDS: [(&str, &[&str]); 7] = [
+const WORKER_FIELDS: [(&str, &[&str]); 8] = [
     ("", &["addons", "credentialsBindingName", "secretBindingName", "systemComponents"]),
     ("/provider", &["workers", "workersSettings", "infrastructureConfig", "controlPlaneConfig"]),
     ("/seedSelector/matchLabels", &[MACHINES_LABEL]),
     ("/networking", &["type", "providerConfig", "pods", "nodes"]),
     ("/maintenance/autoUpdate", &["machineImageVersion"]),
+    ("/maintenance/autoRotation/credentials", &["sshKeypair"]),
     ("/kubernetes", &["kubeScheduler", "kubeProxy", "kubelet", "clusterAutoscaler", "verticalPodAutoscaler"]),
     (
         "/kubernetes/kubeControllerManager",
-        &["nodeCIDRMaskSize", "horizontalPodAutoscaler", "podEvictionTimeout", "nodeMonitorGracePeriod"],
+        &[
+            "nodeCIDRMaskSize",
+            "nodeCIDRMaskSizeIPv6",
+            "horizontalPodAutoscaler",
+            "podEvictionTimeout",
+            "nodeMonitorGracePeriod",
+        ],
     ),
 ];
 
