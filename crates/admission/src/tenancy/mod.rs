@@ -9,6 +9,7 @@ mod lookups;
 mod project;
 mod request;
 mod team;
+mod tolerations;
 
 pub use binding::check_new_binding;
 pub use group::SHARE_ACCOUNT_PREFIX;

@@ -3,22 +3,27 @@
 use allotment_api::placement::Toleration;
 use allotment_api::tenancy::{Project, ProjectTolerations, Role, names};
 use allotment_core::placement::is_whitelisted;
-use allotment_core::tenancy::{Team, TeamKind, is_binding_key, with_binding_tolerations};
+use allotment_core::tenancy::{Team, TeamKind};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{label_value, qualified_name};
 
-use super::lookups::{Review, forbid, reject_any, require_mutated};
+use super::lookups::{Review, forbid, reject_any};
+use super::tolerations::{StoredTolerations, tolerations};
 use super::{Permission, Stop, team};
 use crate::change::Change;
 
-pub(super) fn mutate(review: &Review<'_>, change: &Change<Project>) -> Result<Project, Stop> {
+pub(super) fn mutate(
+    review: &Review<'_>,
+    change: &Change<Project>,
+    warnings: &mut Vec<String>,
+) -> Result<Project, Stop> {
     let old = change.old.as_ref().map(Team::from);
     let defaults = team::defaults(review.write.caller, &Team::from(&change.new), old.as_ref());
     let mut project = Project { metadata: defaults.metadata, ..change.new.clone() };
     project.spec.namespace = project.spec.namespace.filter(|name| !name.is_empty()).or(defaults.namespace);
     project.spec.owner = defaults.owner;
     project.spec.created_by = defaults.created_by;
-    project.spec.tolerations = with_stored_binding_tolerations(change);
+    StoredTolerations::of(change.old.as_ref()).mutate(review, &mut project, warnings)?;
     team::record_adoption(review, &Team::from(&change.new), old.as_ref(), &mut project.metadata)?;
     Ok(project)
 }
@@ -27,7 +32,7 @@ pub(super) fn validate(review: &Review<'_>, change: &Change<Project>, warnings: 
     let (new, old) = (Team::from(&change.new), change.old.as_ref().map(Team::from));
     team::validate(review, &new, old.as_ref(), warnings)?;
     let spec = &change.new.spec;
-    require_mutated(spec.tolerations == with_stored_binding_tolerations(change), "the tolerations of SeedBindings")?;
+    StoredTolerations::of(change.old.as_ref()).validate(review, &change.new)?;
 
     let (after, before) = (tolerations(Some(&change.new)), tolerations(change.old.as_ref()));
     reject_any(toleration_errors(&after))?;
@@ -47,16 +52,6 @@ pub(super) fn validate(review: &Review<'_>, change: &Change<Project>, warnings: 
     ];
     let changed = owner_fields.into_iter().find(|(_, is_changed)| *is_changed);
     changed.map_or(Ok(()), |(field, _)| team::require_owner(review, &old, field))
-}
-
-fn tolerations(project: Option<&Project>) -> ProjectTolerations {
-    project.and_then(|project| project.spec.tolerations.clone()).unwrap_or_default()
-}
-
-/// Keeps the controller's tolerations as they are stored, so that a manifest can neither drop nor forge them.
-fn with_stored_binding_tolerations(change: &Change<Project>) -> Option<ProjectTolerations> {
-    let keys = tolerations(change.old.as_ref()).whitelist.into_iter().map(|toleration| toleration.key);
-    with_binding_tolerations(&change.new, &keys.filter(|key| is_binding_key(key)).collect())
 }
 
 fn toleration_errors(tolerations: &ProjectTolerations) -> Vec<FieldError> {

@@ -77,7 +77,9 @@ impl<'a> ParsedRequest<'a> {
         let review = &Review { write: self.write, results, is_privileged: self.is_privileged };
         let (mut patch, mut warnings) = (None, Vec::new());
         match (&self.subject, self.stage) {
-            (Subject::Project(change), Stage::Mutate) => patch = patch_to(change, &project::mutate(review, change)?),
+            (Subject::Project(change), Stage::Mutate) => {
+                patch = patch_to(change, &project::mutate(review, change, &mut warnings)?)
+            }
             (Subject::Group(change), Stage::Mutate) => {
                 patch = patch_to(change, &group::mutate(review, change, &mut warnings)?);
             }

@@ -16,8 +16,12 @@ use crate::Caller;
 const MAX_NAMESPACE_LENGTH: usize = 63;
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 /// Annotations that change along with the spec.
-const DERIVED_ANNOTATIONS: [&str; 3] =
-    [names::PROJECT_UIDS, ADMISSION_SIGNATURE, "kubectl.kubernetes.io/last-applied-configuration"];
+const DERIVED_ANNOTATIONS: [&str; 4] = [
+    names::PROJECT_UIDS,
+    names::MANUAL_TOLERATIONS,
+    ADMISSION_SIGNATURE,
+    "kubectl.kubernetes.io/last-applied-configuration",
+];
 
 /// The values that mutation gives the common fields.
 pub(super) struct Defaults {

@@ -18,6 +18,8 @@ pub const LOCKED: &str = "allotment.dev/locked";
 pub const KEEP_NAMESPACE: &str = "namespace.gardener.cloud/keep-after-project-deletion";
 /// Annotation that admission sets on a Project or ProjectGroup whose namespace existed before it.
 pub const ADOPTED_NAMESPACE: &str = "allotment.dev/adopted-namespace";
+/// Project annotation in which admission records, as JSON, the tolerations with the [`TAINT_PREFIX`] that users wrote.
+pub const MANUAL_TOLERATIONS: &str = "allotment.dev/manual-tolerations";
 /// Finalizer of Projects and ProjectGroups.
 pub const FINALIZER: &str = "allotment.dev/tenancy";
 

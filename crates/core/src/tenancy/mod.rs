@@ -21,5 +21,5 @@ pub use plan::{Action, JoinEvent, Plan, Precondition, Resource};
 pub use project::decide_project;
 pub use roles::{RbacObject, owner_binding_name};
 pub use snapshot::{Affected, Snapshot};
-pub use taints::{decide_taints, is_binding_key, with_binding_tolerations};
+pub use taints::{decide_taints, is_binding_key, manual_tolerations, with_binding_tolerations};
 pub use team::{Team, TeamKey, TeamKind};

@@ -7,6 +7,7 @@ use allotment_api::tenancy::{Project, ProjectTolerations, names};
 use serde_json::json;
 
 use super::{Plan, Resource, Snapshot};
+use crate::metadata::annotation;
 use crate::write::merge_diff;
 
 /// Returns whether a taint or toleration with this key belongs to a SeedBinding.
@@ -28,13 +29,22 @@ pub fn decide_taints(snapshot: &Snapshot, seed_name: &str) -> Option<Plan> {
     Some(Plan::patch(Resource::Seed, &seed.metadata, json!({"spec": {"taints": taints}})))
 }
 
-/// Returns the project's tolerations with exactly these binding keys in both lists. Other entries keep their order.
+/// Returns the tolerations with binding keys that users wrote. All others with such keys belong to the controller.
+pub fn manual_tolerations(project: &Project) -> ProjectTolerations {
+    let record = annotation(&project.metadata, names::MANUAL_TOLERATIONS);
+    record.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+/// Returns the project's tolerations, with these keys as the controller's entries. Other entries keep their order.
 pub fn with_binding_tolerations(project: &Project, keys: &BTreeSet<String>) -> Option<ProjectTolerations> {
     let current = project.spec.tolerations.as_ref();
     let mut tolerations = current.cloned().unwrap_or_default();
-    for list in [&mut tolerations.defaults, &mut tolerations.whitelist] {
-        list.retain(|toleration| !is_binding_key(&toleration.key));
-        list.extend(keys.iter().map(|key| Toleration { key: key.clone(), value: None }));
+    let ProjectTolerations { defaults, whitelist } = manual_tolerations(project);
+    for (list, manual) in [(&mut tolerations.defaults, defaults), (&mut tolerations.whitelist, whitelist)] {
+        list.retain(|toleration| !is_binding_key(&toleration.key) || manual.contains(toleration));
+        let desired = keys.iter().map(|key| Toleration { key: key.clone(), value: None });
+        let missing: Vec<_> = desired.filter(|toleration| !list.contains(toleration)).collect();
+        list.extend(missing);
     }
     (tolerations != ProjectTolerations::default() || current == Some(&tolerations)).then_some(tolerations)
 }

@@ -2,7 +2,7 @@
 
 mod fixture;
 
-use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, KEEP_NAMESPACE, LOCKED, PROJECT_UIDS};
+use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, KEEP_NAMESPACE, LOCKED, MANUAL_TOLERATIONS, PROJECT_UIDS};
 use allotment_core::tenancy::Resource::{
     ClusterRole, ClusterRoleBinding, Namespace, Project, ProjectGroup, RoleBinding, Seed, SeedBinding,
 };
@@ -261,5 +261,23 @@ fn locked_binding_is_copied_as_locked_and_blocks_the_deletion_of_its_team() {
         api.delete(Project, "loans");
         api.converge();
         assert!(api.get(Project, "loans").is_null(), "a copy blocks nothing");
+    });
+}
+
+#[test]
+fn controller_adds_and_removes_only_its_own_tolerations() {
+    check(|api| {
+        let entries = json!([{"key": "seedbinding.allotment.dev/vault"}]);
+        let manual = json!({"whitelist": entries});
+        let metadata = json!({"annotations": {MANUAL_TOLERATIONS: manual.to_string()}});
+        api.put(Project, "loans", json!({"metadata": metadata, "spec": {"tolerations": {"defaults": null}}}));
+        api.converge();
+        assert_eq!(
+            api.get(Project, "loans")["spec"]["tolerations"],
+            json!({"defaults": entries, "whitelist": entries})
+        );
+        api.delete(SeedBinding, ORIGINAL);
+        api.converge();
+        assert_eq!(api.get(Project, "loans")["spec"]["tolerations"], manual);
     });
 }

@@ -88,4 +88,16 @@ async fn limited_roles_change_one_field(garden: &Garden) {
     owner.cannot(tolerate("whitelist"), &project, &["modify-spec-tolerations-whitelist"]).await;
     garden.operator.can(tolerate("whitelist"), &project).await;
     owner.can(tolerate("defaults"), &project).await;
+
+    // Only an operator can whitelist the key of a SeedBinding. The entry then behaves like any other.
+    let (plain, entries) = (json!([{"key": "gpu"}]), json!([{"key": "seedbinding.allotment.dev/a"}, {"key": "gpu"}]));
+    for (user, list, expected) in
+        [(&owner, "whitelist", &plain), (&garden.operator, "whitelist", &entries), (&owner, "defaults", &entries)]
+    {
+        let stored = user.can(set(json!({"tolerations": {list: entries}})), &project).await;
+        assert_eq!(stored["spec"]["tolerations"][list], *expected);
+    }
+    owner.cannot(tolerate("whitelist"), &project, &["modify-spec-tolerations-whitelist"]).await;
+    let stored = garden.operator.can(tolerate("whitelist"), &project).await;
+    assert_eq!(stored["spec"]["tolerations"], json!({"defaults": plain, "whitelist": plain}));
 }
