@@ -22,8 +22,7 @@ impl Pass<'_> {
             writes.edit(&mut self.ncp, |ncp| ncp.annotations_mut().extend(annotation)).await?;
             self.plane.initialized = true;
         }
-        let reports = std::mem::take(&mut self.report.components);
-        self.report.components = try_join_all(reports.into_iter().map(|report| self.write_component(report))).await?;
+        self.write_components().await?;
         let (old, mut new) = (self.ncp.status.clone().unwrap_or_default(), self.report.status(&self.ncp, now));
         new.common.conditions.extend(self.nodes.condition(&self.ncp, now));
         self.write_status(&new).await?;
@@ -67,26 +66,35 @@ impl Pass<'_> {
         self.controller.writes.send(&self.ncp, Some(Operation::PatchStatus(patch.to_string().into()))).await.map(drop)
     }
 
-    async fn write_component(&self, mut report: ComponentReport) -> Result<ComponentReport, kube::Error> {
-        let metadata = &report.component.metadata;
-        let is_gone = metadata.deletion_timestamp.is_some() && metadata.finalizers.as_ref().is_none_or(Vec::is_empty);
-        if report.is_external || is_gone {
-            return Ok(report);
+    /// Writes the statuses in start order, so that no component appears ready before the one that it depends on.
+    async fn write_components(&mut self) -> Result<(), kube::Error> {
+        let (writes, mut reports) = (&self.controller.writes, std::mem::take(&mut self.report.components));
+        let active = reports.iter_mut().filter(|report| owns_status(report) && !is_paused(&report.component.metadata));
+        let records = active.map(|ComponentReport { component, state, .. }| {
+            writes.edit_component(component, |component| record_reached(&mut component.metadata, state))
+        });
+        try_join_all(records).await?;
+        for report in &mut reports {
+            if owns_status(report) {
+                self.write_component(report).await?;
+            }
         }
-        if is_paused(metadata) {
+        self.report.components = reports;
+        Ok(())
+    }
+
+    async fn write_component(&self, report: &mut ComponentReport) -> Result<(), kube::Error> {
+        if is_paused(&report.component.metadata) {
             let message = format!("remove the annotation {} to resume", names::PAUSED);
-            self.pause_component(&mut report.component, &message).await?;
-            return Ok(report);
+            return self.pause_component(&mut report.component, &message).await;
         }
         let (writes, status) = (&self.controller.writes, report.status(Some(&self.plane), self.controller.env.now()));
         let new_error = report.new_error();
-        let ComponentReport { component, state, .. } = &mut report;
-        writes.edit_component(component, |component| record_reached(&mut component.metadata, state)).await?;
-        writes.edit_component(component, |component| component.status = Some(status)).await?;
+        writes.edit_component(&mut report.component, |component| component.status = Some(status)).await?;
         if let Some(problem) = new_error {
             self.emit(problem.reason, &problem.message).await;
         }
-        Ok(report)
+        Ok(())
     }
 
     async fn pause_component(&self, component: &mut Component, message: &str) -> Result<(), kube::Error> {
@@ -105,4 +113,11 @@ impl Pass<'_> {
             debug!(object = %self.plane.key(), error = %error_chain(&error), "failed to write an Event");
         }
     }
+}
+
+/// Returns whether the component still exists, and no external controller writes its status.
+fn owns_status(report: &ComponentReport) -> bool {
+    let metadata = &report.component.metadata;
+    let is_gone = metadata.deletion_timestamp.is_some() && metadata.finalizers.as_ref().is_none_or(Vec::is_empty);
+    !report.is_external && !is_gone
 }

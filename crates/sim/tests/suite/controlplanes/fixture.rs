@@ -27,6 +27,8 @@ pub(super) struct Fixture {
     pub(super) options: ControlPlaneOptions,
     /// The number of writes after which each new instance of the controllers crashes.
     pub(super) crash_after: Option<usize>,
+    /// The end of a path whose requests are delayed, so that concurrent ones overtake them.
+    pub(super) slow_path: Option<&'static str>,
     landscape: Landscape,
     env: Env,
     instance: Option<(Tasks, Controllers)>,
@@ -57,7 +59,16 @@ impl Fixture {
         let (runtime, mut options) =
             (Arc::<SimulatedRuntime>::default(), ControlPlaneOptions::new(RuntimeKind::Process));
         options.runtimes.push(runtime.clone());
-        Fixture { runtime, options, crash_after: None, landscape, env, instance: None, writes: Arc::default() }
+        Fixture {
+            runtime,
+            options,
+            crash_after: None,
+            slow_path: None,
+            landscape,
+            env,
+            instance: None,
+            writes: Arc::default(),
+        }
     }
 
     /// Runs the controllers until they stop writing, and returns the number of their writes.
@@ -83,9 +94,13 @@ impl Fixture {
     fn start(&self) -> (Tasks, Controllers) {
         let (tasks, direct, writes) = (Tasks::default(), self.landscape.client().clone(), self.writes.clone());
         let (crash, last_write) = (tasks.stopping(), self.crash_after.map(|count| writes.load(Relaxed) + count));
+        let slow_path = self.slow_path;
         let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
             let (direct, writes, crash) = (direct.clone(), writes.clone(), crash.clone());
             async move {
+                if slow_path.is_some_and(|path| request.uri().path().ends_with(path)) {
+                    tokio::time::sleep(QUIET_PERIOD / 100).await;
+                }
                 let number = (request.method() != http::Method::GET).then(|| writes.fetch_add(1, Relaxed) + 1);
                 match number.zip(last_write) {
                     Some((number, last)) if number == last => {

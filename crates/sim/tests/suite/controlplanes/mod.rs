@@ -56,6 +56,19 @@ async fn create_cluster(f: &Fixture, name: &str, control_plane: &str) -> Value {
 }
 
 #[test]
+fn components_report_ready_in_start_order() {
+    scenario(async |f| {
+        f.slow_path = Some("nestedetcds/a/status");
+        start(f).await;
+        let mut revisions: Vec<u64> = Vec::new();
+        for object in ["netcd/a", "nkas/a", "nkcm/a", "ncp/a"] {
+            revisions.push(f.get(object).await["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap());
+        }
+        assert!(revisions.is_sorted(), "{revisions:?}");
+    });
+}
+
+#[test]
 fn objects_can_be_created_in_any_order() {
     scenario(async |f| {
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [0, 3, 2, 1], [1, 3, 0, 2]] {
