@@ -79,7 +79,7 @@ pub struct Config {
 
 impl Config {
     /// Returns whether the caller is one of the platform's own identities. Administrators are not.
-    pub(crate) fn is_own(&self, caller: &Caller) -> bool {
+    pub fn is_own(&self, caller: &Caller) -> bool {
         self.platform_users.contains(&caller.username)
     }
 

@@ -79,9 +79,7 @@ pub fn validate_seed(write: &Write<'_>, results: &LookupResults) -> Result<Vec<S
 /// The `policy` can be stale, so the seed agent checks the pools and a migration again.
 pub fn validate_shoot(write: &Write<'_>, policy: &Policy) -> Result<Vec<String>, Denial> {
     let is_relevant = |shoot: &Value| {
-        [&["spec", "provider", "workers"][..], &["spec", "hibernation"], &["spec", "seedSelector"]]
-            .iter()
-            .any(|path| shoot.at(path).is_some())
+        [&["spec", "provider", "workers"][..], &["spec", "seedSelector"]].iter().any(|path| shoot.at(path).is_some())
     };
     if write.object.get("spec") == write.old.get("spec") || !(is_relevant(write.object) || is_relevant(write.old)) {
         return Ok(Vec::new());
@@ -102,11 +100,6 @@ pub fn validate_shoot(write: &Write<'_>, policy: &Policy) -> Result<Vec<String>,
             }
             false => format!("spec.provider.workers: the Shoot gets no nodes, because {cause}"),
         });
-    }
-    if !seeds.is_empty()
-        && spec.other.get("hibernation").is_some_and(|it| it["enabled"] == true || it["schedules"].is_array())
-    {
-        warnings.push("spec.hibernation has no effect: the control plane and the nodes keep running".to_owned());
     }
     if selects_local_nodes(&spec) && !selects_local_nodes(&old) {
         warnings
@@ -161,7 +154,11 @@ fn check_existing_nodes(new: &ShootSpec, old: &Shoot, policy: &Policy) -> Result
 }
 
 /// Returns the managed Seed that a Shoot names, or else those that its selector and its project's bindings allow.
-fn managed_candidates<'a>(spec: &ShootSpec, namespace: &str, policy: &'a Policy) -> Vec<(&'a str, &'a Seed)> {
+pub(super) fn managed_candidates<'a>(
+    spec: &ShootSpec,
+    namespace: &str,
+    policy: &'a Policy,
+) -> Vec<(&'a str, &'a Seed)> {
     let sources = policy.sources(namespace);
     let is_candidate = |(name, seed): &(&str, &Seed)| match spec.seed_name.as_deref() {
         Some(named) if !named.is_empty() => named == *name,
@@ -176,7 +173,7 @@ fn managed_candidates<'a>(spec: &ShootSpec, namespace: &str, policy: &'a Policy)
 }
 
 /// Lists the settings of a worker pool that its NodePool lacks. The Seed's source decides what the machines are.
-fn unused_fields(worker: &Worker) -> Vec<String> {
+pub(super) fn unused_fields(worker: &Worker) -> Vec<String> {
     let typed = [
         ("machine", true),
         ("maximum", worker.maximum > worker.minimum),

@@ -1,7 +1,7 @@
 //! Shoots: their namespace, tolerations, seed selector and `spec.seedName`.
 
 use allotment_api::catalog::{AccessRestriction, Shoot, ShootSpec};
-use allotment_api::placement::{BINDING_SUBRESOURCE, SCHEDULER_CONFIG, Toleration};
+use allotment_api::placement::{BINDING_SUBRESOURCE, SCHEDULER_CONFIG, ShootControlPlane, Toleration};
 use allotment_api::reasons::PlacementReason;
 use allotment_core::agent::check_migration;
 use allotment_core::placement::{
@@ -144,7 +144,13 @@ fn check_new_requirements(
             forbid(path, PlacementReason::AccessRestrictionMissing, "must be supported by");
         }
     }
-    let is_multi_zonal = |spec: &ShootSpec| tolerance(spec).as_deref() == Some("zone");
+    let is_multi_zonal = |spec: &ShootSpec| spec.control_plane.as_ref().is_some_and(ShootControlPlane::is_multi_zonal);
+    let [zones, old_zones] = [new, old].map(|spec| spec.control_plane.as_ref().map(ShootControlPlane::zones));
+    if let Some(zones) = zones.as_ref().filter(|_| zones != old_zones && !is_multi_zonal(new))
+        && results.seed(name)?.is_some_and(|seed| !zones.iter().all(|zone| seed.spec.provider.zones.contains(zone)))
+    {
+        forbid(spec.child("controlPlane").child("zones"), PlacementReason::TooFewZones, "must be zones of");
+    }
     if is_multi_zonal(new)
         && !is_multi_zonal(old)
         && results.seed(name)?.is_some_and(|seed| seed.spec.provider.zones.len() < MIN_ZONES)

@@ -2,9 +2,13 @@
 
 #![cfg(test)]
 
+use std::sync::Arc;
+
+use allotment_admission::placement::ignored::ignored_settings;
 use allotment_admission::placement::shoot::{self, Admitted, MigrationRoute};
 use allotment_admission::placement::{Found, Halt, Lookup, LookupResults, misspelled_fields, seed};
 use allotment_admission::{Caller, Config, Operation, Write};
+use allotment_core::placement::Policy;
 use allotment_machinery::json::parse;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -87,10 +91,12 @@ fn bound_shoot_cannot_add_a_requirement_that_its_seed_lacks() {
     let restricted = |name: &str| shoot("accessRestrictions", json!([{"name": name}]));
     let tolerant =
         |kind: &str| shoot("controlPlane", json!({"highAvailability": {"failureTolerance": {"type": kind}}}));
+    let zonal = |zone: &str| shoot("controlPlane", json!({"zones": [zone]}));
     let plain = shoot("purpose", json!("testing"));
     for (supported, mut unsupported, reason) in [
         (restricted("eu-only"), restricted("us-only"), "AccessRestrictionMissing"),
         (tolerant("node"), tolerant("zone"), "TooFewZones"),
+        (zonal("a"), zonal("b"), "TooFewZones"),
     ] {
         update_shoot(&plain, &supported).expect("the Seed supports it");
         assert!(update_shoot(&plain, &unsupported).expect_err(reason).contains(reason));
@@ -118,5 +124,45 @@ fn warns_once_about_near_misses_of_known_fields() {
         assert_eq!(found.len(), usize::from(expected.is_some()), "{found:?}");
         assert!(expected.is_none_or(|expected| found[0].ends_with(expected)), "{found:?}");
         assert_eq!(warnings(&object), [""; 0]);
+    }
+}
+
+#[test]
+fn warns_once_about_settings_that_the_scheduler_or_the_agent_ignores() {
+    let (managed, external) = (&json!({"clusterRef": {"name": "a"}}), &json!({}));
+    let gardener = json!({"networking": {"pods": "10.0.0.0/16"}, "kubernetes": {"kubeProxy": {"mode": "IPVS"}}});
+    let available = json!({"highAvailability": {"failureTolerance": {"type": "zone"}}, "zones": ["a"]});
+    let selection = |mode: &str| json!({"settings": {"zoneSelection": {"mode": mode}}});
+    let template = json!({"metadata": {"namespace": "team"}, "spec": {"hibernation": {"enabled": true}}});
+    let config = |garden: Value| json!({"providerRef": "p", "shootTemplate": template, "gardenKubeconfigRef": garden});
+    for (kind, spec, seed, expected) in [
+        ("Shoot", gardener.clone(), None, ""),
+        ("Shoot", gardener.clone(), Some(external), "spec.networking.pods"),
+        ("Shoot", gardener, Some(managed), "spec.kubernetes.kubeProxy, spec.networking; spec.networking.pods"),
+        ("Shoot", json!({"dns": {"domain": "a.example"}}), Some(external), "spec.dns.domain"),
+        ("Shoot", json!({"hibernation": {"enabled": false}, "controlPlane": {"zones": ["a"]}}), Some(managed), ""),
+        (
+            "Shoot",
+            json!({"controlPlane": available}),
+            Some(managed),
+            "spec.controlPlane.highAvailability; spec.controlPlane.zones",
+        ),
+        ("Seed", json!({"networks": {"pods": "10.0.0.0/16"}, "ingress": {"domain": "a"}}), None, "spec.networks"),
+        ("Seed", json!({"clusterRef": {"name": "a"}, "ingress": {"domain": "a"}}), None, "spec.ingress"),
+        ("Seed", selection("Enforce"), None, ""),
+        ("Seed", selection("enforce"), None, "spec.settings.zoneSelection"),
+        ("ProviderConfig", config(Value::Null), Some(managed), "spec.shootTemplate.spec.hibernation"),
+        ("ProviderConfig", config(json!({"name": "other"})), Some(managed), ""),
+    ] {
+        let mut policy = Policy::default();
+        let decode = |spec| Arc::new(serde_json::from_value(json!({"metadata": {}, "spec": spec})).expect("a Seed"));
+        policy.set_seed("a", seed.map(decode));
+        let object = json!({"metadata": {}, "spec": spec});
+        let paths = |old: &Value| {
+            let warnings =
+                run(kind, [old, &object], |_| Found::Nothing, |write, _| Ok(ignored_settings(write, &policy)));
+            warnings.expect("admitted").iter().filter_map(|it| it.split(':').next()).collect::<Vec<_>>().join("; ")
+        };
+        assert_eq!([paths(&Value::Null), paths(&object)], [expected, ""], "{object}");
     }
 }

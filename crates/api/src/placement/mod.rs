@@ -11,7 +11,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use crate::crds::{accepting_exported_status, extended_crd, without_defaults};
 
 pub use machines::{ExtendedSeed, ExtendedSeedSpec, SeedMachines};
-pub use seed::{Seed, SeedProvider, SeedResources, SeedScheduling, SeedSettings, SeedSpec, SeedStatus, Taint};
+pub use seed::{
+    Seed, SeedProvider, SeedResources, SeedScheduling, SeedSettings, SeedSpec, SeedStatus, Taint, ZoneSelection,
+};
 pub use shoot::{AdvertisedAddress, FailureTolerance, HighAvailability, LastOperation, ShootControlPlane, ShootStatus};
 
 pub use crate::tenancy::Toleration;
@@ -41,6 +43,8 @@ pub const MACHINES_LABEL: &str = "seed.allotment.dev/machines";
 pub const USAGE_ANNOTATION: &str = "seed.allotment.dev/usage";
 /// Seed annotation that tells clients the scheduler's strategy, unless it is the default.
 pub const STRATEGY_ANNOTATION: &str = "seed.allotment.dev/strategy";
+/// Gardener's Seed annotation. While it is `true`, the Seed gets no more Shoots.
+pub const EMERGENCY_STOP_ANNOTATION: &str = "shoot.gardener.cloud/emergency-stop-reconciliations";
 /// Finalizer that keeps a Seed while it hosts Shoots.
 pub const SEED_FINALIZER: &str = "allotment.dev/placement";
 

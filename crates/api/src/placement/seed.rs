@@ -1,11 +1,12 @@
 //! Seed: a cluster that hosts the control planes of Shoots.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::CustomResource;
+use kube::{CustomResource, ResourceExt};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 
+use super::EMERGENCY_STOP_ANNOTATION;
 use crate::catalog::{AccessRestriction, Amount, Other, lenient, limits};
 use crate::controlplanes::RuntimeKind;
 use crate::reasons::ConditionType;
@@ -113,6 +114,16 @@ pub struct SeedScheduling {
     pub visible: Option<bool>,
 }
 
+/// The treatment of a Shoot whose workers are in none of a Seed's zones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub enum ZoneSelection {
+    /// The Seed ranks last.
+    Prefer,
+    /// The Seed is not feasible.
+    Enforce,
+}
+
 /// Observed state of the Seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -170,6 +181,16 @@ impl Seed {
     /// Returns whether the Seed's settings allow more Shoots.
     pub fn is_visible(&self) -> bool {
         self.spec.settings.as_ref().and_then(|settings| settings.scheduling.as_ref()?.visible).unwrap_or(true)
+    }
+
+    /// Returns whether the Seed has the [`EMERGENCY_STOP_ANNOTATION`].
+    pub fn is_stopped(&self) -> bool {
+        self.annotations().get(EMERGENCY_STOP_ANNOTATION).is_some_and(|value| value == "true")
+    }
+
+    /// Returns `spec.settings.zoneSelection.mode`. A malformed value counts as unset.
+    pub fn zone_selection(&self) -> Option<ZoneSelection> {
+        ZoneSelection::deserialize(&self.spec.settings.as_ref()?.other.get("zoneSelection")?["mode"]).ok()
     }
 
     /// Returns the maximum number of Shoots, or `None` if there is no limit. An invalid amount counts as zero.

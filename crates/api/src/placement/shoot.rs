@@ -19,6 +19,19 @@ pub struct ShootControlPlane {
     pub other: Other,
 }
 
+impl ShootControlPlane {
+    /// Returns whether the control plane must survive the failure of a zone.
+    pub fn is_multi_zonal(&self) -> bool {
+        let tolerance = self.high_availability.as_ref().and_then(|settings| settings.failure_tolerance.as_ref());
+        tolerance.is_some_and(|tolerance| tolerance.type_ == "zone")
+    }
+
+    /// Returns `zones`, all of which the Seed must have. A malformed value counts as unset.
+    pub fn zones(&self) -> Vec<String> {
+        self.other.get("zones").and_then(|zones| Vec::deserialize(zones).ok()).unwrap_or_default()
+    }
+}
+
 /// High availability settings of a control plane.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

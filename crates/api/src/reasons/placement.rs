@@ -13,7 +13,7 @@ string_enums! {
         SeedNotFound,
         /// The Seed's `spec.settings.scheduling.visible` is false.
         SeedNotVisible,
-        /// The Seed's `Ready` condition is not true.
+        /// The Seed's `Ready` condition is not true, or the Seed has an emergency stop.
         SeedNotReady,
         /// The project or its group has SeedBindings, and none of them selects the Seed.
         BindingSelectsNoSeed,
@@ -25,7 +25,7 @@ string_enums! {
         ProviderMismatch,
         /// The Seed does not support one of the Shoot's access restrictions.
         AccessRestrictionMissing,
-        /// The control plane must survive the failure of a zone, and the Seed has fewer than three.
+        /// The Seed lacks a zone that the Shoot needs, or has fewer than three for the failure tolerance `zone`.
         TooFewZones,
         /// The Shoot does not tolerate one of the Seed's taints.
         TaintNotTolerated,

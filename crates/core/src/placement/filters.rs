@@ -1,12 +1,13 @@
 //! The filters that a Seed must pass to host a Shoot.
 
 use allotment_api::catalog::SeedSelector;
-use allotment_api::placement::{Seed, Taint};
+use allotment_api::placement::{Seed, Taint, ZoneSelection};
 use allotment_api::reasons::PlacementReason;
 use allotment_api::tenancy::names::TAINT_PREFIX;
 
 use super::rejection::Rejection;
 use super::selector::{matches_labels, matches_provider, selects};
+use super::shoot::Zones;
 use super::{Binding, Policy, Refusal, ShootEntry, Snapshot, Source, Sources, Strategy, Usage};
 
 /// The number of zones in which an etcd quorum survives the loss of one.
@@ -41,15 +42,18 @@ pub(super) struct Candidate<'a> {
     holder: Option<&'a Binding>,
     capacity: Option<usize>,
     is_ready: bool,
+    is_stopped: bool,
+    zone_selection: Option<ZoneSelection>,
 }
 
 type Filter = for<'a> fn(&'a Rule<'a>, &'a Candidate<'a>) -> Option<Rejection<'a>>;
 
 /// The filters, in the order of their [`PlacementReason`]s.
-const FILTERS: [Filter; 14] = [
+const FILTERS: [Filter; 15] = [
     |_, target| target.seed.metadata.deletion_timestamp.is_some().then_some(Rejection::Terminating),
     |_, target| (!target.seed.is_visible()).then_some(Rejection::NotVisible),
     |_, target| (!target.is_ready).then_some(Rejection::NotReady),
+    |_, target| target.is_stopped.then_some(Rejection::Stopped),
     |rule, target| excluded(rule, &rule.sources.group, target),
     |rule, target| excluded(rule, &rule.sources.project, target),
     reserved,
@@ -101,7 +105,15 @@ impl<'a> Candidate<'a> {
     pub(super) fn new(policy: &'a Policy, seed: &'a Seed, usage: Usage) -> Self {
         let name = seed.metadata.name.as_deref().unwrap_or_default();
         let (holder, capacity, is_ready) = (policy.holder(name), seed.capacity(), seed.is_ready());
-        Candidate { name, seed, usage, holder, capacity, is_ready }
+        let (is_stopped, zone_selection) = (seed.is_stopped(), seed.zone_selection());
+        Candidate { name, seed, usage, holder, capacity, is_ready, is_stopped, zone_selection }
+    }
+
+    /// Returns whether the Seed has this zone selection, and none of the zones of the Shoot's workers.
+    pub(super) fn misses_workers(&self, mode: ZoneSelection, shoot: &ShootEntry) -> bool {
+        let Zones::OfWorkers(zones) = &shoot.zones else { return false };
+        let is_offered = |zone| self.seed.spec.provider.zones.contains(zone);
+        self.zone_selection == Some(mode) && !zones.is_empty() && !zones.iter().any(is_offered)
     }
 
     /// Returns the number of Shoots on the Seed other than `shoot`.
@@ -145,8 +157,14 @@ fn access_restrictions<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Opt
 }
 
 fn zones<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
-    let count = target.seed.spec.provider.zones.len();
-    (rule.shoot.is_multi_zonal && count < MIN_ZONES).then_some(Rejection::Zones(count))
+    let offered = &target.seed.spec.provider.zones;
+    match &rule.shoot.zones {
+        Zones::Spread => (offered.len() < MIN_ZONES).then_some(Rejection::Zones(offered.len())),
+        Zones::Named(zones) => zones.iter().find(|zone| !offered.contains(zone)).map(|zone| Rejection::NamedZone(zone)),
+        Zones::OfWorkers(_) => {
+            target.misses_workers(ZoneSelection::Enforce, rule.shoot).then_some(Rejection::WorkerZones(offered))
+        }
+    }
 }
 
 /// Checks the operators' taints. The taints of SeedBindings exist only for other schedulers.

@@ -418,7 +418,8 @@ fn transition<'a, T: PartialEq>(old: &'a Option<T>, new: &'a Option<T>) -> impl 
 }
 
 fn rule_inputs(seed: &Seed) -> impl PartialEq {
-    (&seed.spec, &seed.metadata.labels, &seed.metadata.deletion_timestamp, seed.is_ready(), seed.capacity())
+    let state = (seed.is_ready(), seed.is_stopped(), seed.capacity());
+    (&seed.spec, &seed.metadata.labels, &seed.metadata.deletion_timestamp, state)
 }
 
 pub(super) fn created(metadata: &ObjectMeta) -> Option<Timestamp> {

@@ -1,7 +1,7 @@
 //! The reasons for rejecting a Seed, and their wording.
 
 use allotment_api::catalog::SeedSelector;
-use allotment_api::placement::Taint;
+use allotment_api::placement::{EMERGENCY_STOP_ANNOTATION, Taint};
 use allotment_api::reasons::PlacementReason;
 use allotment_machinery::text::join_truncated;
 use serde::Serialize;
@@ -37,6 +37,7 @@ pub(super) enum Rejection<'a> {
     Terminating,
     NotVisible,
     NotReady,
+    Stopped,
     Excluded(&'a Source<'a>),
     /// Like `Excluded`, by bindings that only operators can change.
     Locked(&'a Source<'a>),
@@ -49,6 +50,9 @@ pub(super) enum Rejection<'a> {
     },
     AccessRestriction(&'a str),
     Zones(usize),
+    NamedZone(&'a str),
+    /// The Seed's zones, which have none of the workers.
+    WorkerZones(&'a [String]),
     Taint(&'a Taint),
     Full(usize),
     Region {
@@ -62,13 +66,13 @@ impl Rejection<'_> {
         match self {
             Self::Terminating => PlacementReason::NoReadySeed,
             Self::NotVisible => PlacementReason::SeedNotVisible,
-            Self::NotReady => PlacementReason::SeedNotReady,
+            Self::NotReady | Self::Stopped => PlacementReason::SeedNotReady,
             Self::Excluded(_) | Self::Locked(_) => PlacementReason::BindingSelectsNoSeed,
             Self::Reserved(_) => PlacementReason::SeedReserved,
             Self::ProfileSelector(..) | Self::ShootSelector(_) => PlacementReason::SelectorMismatch,
             Self::Provider { .. } => PlacementReason::ProviderMismatch,
             Self::AccessRestriction(_) => PlacementReason::AccessRestrictionMissing,
-            Self::Zones(_) => PlacementReason::TooFewZones,
+            Self::Zones(_) | Self::NamedZone(_) | Self::WorkerZones(_) => PlacementReason::TooFewZones,
             Self::Taint(_) => PlacementReason::TaintNotTolerated,
             Self::Full(_) => PlacementReason::CapacityExhausted,
             Self::Region { .. } => PlacementReason::RegionMismatch,
@@ -77,7 +81,10 @@ impl Rejection<'_> {
 
     /// Returns whether the filter also concerns the Shoots that the Seed already hosts.
     pub(super) fn is_policy(self) -> bool {
-        !matches!(self, Self::Terminating | Self::NotVisible | Self::NotReady | Self::Full(_) | Self::Region { .. })
+        !matches!(
+            self,
+            Self::Terminating | Self::NotVisible | Self::NotReady | Self::Stopped | Self::Full(_) | Self::Region { .. }
+        )
     }
 
     /// Describes the cause, as the predicate of a sentence about the Seed.
@@ -86,6 +93,7 @@ impl Rejection<'_> {
             Self::Terminating => "is being deleted".to_owned(),
             Self::NotVisible => "is hidden from scheduling".to_owned(),
             Self::NotReady => "is not ready".to_owned(),
+            Self::Stopped => "has an emergency stop".to_owned(),
             Self::Excluded(source) | Self::Locked(source) if source.is_held() => {
                 format!(
                     "is closed to {} {}, because it or its SeedBindings bypassed admission",
@@ -104,6 +112,10 @@ impl Rejection<'_> {
             Self::Provider { actual, .. } => format!("has the provider type {actual}"),
             Self::AccessRestriction(name) => format!("does not support the access restriction {name}"),
             Self::Zones(count) => format!("has {count} of the {MIN_ZONES} zones that the control plane needs"),
+            Self::NamedZone(zone) => format!("lacks the zone {zone}"),
+            Self::WorkerZones(zones) => {
+                format!("hosts only Shoots with workers in its zones ({})", join_truncated(zones, MAX_NAMES))
+            }
             Self::Taint(Taint { key, value: None }) => format!("has the taint {key}"),
             Self::Taint(Taint { key, value: Some(value) }) => format!("has the taint {key}={value}"),
             Self::Full(capacity) => format!("has reached its capacity of {capacity}"),
@@ -117,6 +129,7 @@ impl Rejection<'_> {
             Self::Terminating => "choose another Seed".to_owned(),
             Self::NotVisible => "ask an operator to set its spec.settings.scheduling.visible".to_owned(),
             Self::NotReady => "see its Ready condition, which an externally managed Seed's operator writes".to_owned(),
+            Self::Stopped => format!("ask an operator to remove its annotation {EMERGENCY_STOP_ANNOTATION}"),
             Self::Excluded(source) | Self::Locked(source) if source.is_held() => {
                 "see their Ready conditions".to_owned()
             }
@@ -130,6 +143,10 @@ impl Rejection<'_> {
             }
             Self::AccessRestriction(_) => "remove it from spec.accessRestrictions".to_owned(),
             Self::Zones(_) => "set the failureTolerance type to node".to_owned(),
+            Self::NamedZone(_) => "change or remove spec.controlPlane.zones".to_owned(),
+            Self::WorkerZones(_) => {
+                "add one to a worker pool, or ask an operator to change its spec.settings.zoneSelection".to_owned()
+            }
             Self::Taint(_) => "add it to spec.tolerations, if a whitelist allows that".to_owned(),
             Self::Full(_) => "delete a Shoot there, or ask an operator to raise status.allocatable.shoots".to_owned(),
             Self::Region { .. } => "name the Seed in spec.seedName, or use its region".to_owned(),

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use allotment_api::placement::ZoneSelection;
 use allotment_api::reasons::PlacementReason;
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
@@ -40,9 +41,9 @@ impl<'a> Scheduler<'a> {
             let (region, same_provider) = (provider.region.as_str(), provider.type_ == shoot.provider);
             let measure = || config.distance(profile, &shoot.region, region, same_provider);
             let distance = prefers_near.then(|| *distances.entry((region, same_provider)).or_insert_with(measure));
-            (distance, candidate.load_without(shoot), index)
+            (candidate.misses_workers(ZoneSelection::Prefer, shoot), distance, candidate.load_without(shoot), index)
         });
-        let (_, load, index) = scores.min().ok_or_else(|| summarize(&rule, &self.candidates))?;
+        let (.., load, index) = scores.min().ok_or_else(|| summarize(&rule, &self.candidates))?;
         self.candidates[index].usage.shoots = load + 1;
         Ok(self.candidates[index].name)
     }

@@ -5,6 +5,7 @@ use allotment_api::placement::{DEFAULT_SCHEDULER, ShootStatus, Toleration};
 use k8s_openapi::jiff::Timestamp;
 
 use super::policy::created;
+use crate::agent::workers::workers;
 use crate::catalog::{ProfileKey, used_profile};
 use crate::write::ObjectKey;
 
@@ -33,10 +34,31 @@ pub struct ShootEntry {
     pub(super) region: String,
     pub(super) provider: String,
     pub(super) is_testing: bool,
-    pub(super) is_multi_zonal: bool,
+    pub(super) zones: Zones,
     pub(super) selector: Option<SeedSelector>,
     pub(super) tolerations: Vec<Toleration>,
     pub(super) access_restrictions: Vec<String>,
+}
+
+/// The zones that a Shoot needs on its Seed. As in Gardener, only the first variant that applies counts.
+#[derive(Clone, Debug)]
+pub(super) enum Zones {
+    /// Enough zones to survive the failure of one.
+    Spread,
+    /// All of `spec.controlPlane.zones`.
+    Named(Vec<String>),
+    /// One of the workers' zones, if there are any and the Seed has a zone selection.
+    OfWorkers(Vec<String>),
+}
+
+impl Zones {
+    fn of(spec: &ShootSpec) -> Self {
+        match spec.control_plane.as_ref().map(|plane| (plane.is_multi_zonal(), plane.zones())) {
+            Some((true, _)) => Zones::Spread,
+            Some((false, zones)) if !zones.is_empty() => Zones::Named(zones),
+            _ => Zones::OfWorkers(workers(spec).iter().flat_map(|worker| &worker.zones).cloned().collect()),
+        }
+    }
 }
 
 impl ShootEntry {
@@ -80,7 +102,7 @@ impl From<Shoot> for ShootEntry {
     fn from(Shoot { metadata, spec, status }: Shoot) -> Self {
         let key = ObjectKey::of(&metadata);
         let profile = used_profile(&spec).map(|reference| ProfileKey::of(&reference, &key.namespace));
-        let tolerance = spec.control_plane.and_then(|plane| plane.high_availability?.failure_tolerance);
+        let zones = Zones::of(&spec);
         ShootEntry {
             key,
             created: created(&metadata),
@@ -95,7 +117,7 @@ impl From<Shoot> for ShootEntry {
             region: spec.region.unwrap_or_default(),
             provider: spec.provider.map(|provider| provider.type_).unwrap_or_default(),
             is_testing: spec.purpose.as_deref() == Some("testing"),
-            is_multi_zonal: tolerance.is_some_and(|tolerance| tolerance.type_ == "zone"),
+            zones,
             selector: spec.seed_selector,
             tolerations: spec.tolerations,
             access_restrictions: spec.access_restrictions.into_iter().map(|restriction| restriction.name).collect(),

@@ -29,6 +29,7 @@ use kube::{Api, ResourceExt};
 use super::context::{Context, caller, denial_error};
 use super::local_nodes::require_local_nodes;
 use super::lookup::{LookupError, Permission, is_allowed};
+use super::placement::ignored_setting_warnings;
 
 const REQUEST_GROUP: &str = "authentication.gardener.cloud";
 const REQUEST_VERSION: &str = "v1alpha1";
@@ -101,7 +102,9 @@ impl InProcessAdmission for GardenerAdmission {
                     require_local_nodes(&self.context, request, field).await?;
                 }
                 let warnings = machines::validate_config(&write).map_err(|denial| denial_error(denial, request))?;
-                return Ok([validate_config(request)?, warnings].concat());
+                return Ok(
+                    [validate_config(request)?, warnings, ignored_setting_warnings(&self.context, &write)].concat()
+                );
             }
             ("shoots", false) => self.protect_cleanup(request).await?,
             ("clusters", true) => self.protect_host(request),

@@ -5,11 +5,12 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use allotment_admission::Denial;
+use allotment_admission::placement::ignored::ignored_settings;
 use allotment_admission::placement::shoot::{Admitted, MigrationRoute, seed_name};
 use allotment_admission::placement::{
     Found, Halt, Lookup, LookupResults, check_namespace, machines, misspelled_fields, seed, shoot,
 };
+use allotment_admission::{Denial, Write};
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
 use allotment_api::requests::Cluster;
@@ -87,6 +88,7 @@ impl InProcessAdmission for PlacementAdmission {
             warnings
                 .extend(self.context.controllers.get().and_then(|controllers| controllers.with_placement(takeover)?));
             warnings.extend(misspelled_fields(&write));
+            warnings.extend(ignored_setting_warnings(&self.context, &write));
             return Ok(warnings);
         }
         if !matches!(request.subresource, "" | BINDING_SUBRESOURCE)
@@ -96,6 +98,7 @@ impl InProcessAdmission for PlacementAdmission {
         }
         self.check_whitelist_is_signed(request).await?;
         let mut warnings = misspelled_fields(&write);
+        warnings.extend(ignored_setting_warnings(&self.context, &write));
         let check_pools = |snapshot: &Snapshot| machines::validate_shoot(&write, &snapshot.policy);
         let verdict = self.context.controllers.get().and_then(|controllers| controllers.with_placement(check_pools));
         let verdict = verdict.unwrap_or_else(|| machines::validate_shoot(&write, &Policy::default()));
@@ -227,6 +230,16 @@ impl PlacementAdmission {
             error => ApiError::unavailable(format!("cannot reserve capacity: {error}; retry the request")),
         })
     }
+}
+
+/// Warns a client about the settings that have no effect with the cached Seeds.
+pub(super) fn ignored_setting_warnings(context: &Context, write: &Write<'_>) -> Vec<String> {
+    if context.config.is_own(write.caller) || !write.subresource.is_empty() {
+        return Vec::new();
+    }
+    let check = |snapshot: &Snapshot| ignored_settings(write, &snapshot.policy);
+    let warnings = context.controllers.get().and_then(|controllers| controllers.with_placement(check));
+    warnings.unwrap_or_else(|| ignored_settings(write, &Policy::default()))
 }
 
 struct PlacementResolver<'a> {

@@ -27,7 +27,7 @@ pub struct Explanation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "outcome")]
 pub enum Outcome {
-    /// The Shoot is bound. The verdicts on the other Seeds are those for a migration.
+    /// The Shoot is bound. The other Seeds get the scheduler's verdicts, although a migration ignores the region.
     Bound {
         /// Name of the Seed.
         seed: String,
@@ -72,8 +72,8 @@ pub struct FailedFilter {
 impl Explanation {
     /// Evaluates a Shoot. If it is not stored, its `spec.seedName` is a request instead of a fact.
     pub fn new(snapshot: &Snapshot, mut shoot: ShootEntry, is_stored: bool, now: Timestamp) -> Self {
-        let is_explicit = shoot.seed.is_some() || shoot.other_scheduler.is_some();
         let requested = shoot.seed.take_if(|_| !is_stored);
+        let is_explicit = requested.is_some() || shoot.other_scheduler.is_some();
         let rule = Rule::new(snapshot, &shoot, if is_explicit { Choice::Explicit } else { Choice::Scheduler });
         let mut scheduler = Scheduler::new(snapshot, now);
         let verdicts = scheduler.candidates.iter().map(|candidate| SeedVerdict {
@@ -81,7 +81,7 @@ impl Explanation {
             failures: if shoot.migration_source() == Some(candidate.name) {
                 Vec::new()
             } else {
-                rule.rejections(candidate).map(FailedFilter::new).collect()
+                rule.rejections(candidate).filter_map(|it| FailedFilter::new(it, candidate.name, &shoot)).collect()
             },
         });
         let mut seeds: Vec<_> = verdicts.collect();
@@ -106,7 +106,13 @@ impl Explanation {
 }
 
 impl FailedFilter {
-    fn new(rejection: Rejection<'_>) -> Self {
-        FailedFilter { reason: rejection.reason(), cause: rejection.cause(), remedy: rejection.remedy() }
+    /// Describes a rejection of `seed`. The region does not count against the Seed that hosts the Shoot.
+    fn new(rejection: Rejection<'_>, seed: &str, shoot: &ShootEntry) -> Option<Self> {
+        let remedy = match (rejection, &shoot.seed) {
+            (Rejection::Region { .. }, Some(host)) if host == seed => return None,
+            (Rejection::Region { .. }, Some(_)) => "use `allot shoot migrate`, which ignores the region".to_owned(),
+            _ => rejection.remedy(),
+        };
+        Some(FailedFilter { reason: rejection.reason(), cause: rejection.cause(), remedy })
     }
 }

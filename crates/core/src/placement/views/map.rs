@@ -143,7 +143,10 @@ impl SeedSummary {
             name: name.to_owned(),
             provider: seed.spec.provider.type_.clone(),
             region: seed.spec.provider.region.clone(),
-            available: seed.is_ready() && seed.is_visible() && seed.metadata.deletion_timestamp.is_none(),
+            available: seed.is_ready()
+                && !seed.is_stopped()
+                && seed.is_visible()
+                && seed.metadata.deletion_timestamp.is_none(),
             shoots: snapshot.bound(name),
             capacity: seed.capacity(),
             reserved_by: snapshot.policy.holder(name).map(|holder| holder.key.name.clone()),

@@ -1,6 +1,6 @@
 //! The filters, the bindings, the strategies and their reports.
 
-use allotment_api::placement::{CONFIG_PROFILES_ANNOTATION, CONFIG_PURPOSE_LABEL};
+use allotment_api::placement::{CONFIG_PROFILES_ANNOTATION, CONFIG_PURPOSE_LABEL, EMERGENCY_STOP_ANNOTATION};
 use allotment_api::reasons::PlacementReason::*;
 use allotment_api::tenancy::names::{COPIED_FROM, LOCKED};
 use allotment_core::placement::views::{Diagram, PlacementMap};
@@ -198,4 +198,48 @@ fn shoot_that_serves_another_project_gets_no_reserved_seed() {
         assert!(snapshot.set_tenants(&shoot.key, vec!["garden-a".to_owned(), tenant.to_owned()]));
         assert_eq!(place(&snapshot, &shoot).map_err(|refusal| refusal.reason), expected, "{tenant}");
     }
+}
+
+#[test]
+fn zones_of_the_workers_and_the_control_plane_select_the_seed() {
+    let spread = json!({"highAvailability": {"failureTolerance": {"type": "zone"}}, "zones": ["y"]});
+    for (mode, workers, control_plane, expected) in [
+        ("Enforce", &["y", "z"][..], json!({}), Ok("y")),
+        ("Enforce", &["z"], json!({}), Err(TooFewZones)),
+        ("Enforce", &[], json!({}), Ok("x")),
+        ("Prefer", &["y"], json!({}), Ok("y")),
+        ("Prefer", &["z"], json!({}), Ok("x")),
+        ("", &["y"], json!({}), Ok("x")),
+        ("Enforce", &["x"], json!({"zones": ["y"]}), Ok("y")),
+        ("", &[], json!({"zones": ["x", "y"]}), Err(TooFewZones)),
+        ("Enforce", &["z"], spread, Ok("x")),
+    ] {
+        let mut snapshot = platform();
+        for name in ["x", "y"] {
+            let spec = json!({"provider": {"zones": [name, "a", "b"]}, "settings": {"zoneSelection": {"mode": mode}}});
+            add_seed(&mut snapshot, name, &json!({"spec": spec}));
+        }
+        let spec = json!({"provider": {"workers": [{"zones": workers}]}, "controlPlane": control_plane});
+        assert_eq!(place(&snapshot, &shoot("team", "s", &spec)).map_err(|it| it.reason), expected, "{mode} {spec}");
+    }
+}
+
+#[test]
+fn emergency_stop_closes_a_seed_only_to_new_shoots() {
+    let (mut snapshot, shoot) = (with_seeds(&["x"]), shoot("team", "s", &json!({})));
+    let (open, status) = (snapshot.policy.seed("x").cloned(), bound_status(&snapshot, &shoot, "x", NOW));
+    add_seed(&mut snapshot, "x", &json!({"metadata": {"annotations": {EMERGENCY_STOP_ANNOTATION: "true"}}}));
+    assert_eq!(place(&snapshot, &shoot).map_err(|refusal| refusal.reason), Err(SeedNotReady));
+    assert_eq!(bound_status(&snapshot, &shoot, "x", NOW), status);
+    assert!(snapshot.set_seed("x", open), "the end of the stop retries the pending Shoots");
+}
+
+#[test]
+fn explanation_of_a_bound_shoot_shows_the_region_of_other_seeds() {
+    let mut snapshot = with_seeds(&["x"]);
+    add_seed(&mut snapshot, "y", &in_region("us"));
+    let on = |seed: &str| shoot("team", "s", &json!({"seedName": seed}));
+    let failure = &Explanation::new(&snapshot, on("x"), true, NOW).seeds[1].failures[0];
+    assert!(failure.reason == RegionMismatch && failure.remedy.contains("allot shoot migrate"), "{failure:?}");
+    assert_eq!(feasible(&snapshot, &on("y")), ["y", "x"]);
 }

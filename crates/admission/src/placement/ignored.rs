@@ -1,0 +1,136 @@
+//! Internal: warns about Gardener's settings that the scheduler or the seed agent ignores.
+//!
+//! The operator of an externally managed Seed may implement any field, so only the scheduler's gaps are reported there.
+
+use std::collections::BTreeMap;
+
+use allotment_api::catalog::{Other, Shoot, ShootSpec};
+use allotment_api::gardener::GardenerConfig;
+use allotment_api::placement::{DEFAULT_SCHEDULER, EMERGENCY_STOP_ANNOTATION, Seed};
+use allotment_core::agent::workers::{selected_source, workers};
+use allotment_core::placement::Policy;
+use allotment_core::providers::gardener::machines::template_spec;
+use allotment_core::tenancy::is_binding_key;
+use serde_json::{Value, json};
+
+use super::machines::{managed_candidates, unused_fields};
+use crate::change::decode;
+use crate::{Write, warnings};
+
+const NETWORKS: &str = "the scheduler does not check that the networks of a Shoot and its Seed are disjoint";
+const DOMAINS: &str = "the scheduler does not compare a Shoot's domain with a Seed's default domains";
+const NOT_IMPLEMENTED: &str = "no effect on a Seed that the platform manages";
+
+/// Returns warnings for the ignored settings that a write adds to or changes in a Seed, a Shoot or a Shoot template.
+pub fn ignored_settings(write: &Write<'_>, policy: &Policy) -> Vec<String> {
+    let find = |object| Ignored::find(write, object, policy).unwrap_or_default().0;
+    let (new, old) = (find(write.object), find(write.old));
+    let mut by_cause = BTreeMap::<_, Vec<_>>::new();
+    for ((cause, path), _) in new.iter().filter(|(key, value)| old.get(*key) != Some(*value)) {
+        by_cause.entry(cause).or_default().push(path.as_str());
+    }
+    let lines = by_cause.into_iter().map(|(cause, paths)| format!("{}: {cause}", paths.join(", ")));
+    warnings::bounded(lines.collect(), 0, "")
+}
+
+/// The ignored values of one object, by cause and path.
+#[derive(Default)]
+struct Ignored(BTreeMap<(&'static str, String), Value>);
+
+impl Ignored {
+    fn find(write: &Write<'_>, object: &allotment_machinery::json::Value, policy: &Policy) -> Option<Self> {
+        let mut ignored = Ignored::default();
+        match write.kind {
+            "Seed" => ignored.seed(&decode(object).ok()?),
+            "Shoot" => ignored.shoot("spec", &decode::<Shoot>(object).ok()?.spec, write.namespace, policy),
+            _ => ignored.template(&decode(object).ok()?, policy),
+        }
+        Some(ignored)
+    }
+
+    fn seed(&mut self, seed @ Seed { spec, .. }: &Seed) {
+        let settings = spec.settings.clone().unwrap_or_default();
+        self.add("spec.networks", field(&spec.other, "networks"), NETWORKS);
+        self.add("spec.dns.defaults", &field(&spec.other, "dns")["defaults"], DOMAINS);
+        self.add("spec.backup", field(&spec.other, "backup"), "the scheduler does not wait for BackupBucketsReady");
+        if seed.zone_selection().is_none() {
+            let cause = "no effect unless its mode is Prefer or Enforce";
+            self.add("spec.settings.zoneSelection", field(&settings.other, "zoneSelection"), cause);
+        }
+        for taint in spec.taints.iter().filter(|taint| is_binding_key(&taint.key)) {
+            let cause = "the platform removes this taint unless that SeedBinding reserves the Seed";
+            self.add(format!("spec.taints[{}]", taint.key), &json!(taint), cause);
+        }
+        if seed.is_externally_managed() {
+            let cause = "no effect without spec.clusterRef or spec.secretRef";
+            return self.add("spec.settings.controlPlaneRuntime", &json!(settings.control_plane_runtime), cause);
+        }
+        if seed.is_stopped() {
+            let cause = "the Seed gets no more Shoots, but its current ones are still reconciled";
+            self.add(format!("metadata.annotations[{EMERGENCY_STOP_ANNOTATION}]"), &json!(true), cause);
+        }
+        self.add_unknown("spec", &spec.other, &["machines"]);
+        self.add_unknown("spec.provider", &spec.provider.other, &[]);
+        self.add_unknown("spec.settings", &settings.other, &["zoneSelection"]);
+    }
+
+    fn template(&mut self, GardenerConfig { spec: config, .. }: &GardenerConfig, policy: &Policy) {
+        if config.garden_kubeconfig_ref.is_some() {
+            return;
+        }
+        let (at, spec) = ("spec.shootTemplate.spec", template_spec(&config.shoot_template));
+        self.shoot(at, &spec, &config.shoot_template.metadata.namespace, policy);
+        for (index, worker) in workers(&spec).iter().enumerate().filter(|_| selected_source(&spec).is_some()) {
+            // The cloud profile requires a machine.
+            for name in unused_fields(worker).into_iter().filter(|name| name != "machine") {
+                self.add(format!("{at}.provider.workers[{index}].{name}"), &json!(worker), NOT_IMPLEMENTED);
+            }
+        }
+    }
+
+    fn shoot(&mut self, at: &str, spec: &ShootSpec, namespace: &str, policy: &Policy) {
+        let plane = spec.control_plane.clone().unwrap_or_default();
+        let is_delegated = spec.scheduler_name.as_deref().is_some_and(|name| !["", DEFAULT_SCHEDULER].contains(&name));
+        if policy.seeds().next().is_some() && !is_delegated {
+            for range in ["nodes", "pods", "services"] {
+                self.add(format!("{at}.networking.{range}"), &field(&spec.other, "networking")[range], NETWORKS);
+            }
+            self.add(format!("{at}.dns.domain"), &field(&spec.other, "dns")["domain"], DOMAINS);
+            if plane.is_multi_zonal() || plane.zones().is_empty() {
+                let cause = "no effect unless it lists zones and the failure tolerance is not zone";
+                self.add(format!("{at}.controlPlane.zones"), field(&plane.other, "zones"), cause);
+            }
+        }
+        if managed_candidates(spec, namespace, policy).is_empty() {
+            return;
+        }
+        let cause = "each component has one replica on a Seed that the platform manages";
+        self.add(format!("{at}.controlPlane.highAvailability"), &json!(plane.high_availability), cause);
+        self.add_unknown(at, &spec.other, &[]);
+        self.add_unknown(&format!("{at}.controlPlane"), &plane.other, &["zones"]);
+        if let Some(kubernetes) = &spec.kubernetes {
+            self.add_unknown(&format!("{at}.kubernetes"), &kubernetes.other, &[]);
+        }
+        if let Some(provider) = &spec.provider {
+            self.add_unknown(&format!("{at}.provider"), &provider.other, &[]);
+        }
+    }
+
+    /// Adds the fields that the type of `parent` only preserves.
+    fn add_unknown(&mut self, parent: &str, fields: &Other, implemented: &[&str]) {
+        for (name, value) in fields.iter().filter(|(name, _)| !implemented.contains(&name.as_str())) {
+            self.add(format!("{parent}.{name}"), value, NOT_IMPLEMENTED);
+        }
+    }
+
+    /// Adds a setting, unless it asks for nothing.
+    fn add(&mut self, path: impl Into<String>, value: &Value, cause: &'static str) {
+        if !value.is_null() && ![json!({}), json!([]), json!({"enabled": false})].contains(value) {
+            self.0.insert((cause, path.into()), value.clone());
+        }
+    }
+}
+
+fn field<'a>(fields: &'a Other, name: &str) -> &'a Value {
+    fields.get(name).unwrap_or(&Value::Null)
+}
