@@ -45,6 +45,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
                 report.errors.push(FieldError::forbidden(&path, "field is immutable; create a new Cluster instead"));
             }
             with_spec(object, report, |spec, report| cluster(spec, snapshot, report));
+            report.warnings.extend(ignored_upgrade(object, request.old_object, snapshot));
         }
         "Purpose" => with_spec(object, report, |spec, report| purpose(spec, snapshot, report)),
         "ClusterRequest" => {
@@ -95,6 +96,10 @@ fn provider(provider: &ClusterProviderSpec, published: &[Profile], report: &mut 
     } else if provider.package.chars().any(|c| c.is_control() || c.is_whitespace()) {
         let detail = "must not contain white space or control characters";
         report.errors.push(FieldError::invalid(&path, provider.package.as_str(), detail));
+    }
+    if !provider.package_pull_secret.is_empty() && !matches!(PackageRef::parse(&provider.package), PackageRef::Image(_))
+    {
+        report.warnings.push("spec.packagePullSecret has no effect, because spec.package is not an image".to_owned());
     }
     for (index, secret) in provider.package_pull_secret.iter().enumerate() {
         name(&secret.name, &spec().child("packagePullSecret").index(index).child("name"), report);
@@ -186,6 +191,15 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
     version(cluster.kubernetes.version.as_deref(), &spec().child("kubernetes").child("version"), report);
     object_names(&cluster.purposes, &spec().child("purposes"), report);
     duration(cluster.idle_grace.as_deref(), &spec().child("idleGrace"), false, report);
+}
+
+/// Returns a warning if an update changes the version of a running kind cluster.
+fn ignored_upgrade(new: &Value, old: &Value, snapshot: Option<&Snapshot>) -> Option<String> {
+    let running = old["status"]["kubernetes"]["version"].as_str()?;
+    let provider = snapshot?.provider(new["spec"]["clusterProviderRef"]["name"].as_str()?)?;
+    let is_kind = PackageRef::parse(&provider.spec.package) == PackageRef::BuiltIn("kind");
+    (is_kind && new["spec"]["kubernetes"] != old["spec"]["kubernetes"])
+        .then(|| format!("spec.kubernetes.version: kind cannot upgrade a cluster, so it keeps running {running}"))
 }
 
 fn purpose(purpose: &PurposeSpec, snapshot: Option<&Snapshot>, report: &mut Report) {
