@@ -17,7 +17,8 @@ pub mod nodes;
 pub mod placement;
 mod requests;
 pub mod tenancy;
-mod warnings;
+#[doc(hidden)]
+pub mod warnings;
 mod write;
 
 pub use deprecated::*;

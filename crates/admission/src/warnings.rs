@@ -1,4 +1,4 @@
-//! Size limits for the warnings in one admission response.
+//! Internal: size limits for the warnings in one admission response.
 
 use allotment_machinery::text::truncate_with;
 
@@ -11,7 +11,7 @@ const MAX_WARNING_BYTES: usize = 1 << 10;
 ///
 /// `omitted` counts warnings that the caller already dropped. `hint` is appended to the count and can say where to find
 /// them.
-pub(crate) fn bounded(warnings: Vec<String>, omitted: usize, hint: &str) -> Vec<String> {
+pub fn bounded(warnings: Vec<String>, omitted: usize, hint: &str) -> Vec<String> {
     let (total, mut size, mut kept) = (warnings.len() + omitted, 0, Vec::new());
     for warning in warnings {
         let warning = truncate_with(warning, MAX_WARNING_BYTES, "…");

@@ -132,7 +132,7 @@ impl Landscape {
     /// Enables the controller for nested control planes. The landscape adds the logical runtime to `options`.
     #[must_use]
     pub fn with_control_planes(mut self, options: ControlPlaneOptions) -> Self {
-        self.admission.set_channels(options.channels.clone());
+        self.admission.set_control_planes(options.clone());
         self.optional.control_planes = Some(options);
         self
     }

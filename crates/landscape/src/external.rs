@@ -168,7 +168,7 @@ impl ExternalLandscape {
             warn!("nested control planes are disabled: {obstacle}, then restart");
             return Ok(self);
         }
-        self.admission.set_channels(options.channels.clone());
+        self.admission.set_control_planes(options.clone());
         self = self.with_area(areas::controlplanes::AREA);
         if options.nodes.is_some() {
             if let Some(obstacle) = self.obstacle::<NodePool>(areas::nodes::AREA).await? {

@@ -1,6 +1,6 @@
 //! The state of a control plane and its components.
 
-use allotment_api::controlplanes::{CommonStatus, Component, Member, NestedControlPlane, names};
+use allotment_api::controlplanes::{CommonStatus, Component, Member, NestedControlPlane, RuntimeKind, names};
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ConditionType;
 use allotment_core::conditions;
@@ -14,6 +14,34 @@ use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
 use crate::format;
+
+/// A component's settings, as far as its runtime applies them.
+pub struct Settings {
+    pub requested_version: Option<String>,
+    pub replicas: String,
+    pub patches: Option<String>,
+}
+
+impl Settings {
+    pub fn new(ncp: &NestedControlPlane, component @ Component { spec, .. }: &Component) -> Self {
+        let runtime = ncp.annotations().get(names::RUNTIME).filter(|_| manager(component).is_none());
+        let runs_on = |kind: RuntimeKind| runtime.is_some_and(|runtime| runtime == kind.as_str());
+        let (is_built_in, is_etcd) = (runs_on(RuntimeKind::Logical), Role::of(component) == Role::Etcd);
+        let is_single = is_built_in || (runs_on(RuntimeKind::Process) && !is_etcd);
+        Settings {
+            requested_version: (!is_built_in || !is_etcd).then(|| requested_version(component)),
+            replicas: match spec.replicas() {
+                count @ 2.. if is_single => format!("1 (requested: {count})"),
+                count => count.to_string(),
+            },
+            patches: match spec.patches.len() {
+                0 => None,
+                count if is_built_in => Some(format!("{count} (not applied)")),
+                count => Some(count.to_string()),
+            },
+        }
+    }
+}
 
 pub fn condition(ncp: &NestedControlPlane, kind: ConditionType) -> Option<&Condition> {
     conditions::find(&ncp.status.as_ref()?.common.conditions, kind)
@@ -57,7 +85,7 @@ pub fn as_text(ncp: &NestedControlPlane, components: &[Component], pools: &[Node
     lines.extend(ncp.spec.control_plane_endpoint.as_ref().map(|endpoint| field("endpoint", &endpoint.url())));
     lines.extend(ncp.annotations().get(names::ROTATE).map(|target| field("rotating", target)));
     lines.extend(status_lines(&ncp.metadata, &ncp.status.clone().unwrap_or_default().common));
-    lines.extend(components.iter().flat_map(component_lines));
+    lines.extend(components.iter().flat_map(|component| component_lines(ncp, component)));
     lines.extend(pools.iter().flat_map(pool_lines));
     format::lines(&lines)
 }
@@ -77,14 +105,14 @@ fn condition_line(Condition { type_, status, reason, message, .. }: &Condition) 
     field("condition", &format!("{type_}={status} ({reason}) {message}"))
 }
 
-fn component_lines(component: &Component) -> Vec<String> {
-    let (spec, status) = (&component.spec, component.status.clone().unwrap_or_default().common);
+fn component_lines(ncp: &NestedControlPlane, component: &Component) -> Vec<String> {
+    let (settings, status) = (Settings::new(ncp, component), component.status.clone().unwrap_or_default().common);
     let mut lines = vec![String::new(), format!("{} {}", Role::of(component), component.name())];
     lines.extend(manager(component).map(|manager| field("manager", manager)));
-    let requested = requested_version(component);
-    lines.push(field("version", &format!("{} (requested: {requested})", status.version.as_deref().unwrap_or("none"))));
-    lines.push(field("replicas", &spec.replicas().to_string()));
-    lines.extend((!spec.patches.is_empty()).then(|| field("patches", &spec.patches.len().to_string())));
+    let requested = settings.requested_version.map(|version| format!(" (requested: {version})")).unwrap_or_default();
+    lines.push(field("version", &format!("{}{requested}", status.version.as_deref().unwrap_or("none"))));
+    lines.push(field("replicas", &settings.replicas));
+    lines.extend(settings.patches.map(|patches| field("patches", &patches)));
     lines.extend(status_lines(&component.metadata, &status));
     lines.extend(status.members.iter().map(|member| field("member", &member_state(member))));
     lines
@@ -113,7 +141,7 @@ pub fn is_outdated(metadata: &ObjectMeta, status: &CommonStatus) -> bool {
 }
 
 /// Returns the version or the channel in the spec.
-pub fn requested_version(component @ Component { spec, .. }: &Component) -> String {
+fn requested_version(component @ Component { spec, .. }: &Component) -> String {
     if spec.version().is_none() && follows_apiserver(component) {
         return "the API server's version".to_owned();
     }

@@ -1,6 +1,6 @@
 //! Decodes a write and passes it to the rules of its kind.
 
-use allotment_api::controlplanes::{Component, ComponentKind, NestedConfig, NestedControlPlane};
+use allotment_api::controlplanes::{Component, ComponentKind, NestedConfig, NestedConfigSpec, NestedControlPlane};
 use allotment_core::controlplanes::{Channels, from_scheduler};
 use serde::de::DeserializeOwned;
 
@@ -18,6 +18,16 @@ enum Subject {
     ControlPlane(Box<Change<NestedControlPlane>>),
     Component(Box<Change<Component>>),
     ProviderConfig(Box<Change<NestedConfig>>),
+}
+
+/// Internal: the settings that a write passes to a runtime.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum ChangedSettings<'a> {
+    /// Those of the components that a control plane refers to.
+    ControlPlane(&'a NestedControlPlane),
+    Component(&'a Component),
+    ProviderConfig(&'a NestedConfigSpec),
 }
 
 impl ParsedRequest {
@@ -50,6 +60,22 @@ impl ParsedRequest {
     pub fn required_lookups(&self, results: &LookupResults) -> Vec<String> {
         let Subject::Component(change) = &self.0 else { return Vec::new() };
         results.missing(component::owner_for_dry_run(change).map(|owner| owner.name.clone()))
+    }
+
+    /// Returns the settings that the write adds or changes.
+    #[doc(hidden)]
+    pub fn changed_settings(&self) -> Option<ChangedSettings<'_>> {
+        match &self.0 {
+            Subject::ControlPlane(change) => change
+                .alters(|ncp| ComponentKind::ALL.map(|kind| ncp.spec.component_name(kind)))
+                .then_some(ChangedSettings::ControlPlane(&change.new)),
+            Subject::Component(change) => {
+                change.alters(|component| &component.spec).then_some(ChangedSettings::Component(&change.new))
+            }
+            Subject::ProviderConfig(change) => {
+                change.alters(|config| &config.spec).then_some(ChangedSettings::ProviderConfig(&change.new.spec))
+            }
+        }
     }
 
     /// Validates the write and returns its warnings.

@@ -4,6 +4,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{Api, ResourceExt as _};
 use serde_json::Value;
 
+use crate::corrections::correct_etcd_versions;
 use crate::etcd::Etcd;
 use crate::fixture::{Fixture, eventually};
 use crate::responses::{assert_access, assert_routes};
@@ -41,6 +42,7 @@ pub(crate) async fn commands_keep_their_exit_codes_and_json_output(fixture: Fixt
     // The commands print statuses, so wait until those are the recorded ones.
     assert_routes(&fixture, PLAIN.routes).await;
     for mut case in fixture.json_lines("commands.jsonl") {
+        correct_etcd_versions(&mut case);
         if case["command"] == "version -o json" {
             case["stdout"]["version"] = env!("CARGO_PKG_VERSION").into();
         }

@@ -1,6 +1,7 @@
 //! Verifies that data, kubeconfigs, scripts and Rust programs from earlier releases keep working.
 
 mod checks;
+mod corrections;
 mod etcd;
 mod fixture;
 mod responses;

@@ -52,8 +52,17 @@ pub(crate) async fn warnings(client: &Client, namespace: &str, request: &Value) 
 
 /// Creates an object and returns the `Warning` headers.
 pub(crate) async fn post_for_warnings(client: &Client, path: &str, request: &Value) -> Vec<String> {
-    let body = serde_json::to_vec(request).expect("JSON");
-    let request = http::Request::post(path).header("content-type", "application/json").body(body.into());
+    send_for_warnings(client, http::Request::post(path).header("content-type", "application/json"), request).await
+}
+
+/// Sends a merge patch and returns the `Warning` headers.
+pub(crate) async fn patch_for_warnings(client: &Client, path: &str, patch: &Value) -> Vec<String> {
+    let request = http::Request::patch(path).header("content-type", "application/merge-patch+json");
+    send_for_warnings(client, request, patch).await
+}
+
+async fn send_for_warnings(client: &Client, request: http::request::Builder, body: &Value) -> Vec<String> {
+    let request = request.body(serde_json::to_vec(body).expect("JSON").into());
     let response = client.send(request.expect("a request")).await.expect("a response");
     assert!(response.status().is_success(), "{}", response.status());
     let texts = response.headers().get_all("warning").iter().map(|header| header.to_str().expect("text"));

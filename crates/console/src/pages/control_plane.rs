@@ -7,7 +7,7 @@ use allotment_client::errors;
 use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::cluster_name;
 use allotment_machinery::printable::counted;
-use allotment_views::control_plane::{is_outdated, manager, member_state, not_ready, phase, requested_version};
+use allotment_views::control_plane::{Settings, is_outdated, manager, member_state, not_ready, phase};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::core::PartialObjectMeta;
@@ -57,7 +57,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
             (ui::notice(Tone::Info, "Rotating", format!("A rotation of {target} is in progress.")))
         }
         (ui::card("Details", ui::facts(facts)))
-        div.components { @for component in &components { (component_card(component)) } }
+        div.components { @for component in &components { (component_card(component, Settings::new(&ncp, component))) } }
         (ui::card("Conditions", ui::conditions(cx, &status.conditions)))
         (ui::command(cx, &["allot", "explain", "ncp", name, "-n", namespace]))
         (ui::card("Certificates", certificates))
@@ -68,18 +68,16 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         .badges(phase_badge(phase(&status))))
 }
 
-fn component_card(component: &Component) -> Markup {
+fn component_card(component: &Component, settings: Settings) -> Markup {
     let status = component.status.clone().unwrap_or_default().common;
     let mut facts = vec![
         ("Name", html! { (component.name()) }),
-        ("Replicas", html! { (component.spec.replicas()) }),
+        ("Replicas", html! { (settings.replicas) }),
         ("Version", lists::optional(status.version.as_ref())),
-        ("Requested", html! { (requested_version(component)) }),
     ];
+    facts.extend(settings.requested_version.map(|version| ("Requested", html! { (version) })));
     facts.extend(manager(component).map(|manager| ("Managed by", html! { (manager) })));
-    if !component.spec.patches.is_empty() {
-        facts.push(("Patches", html! { (component.spec.patches.len()) }));
-    }
+    facts.extend(settings.patches.map(|patches| ("Patches", html! { (patches) })));
     let body = html! {
         (ui::facts(facts))
         ul.remarks {

@@ -50,4 +50,18 @@ impl ControlPlaneOptions {
             nodes: None,
         }
     }
+
+    /// Returns the entry of [`Self::runtimes`] with this kind.
+    pub fn runtime(&self, kind: RuntimeKind) -> Option<&Arc<dyn Runtime>> {
+        self.runtimes.iter().find(|runtime| runtime.kind() == kind)
+    }
+
+    /// Returns the runtime for the ProviderConfigs of the provider `nested` that select none.
+    pub fn provider_runtime(&self) -> RuntimeKind {
+        match self.default_runtime {
+            // Users choose that provider for the upstream programs. `local` already offers logical clusters.
+            RuntimeKind::Logical if self.runtime(RuntimeKind::Process).is_some() => RuntimeKind::Process,
+            default => default,
+        }
+    }
 }

@@ -4,9 +4,9 @@ use std::error::Error;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use allotment_api::controlplanes::{Component, ComponentKind, RuntimeKind};
+use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, ComponentSummary, RuntimeKind};
 use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan};
-use allotment_core::controlplanes::{ControlPlane, Network, Problem, Secrets, Workload, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, Secrets, Workload, WorkloadState};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Secret, Service};
@@ -31,6 +31,12 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     /// Returns the command that installs missing programs, if the runtime needs installed programs.
     fn install_command(&self) -> Option<String> {
         None
+    }
+
+    /// Predicts for admission which settings the runtime will ignore, each as `field: reason`. `running` lists the
+    /// components of the control plane, if it has a status.
+    async fn ignored_settings(&self, _role: Role, _spec: &ComponentSpec, _running: &[ComponentSummary]) -> Vec<String> {
+        Vec::new()
     }
 
     /// Returns a runtime with the same storage, for the control planes of another API server, such as a Seed's.

@@ -2,6 +2,9 @@
 
 use allotment_api::controlplanes::{ComponentKind, ComponentSpec};
 
+/// The `status.version` of a NestedEtcd on the logical runtime, which stores its data without etcd.
+pub const BUILT_IN_VERSION: &str = "built-in";
+
 /// The CPU limit that buys one concurrent request. Four CPUs exceed the server's own limit for a tenant.
 const NANOCORES_PER_SEAT: i128 = 40_000_000;
 
@@ -22,7 +25,7 @@ impl LogicalSettings {
         let mut settings = LogicalSettings::default();
         let mut ignored = Vec::new();
         if spec.replicas() > 1 {
-            settings.not_applied.push("spec.replicas: the logical runtime runs one instance".to_owned());
+            settings.not_applied.push("spec.replicas: it runs one instance".to_owned());
         }
         if let Some(resources) = &spec.resources {
             for (name, amount) in &resources.limits {
@@ -42,7 +45,7 @@ impl LogicalSettings {
             ignored.push("spec.patches".to_owned());
         }
         if !ignored.is_empty() {
-            settings.not_applied.push(format!("{}: the logical runtime runs no containers", ignored.join(", ")));
+            settings.not_applied.push(format!("{}: it runs no containers", ignored.join(", ")));
         }
         settings
     }

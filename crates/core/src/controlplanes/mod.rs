@@ -3,6 +3,8 @@
 pub mod endpoint;
 mod identity;
 #[doc(hidden)]
+pub mod ignored;
+#[doc(hidden)]
 pub mod joinable;
 pub mod kubernetes;
 mod logical;
@@ -19,7 +21,7 @@ mod workload;
 pub use identity::{
     ControlPlane, MAX_CLUSTER_NAME_LENGTH, SecretKind, Secrets, cluster_name, is_valid_cluster_name, owning_cluster,
 };
-pub use logical::LogicalSettings;
+pub use logical::{BUILT_IN_VERSION, LogicalSettings};
 pub use role::{Role, SecretId, from_scheduler, to_scheduler};
 pub use templates::{
     Channels, ChannelsError, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version, render,

@@ -2,17 +2,18 @@
 
 use allotment_api::controlplanes::{
     CommonStatus, Component, ComponentKind, ComponentStatus, ComponentSummary, Initialization, NestedControlPlane,
-    NestedControlPlaneStatus,
+    NestedControlPlaneStatus, RuntimeKind,
 };
 use allotment_api::reasons::{ConditionType, ControlPlanePhase as Phase, ControlPlaneReason as Reason};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 
+use super::ignored::not_applied_message;
 use super::order::Dependency;
 use super::ownership::is_paused;
 use super::update::{UpdatePlan, applied_spec, has_started, parse, reached_version};
-use super::{ControlPlane, Problem, Readiness, Role, Workload, WorkloadState};
+use super::{BUILT_IN_VERSION, ControlPlane, Problem, Readiness, Role, Workload, WorkloadState};
 use crate::conditions::{self, DesiredCondition};
 
 /// The conditions that a control plane repeats from its components.
@@ -80,16 +81,21 @@ impl ComponentReport {
         let problem = self.not_ready();
         let initialized = plane.is_some_and(|plane| plane.initialized);
         let phase = phase(problem.as_ref(), plane.is_some() && has_started(component), initialized);
-        let available = update
-            .available
-            .as_ref()
-            .map(|head| format!("channel {} has version {head}; set spec.version to update", component.spec.channel()));
+        let is_built_in = plane.is_some_and(|plane| plane.runtime == RuntimeKind::Logical);
+        let success = if is_built_in { "built into Allotment's API server" } else { "the workload passes its probes" };
+        // The other built-in components have the Kubernetes version that the control plane serves.
+        let has_version = !is_built_in || component.kind != ComponentKind::Etcd;
+        let version = state.version.as_deref().map(|version| if has_version { version } else { BUILT_IN_VERSION });
+        let available =
+            update.available.as_ref().filter(|_| has_version).map(|head| {
+                format!("channel {} has version {head}; set spec.version to update", component.spec.channel())
+            });
         let not_applied = plane
             .filter(|_| !state.not_applied.is_empty())
-            .map(|plane| format!("the {} runtime does not apply {}", plane.runtime, state.not_applied.join("; ")));
+            .map(|plane| not_applied_message(plane.runtime, &state.not_applied.join("; ")));
         let blocked = update.blocked.clone();
         let conditions = [
-            Some(readiness(ConditionType::Ready, problem, "the workload passes its probes")),
+            Some(readiness(ConditionType::Ready, problem, success)),
             while_true(ConditionType::DataLoss, Reason::DataLoss, state.data_loss.clone()),
             while_true(ConditionType::QuotaExceeded, Reason::QuotaExceeded, state.quota_exceeded.clone()),
             blocked.and_then(|blocked| while_true(ConditionType::UpdateBlocked, blocked.reason, Some(blocked.message))),
@@ -98,7 +104,7 @@ impl ComponentReport {
         ];
         let common = common(&component.metadata, self.conditions(), phase, conditions.into_iter().flatten(), now);
         ComponentStatus {
-            common: CommonStatus { version: state.version.clone(), members: state.members.clone(), ..common },
+            common: CommonStatus { version: version.map(str::to_owned), members: state.members.clone(), ..common },
             addresses: state.addresses.clone(),
             apiserver_service: plane.filter(|_| component.kind == ComponentKind::ApiServer).map(service_reference),
         }

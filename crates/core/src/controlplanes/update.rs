@@ -7,7 +7,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_machinery::version::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{Problem, Readiness, Role, Workload, WorkloadState};
+use super::{BUILT_IN_VERSION, Problem, Readiness, Role, Workload, WorkloadState};
 use crate::metadata::annotation;
 
 /// The oldest etcd that can update to 3.6. Older ones can keep stale members in their data, which stop 3.6 from starting.
@@ -90,7 +90,7 @@ pub fn has_started(component: &Component) -> bool {
 pub fn reached_version(component: &Component) -> Option<&str> {
     annotation(&component.metadata, names::REACHED_VERSION).or_else(|| {
         let status = component.status.as_ref().filter(|status| status.common.is_ready())?;
-        status.common.version.as_deref()
+        status.common.version.as_deref().filter(|version| *version != BUILT_IN_VERSION)
     })
 }
 

@@ -8,6 +8,7 @@ use allotment_admission::{Caller, Config, Denial, Operation, Write};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_core::controlplanes::Channels;
 use allotment_machinery::env::Clock;
 use allotment_machinery::json;
@@ -34,7 +35,7 @@ pub(crate) struct Context {
     /// The key that signs objects, in external mode.
     pub(crate) key: CurrentKey,
     client: OnceLock<Client>,
-    channels: OnceLock<Arc<Channels>>,
+    pub(super) control_planes: OnceLock<ControlPlaneOptions>,
 }
 
 impl fmt::Debug for Context {
@@ -56,7 +57,7 @@ impl Context {
             is_standby: AtomicBool::new(false),
             key: CurrentKey::default(),
             client: OnceLock::new(),
-            channels: OnceLock::new(),
+            control_planes: OnceLock::new(),
         }
     }
 
@@ -72,13 +73,13 @@ impl Context {
         let _ = self.client.set(client);
     }
 
-    /// Sets the templates that control planes are validated against, unless they are set.
-    pub(crate) fn set_channels(&self, channels: Arc<Channels>) {
-        let _ = self.channels.set(channels);
+    /// Sets the templates and runtimes that control planes are validated against, unless they are set.
+    pub(crate) fn set_control_planes(&self, options: ControlPlaneOptions) {
+        let _ = self.control_planes.set(options);
     }
 
     pub(super) fn channels(&self) -> Arc<Channels> {
-        self.channels.get().cloned().unwrap_or_else(Channels::embedded)
+        self.control_planes.get().map_or_else(Channels::embedded, |options| options.channels.clone())
     }
 
     /// Returns whether a stored object of Gardener's API group has bypassed admission.

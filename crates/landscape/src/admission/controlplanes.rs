@@ -11,6 +11,7 @@ use kube::Api;
 
 use super::context::{Context, caller, denial_error};
 use super::lookup::{Latest, LookupError, Resolver, failed, get_latest, resolve_all};
+use super::runtime_warnings::runtime_warnings;
 
 /// Admission for NestedControlPlanes, their components and the ProviderConfigs of the provider `nested`.
 #[derive(Debug)]
@@ -38,7 +39,12 @@ impl InProcessAdmission for ControlPlaneAdmission {
         let Some(parsed) = parsed else { return Ok(Vec::new()) };
         let resolver = OwnerResolver { context: &self.context, namespace: request.namespace };
         let results = resolve_all(&resolver, |results| parsed.required_lookups(results)).await?;
-        parsed.validate(&self.context.channels(), &results).map_err(|denial| denial_error(denial, request))
+        let mut warnings =
+            parsed.validate(&self.context.channels(), &results).map_err(|denial| denial_error(denial, request))?;
+        if let Some(settings) = parsed.changed_settings().filter(|_| !self.context.config.is_own(&caller)) {
+            warnings.extend(runtime_warnings(&self.context, request.namespace, settings).await);
+        }
+        Ok(warnings)
     }
 }
 

@@ -25,6 +25,7 @@ pub(crate) mod placement;
 pub(crate) mod releases;
 pub(crate) mod request_limits;
 pub(crate) mod requests;
+mod runtime_warnings;
 pub(crate) mod signatures;
 pub(crate) mod signer;
 pub(crate) mod team_creation;

@@ -17,6 +17,8 @@ use super::substitute;
 use crate::assets::Program;
 
 pub(super) const LOOPBACK: &str = "127.0.0.1";
+/// The fields of a Pod for which [`Template::env`] has a local value.
+pub(super) const POD_FIELDS: [&str; 4] = ["metadata.name", "metadata.namespace", "status.podIP", "status.hostIP"];
 
 /// Everything that is needed to start a member.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -70,7 +72,7 @@ impl Template<'_> {
     pub(super) fn spec(&self, member: MemberId) -> ProcessSpec {
         let container = self.container;
         let env = self.env(member);
-        let overrides = self.overrides(member);
+        let overrides = overrides(member, self.ports, &self.plane.uid, self.external_etcd);
         let words = container.command.iter().flatten().skip(1).chain(container.args.iter().flatten());
         let mut args: Vec<String> = words
             .filter(|arg| overrides.iter().all(|(name, _)| arg.split('=').next() != Some(name)))
@@ -95,35 +97,6 @@ impl Template<'_> {
             peer_revision: 0,
         };
         if self.is_substitute { ProcessSpec { args: substitute::args(member.kind, &spec), ..spec } } else { spec }
-    }
-
-    /// Returns the flags that the runtime controls. Those without a value are dropped, or set by [`Launch::peer_args`].
-    pub(super) fn overrides(&self, member: MemberId) -> Vec<(&'static str, Option<String>)> {
-        let (ports, ordinal) = (self.ports, member.ordinal);
-        if member.kind == Role::Etcd {
-            return vec![
-                ("--name", Some(member.to_string())),
-                ("--data-dir", Some(member.data_dir())),
-                ("--wal-dir", None),
-                ("--listen-client-urls", Some(ports.client_url(ordinal))),
-                ("--advertise-client-urls", Some(ports.client_url(ordinal))),
-                ("--listen-peer-urls", Some(ports.peer_url(ordinal))),
-                ("--initial-advertise-peer-urls", Some(ports.peer_url(ordinal))),
-                ("--listen-metrics-urls", Some(ports.metrics_url(ordinal))),
-                ("--initial-cluster-token", Some(self.plane.uid.clone())),
-                ("--initial-cluster", None),
-                ("--initial-cluster-state", None),
-            ];
-        }
-        let port = ports.of(member).start.to_string();
-        let mut flags = vec![("--bind-address", Some(LOOPBACK.to_owned())), ("--secure-port", Some(port))];
-        if member.kind == Role::ApiServer {
-            flags.push(("--advertise-address", Some(LOOPBACK.to_owned())));
-            // Endpoints cannot hold a loopback address.
-            flags.push(("--endpoint-reconciler-type", Some("none".to_owned())));
-            flags.extend((!self.external_etcd).then_some(("--etcd-servers", None)));
-        }
-        flags
     }
 
     fn env(&self, member: MemberId) -> BTreeMap<String, String> {
@@ -170,6 +143,40 @@ impl Template<'_> {
         };
         Probe { host: None, port, spec: probe.clone() }
     }
+}
+
+/// Returns the flags that the runtime controls. Those without a value are dropped, or set by [`Launch::peer_args`].
+fn overrides(member: MemberId, ports: Ports, uid: &str, external_etcd: bool) -> Vec<(&'static str, Option<String>)> {
+    let ordinal = member.ordinal;
+    if member.kind == Role::Etcd {
+        return vec![
+            ("--name", Some(member.to_string())),
+            ("--data-dir", Some(member.data_dir())),
+            ("--wal-dir", None),
+            ("--listen-client-urls", Some(ports.client_url(ordinal))),
+            ("--advertise-client-urls", Some(ports.client_url(ordinal))),
+            ("--listen-peer-urls", Some(ports.peer_url(ordinal))),
+            ("--initial-advertise-peer-urls", Some(ports.peer_url(ordinal))),
+            ("--listen-metrics-urls", Some(ports.metrics_url(ordinal))),
+            ("--initial-cluster-token", Some(uid.to_owned())),
+            ("--initial-cluster", None),
+            ("--initial-cluster-state", None),
+        ];
+    }
+    let port = ports.of(member).start.to_string();
+    let mut flags = vec![("--bind-address", Some(LOOPBACK.to_owned())), ("--secure-port", Some(port))];
+    if member.kind == Role::ApiServer {
+        flags.push(("--advertise-address", Some(LOOPBACK.to_owned())));
+        // Endpoints cannot hold a loopback address.
+        flags.push(("--endpoint-reconciler-type", Some("none".to_owned())));
+        flags.extend((!external_etcd).then_some(("--etcd-servers", None)));
+    }
+    flags
+}
+
+/// Returns the names of the flags that a patch cannot set.
+pub(super) fn reserved_flags(kind: Role, external_etcd: bool) -> impl Iterator<Item = &'static str> {
+    overrides(MemberId::first(kind), Ports::FIRST, "", external_etcd).into_iter().map(|(name, _)| name)
 }
 
 /// Returns the version in an image's tag, if the image is named after the component's program.

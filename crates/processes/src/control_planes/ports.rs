@@ -23,6 +23,8 @@ const FILE: &str = "ports";
 pub struct Ports(u16);
 
 impl Ports {
+    pub(super) const FIRST: Ports = Ports(RANGE.start);
+
     /// Returns the block that contains `port`.
     pub fn containing(port: u16) -> Option<Self> {
         RANGE.contains(&port).then(|| Ports(port - (port - RANGE.start) % BLOCK_SIZE))

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, RuntimeKind};
+use allotment_api::controlplanes::{ApiEndpoint, ComponentKind, ComponentSpec, ComponentSummary, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::controlplanes::{DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError};
 use allotment_controllers::runtimes::etcd::Snapshot;
@@ -149,10 +149,7 @@ impl ProcessRuntime {
             members.set_desired(first, Some(Launch { spec, peer_args, needs_data: false }))?;
             members.observe(plane, kind)
         };
-        if program.version != version {
-            let found = &program.version;
-            state.not_applied.push(format!("spec.version: {version} is not installed, so {found} runs instead"));
-        }
+        state.not_applied.extend(unsupported::fallback(version, &program.version));
         state.not_applied.extend(unsupported::not_applied(kind, &component.spec, &template));
         Ok(state)
     }
@@ -211,6 +208,12 @@ impl Runtime for ProcessRuntime {
         let offers_substitutes = || self.assets.installed(ComponentKind::ApiServer.program()).next().is_none();
         self.assets.find(kind.program(), version).is_ok_and(|program| program.version == version)
             || (kind != ComponentKind::Etcd && version == KUBERNETES_VERSION && offers_substitutes())
+    }
+
+    async fn ignored_settings(&self, role: Role, spec: &ComponentSpec, running: &[ComponentSummary]) -> Vec<String> {
+        let (assets, spec, running) = (self.assets.clone(), spec.clone(), running.to_vec());
+        let predict = move || unsupported::predict(&assets, role, &spec, &running);
+        tokio::task::spawn_blocking(predict).await.unwrap_or_default()
     }
 
     fn fork(&self) -> Option<Arc<dyn Runtime>> {

@@ -1,22 +1,46 @@
-//! Lists the settings of a component that a local process cannot honor, for the `NotApplied` condition.
+//! Lists the settings of a component that a local process cannot honor, for admission and the `NotApplied` condition.
 
-use allotment_api::controlplanes::ComponentSpec;
+use allotment_api::controlplanes::{ComponentSpec, ComponentSummary};
 use allotment_core::controlplanes::Role;
 use serde_json::Value;
 
-use super::directory::MemberId;
-use super::launch::{Template, image_version};
+use super::launch::{POD_FIELDS, Template, image_version, reserved_flags};
 use super::substitute;
+use crate::assets::Assets;
 
 const CONTAINERS: &str = "spec.template.spec.containers";
 const IDENTITY: [&str; 4] = ["apiVersion", "kind", "metadata.name", "metadata.namespace"];
 
 /// Returns each ignored setting as `field: reason`.
 pub(super) fn not_applied(kind: Role, spec: &ComponentSpec, template: &Template<'_>) -> Vec<String> {
+    let substitute = template.is_substitute.then(|| substitute::note(kind, &template.program.version));
+    substitute.into_iter().chain(ignored(kind, spec, template.is_substitute, template.external_etcd)).collect()
+}
+
+/// Predicts the ignored settings of a spec that has not been rendered. It may run programs to learn their versions.
+pub(super) fn predict(assets: &Assets, kind: Role, spec: &ComponentSpec, running: &[ComponentSummary]) -> Vec<String> {
+    let summary = |role: Role| running.iter().find(|summary| summary.kind == role.kind());
+    // Only an external etcd reports a version without a program.
+    let external_etcd = summary(Role::Etcd).is_some_and(|etcd| etcd.version.is_some() && etcd.program.is_none());
+    let is_substitute = match summary(Role::ApiServer).and_then(|apiserver| apiserver.program.as_ref()) {
+        _ if matches!(kind, Role::Etcd | Role::Scheduler) => false,
+        Some(program) => *program == substitute::name(Role::ApiServer),
+        None => !external_etcd && assets.installed(Role::ApiServer.program()).next().is_none(),
+    };
+    let containers = spec.patches.iter().flat_map(|patch| items(&patch["spec"]["template"]["spec"]["containers"]));
+    let patched = containers.filter_map(|container| image_version(kind, container["image"].as_str()?)).last();
+    let requested = patched.or(spec.version()).filter(|_| !is_substitute);
+    let fallback = requested.and_then(|version| fallback(version, &assets.find(kind.program(), version).ok()?.version));
+    fallback.into_iter().chain(ignored(kind, spec, is_substitute, external_etcd)).collect()
+}
+
+/// Returns a note if another version runs than the requested one.
+pub(super) fn fallback(requested: &str, found: &str) -> Option<String> {
+    (found != requested).then(|| format!("spec.version: {requested} is not installed, so {found} runs instead"))
+}
+
+fn ignored(kind: Role, spec: &ComponentSpec, is_substitute: bool, external_etcd: bool) -> Vec<String> {
     let mut notes = Vec::new();
-    if template.is_substitute {
-        notes.push(substitute::note(kind, &template.program.version));
-    }
     if kind != Role::Etcd && spec.replicas() > 1 {
         notes.push(format!("spec.replicas: one machine runs one {}", kind.program()));
     }
@@ -26,18 +50,9 @@ pub(super) fn not_applied(kind: Role, spec: &ComponentSpec, template: &Template<
         let fields = other_limits.map(|name| format!("limits.{name}")).chain(requests);
         notes.extend(fields.map(|field| format!("spec.resources.{field}: a process has only CPU and memory limits")));
     }
-    let member = MemberId::first(kind);
-    let (overrides, process) = (template.overrides(member), template.spec(member));
-    let ignored_flags = if template.is_substitute { substitute::ignored_flags(kind) } else { Vec::new() };
-    let filter = PatchFilter {
-        kind,
-        reserved_flags: overrides
-            .iter()
-            .map(|(name, _)| *name)
-            .chain(ignored_flags.iter().map(String::as_str))
-            .collect(),
-        variables: process.env.keys().map(String::as_str).collect(),
-    };
+    let mut flags = if is_substitute { substitute::ignored_flags(kind) } else { Vec::new() };
+    flags.extend(reserved_flags(kind, external_etcd).map(str::to_owned));
+    let filter = PatchFilter { kind, reserved_flags: flags.iter().map(String::as_str).collect() };
     for (index, patch) in spec.patches.iter().enumerate() {
         let fields = filter.ignored("", patch);
         if !fields.is_empty() {
@@ -50,8 +65,6 @@ pub(super) fn not_applied(kind: Role, spec: &ComponentSpec, template: &Template<
 struct PatchFilter<'a> {
     kind: Role,
     reserved_flags: Vec<&'a str>,
-    /// The environment variables that have a local value.
-    variables: Vec<&'a str>,
 }
 
 impl PatchFilter<'_> {
@@ -83,8 +96,9 @@ impl PatchFilter<'_> {
                     ignored.extend(flags.filter(|flag| self.reserved_flags.contains(flag)).map(str::to_owned));
                 }
                 "env" => {
-                    let names = items(value).filter_map(|it| it.get("valueFrom").and(it["name"].as_str()));
-                    let unset = names.filter(|name| !self.variables.contains(name));
+                    let is_unknown = |from: &Value| POD_FIELDS.iter().all(|it| from["fieldRef"]["fieldPath"] != *it);
+                    let unset = items(value).filter(|it| it["valueFrom"].is_object() && is_unknown(&it["valueFrom"]));
+                    let unset = unset.filter_map(|it| it["name"].as_str());
                     ignored.extend(unset.map(|name| format!("env[{name}].valueFrom")));
                 }
                 "resources" => ignored.extend(value.get("requests").map(|_| "resources.requests".to_owned())),
@@ -116,6 +130,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn predicts_the_ignored_flags_of_the_program_that_runs() {
+        let container = json!({"name": "kube-apiserver", "args": ["--secure-port=1", "--profiling=false"]});
+        let patch = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
+        let spec = ComponentSpec { patches: vec![patch], ..ComponentSpec::default() };
+        let empty = tempfile::tempdir().unwrap();
+        for (program, expected) in [
+            (Some("kube-apiserver 1.36.3"), "--secure-port"),
+            (Some("allot apiserver"), "--secure-port, --profiling"),
+            (None, "--secure-port, --profiling"),
+        ] {
+            let running = serde_json::from_value(json!({"kind": "NestedAPIServer", "name": "a", "program": program}));
+            let notes = predict(&Assets::within(empty.path()), Role::ApiServer, &spec, &[running.unwrap()]);
+            assert_eq!(notes, [format!("spec.patches[0]: a process ignores {expected}")]);
+        }
+    }
+
+    #[test]
     fn names_only_the_ignored_fields_of_a_patch() {
         let etcd = json!({
             "name": "etcd", "image": "etcd:3.6.1", "args": ["--log-level=warn", "--name=x"],
@@ -123,7 +154,7 @@ mod tests {
         });
         let pod = json!({"containers": [etcd, {"name": "sidecar"}], "nodeSelector": {"a": "b"}});
         let patch = json!({"kind": "StatefulSet", "metadata": {"name": "a-etcd"}, "spec": {"template": {"spec": pod}}});
-        let filter = PatchFilter { kind: Role::Etcd, reserved_flags: vec!["--name"], variables: vec!["A"] };
+        let filter = PatchFilter { kind: Role::Etcd, reserved_flags: vec!["--name"] };
         assert_eq!(
             filter.ignored("", &patch).join(", "),
             r#"--name, env[B].valueFrom, livenessProbe.exec, the container "sidecar", spec.template.spec.nodeSelector"#

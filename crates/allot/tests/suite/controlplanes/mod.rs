@@ -3,6 +3,7 @@
 mod cluster_api;
 mod commands;
 mod external;
+mod ignored_settings;
 mod kubernetes;
 mod lifecycle;
 pub(crate) mod logical;

@@ -148,8 +148,7 @@ impl<'a> Pass<'a> {
 
     fn runtime(&self) -> Result<&'a dyn Runtime, Problem> {
         let kind = self.plane.runtime;
-        let runtime = self.controller.options.runtimes.iter().find(|runtime| runtime.kind() == kind);
-        runtime.map(Arc::as_ref).ok_or_else(|| {
+        self.controller.options.runtime(kind).map(Arc::as_ref).ok_or_else(|| {
             let message = format!("this installation has no {kind} runtime; recreate the control plane on another one");
             Problem::new(Reason::RuntimeMismatch, message)
         })

@@ -25,7 +25,7 @@ use super::{
     AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, Readiness, RemoteClient, Removal,
 };
 use crate::contract::records;
-use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
+use crate::controlplanes::{ControlPlaneOptions, PlaneObjects};
 use crate::framework::{ObjectKey, Operation, Registry, WatchOptions, with_timeout};
 use crate::requests::cache::RequestsCache;
 
@@ -74,18 +74,10 @@ impl Nested {
         }
     }
 
-    fn runtime(&self, kind: RuntimeKind) -> Option<&Arc<dyn Runtime>> {
-        self.options.runtimes.iter().find(|runtime| runtime.kind() == kind)
-    }
-
     /// Looks for programs, so the caller must not hold the cache's lock.
     fn inventory(&self, selected: Option<RuntimeKind>) -> Inventory {
-        let kind = selected.unwrap_or(match self.options.default_runtime {
-            // Users choose this provider for the upstream programs. `local` already offers logical clusters.
-            RuntimeKind::Logical if self.runtime(RuntimeKind::Process).is_some() => RuntimeKind::Process,
-            default => default,
-        });
-        let runtime = self.runtime(kind);
+        let kind = selected.unwrap_or_else(|| self.options.provider_runtime());
+        let runtime = self.options.runtime(kind);
         let has_program =
             |component, version: &str| runtime.is_none_or(|runtime| runtime.has_program(component, version));
         Inventory::new(kind, &self.options.channels, has_program, runtime.and_then(|runtime| runtime.install_command()))
@@ -125,7 +117,7 @@ impl Provider for Nested {
     }
 
     async fn readiness(&self) -> (Readiness, Option<Duration>) {
-        (Readiness::Ready, self.runtime(RuntimeKind::Process).map(|_| PROGRAM_POLL_INTERVAL))
+        (Readiness::Ready, self.options.runtime(RuntimeKind::Process).map(|_| PROGRAM_POLL_INTERVAL))
     }
 
     fn offers(&self, _configs: &[Config]) -> Offers {

@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::observed::{container, last_exit};
 use super::{Observed, owned_metadata};
+use crate::controlplanes::ignored::RETENTION_POLICY;
 use crate::controlplanes::membership::MAX_MEMBERS;
 use crate::controlplanes::{ControlPlane, ETCD_PEER_PORT};
 
@@ -109,7 +110,7 @@ impl MemberConfig {
         }
         let policy = spec.persistent_volume_claim_retention_policy.take()?;
         let deletes = policy.when_deleted.iter().chain(&policy.when_scaled).any(|action| action == "Delete");
-        deletes.then(|| "spec.patches: persistentVolumeClaimRetentionPolicy would delete etcd's data".to_owned())
+        deletes.then(|| RETENTION_POLICY.to_owned())
     }
 }
 
