@@ -165,7 +165,8 @@ mod tests {
 
     #[test]
     fn the_list_of_differences_only_shrinks() {
-        let list = yaml::parse(include_str!("../../../../tests/live/cel/differences.yaml")).expect("YAML");
+        let text = std::fs::read_to_string("../../tests/live/cel/differences.yaml").expect("the list exists");
+        let list = yaml::parse(&text).expect("YAML");
         assert_eq!(USES.iter().map(|(usage, _)| entries(&list, *usage).len()).sum::<usize>(), KNOWN_DIFFERENCES);
     }
 
