@@ -72,8 +72,8 @@ impl<'s> Environment<'s> {
         Environment { options: Options { has_constructors: true, ..self.options }, ..self }
     }
 
-    /// Turns on or off the checks for new expressions, which reject `'%d'.format(['a'])`, for example, and give `Object{…}`
-    /// and `JSONPatch{…}` their own types. They are off by default, so that stored expressions keep compiling.
+    /// Turns on or off the checks for new expressions, which reject `'%d'.format(['a'])`, for example, and give
+    /// `Object{…}` and `JSONPatch{…}` their own types. They are off by default, for stored expressions.
     pub fn set_strict(&mut self, is_strict: bool) {
         self.options.is_strict = is_strict;
     }

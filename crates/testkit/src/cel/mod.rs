@@ -1,7 +1,7 @@
 //! Compares the verdicts of CEL expressions on kube-apiserver and on Allotment.
 //!
-//! Every run sends random expressions, those in `cases.yaml` and those in `differences.yaml`. The last must have exactly
-//! the listed verdicts, and all others the same verdict on both servers.
+//! Every run sends random expressions, those in `cases.yaml` and those in `differences.yaml`. The last must have
+//! exactly the listed verdicts, and all others the same verdict on both servers.
 
 mod grammar;
 mod probe;

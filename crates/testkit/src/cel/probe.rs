@@ -118,7 +118,8 @@ impl Probe<'_> {
             // The prefix makes even the cheapest rule exceed the limit.
             Use::Cost => json!({"rule": (format!("size([]) == 0 && ({source})"))}),
             Use::OptionalTransition => {
-                json!({"rule": (format!("!oldSelf.hasValue() || ({source})")), "message": message, "optionalOldSelf": true})
+                let rule = format!("!oldSelf.hasValue() || ({source})");
+                json!({"rule": rule, "message": message, "optionalOldSelf": true})
             }
             Use::Policy => json!({"expression": source}),
             Use::PolicyMessage => json!({"expression": "true", "messageExpression": source}),

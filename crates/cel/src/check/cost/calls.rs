@@ -1,7 +1,7 @@
 //! The cost of functions and operators, and the sizes of their results.
 //!
-//! Besides cel-go's checker, the references are its `ext` package and `k8s.io/apiserver/pkg/cel/library/cost.go`. If `dyn`
-//! arguments fit several overloads, the most expensive one counts.
+//! Besides cel-go's checker, the references are its `ext` package and `k8s.io/apiserver/pkg/cel/library/cost.go`.
+//! If `dyn` arguments fit several overloads, the most expensive one counts.
 
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, Expr, LiteralValue};
