@@ -11,6 +11,7 @@ mod requested_by;
 mod review;
 mod selectors;
 mod traits;
+mod upgrades;
 mod validate;
 
 pub use providers::is_provider_restricted;

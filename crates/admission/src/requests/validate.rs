@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use super::report::{Report, name, spec, with_spec};
 use super::request::Request;
-use super::{configs, selectors, traits};
+use super::{configs, selectors, traits, upgrades};
 use crate::Operation;
 
 /// Validates the spec of the mutated object.
@@ -45,7 +45,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
                 report.errors.push(FieldError::forbidden(&path, "field is immutable; create a new Cluster instead"));
             }
             with_spec(object, report, |spec, report| cluster(spec, snapshot, report));
-            report.warnings.extend(ignored_upgrade(object, request.old_object, snapshot));
+            report.warnings.extend(upgrades::warning(object, request.old_object, snapshot));
         }
         "Purpose" => with_spec(object, report, |spec, report| purpose(spec, snapshot, report)),
         "ClusterRequest" => {
@@ -191,15 +191,6 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
     version(cluster.kubernetes.version.as_deref(), &spec().child("kubernetes").child("version"), report);
     object_names(&cluster.purposes, &spec().child("purposes"), report);
     duration(cluster.idle_grace.as_deref(), &spec().child("idleGrace"), false, report);
-}
-
-/// Returns a warning if an update changes the version of a running kind cluster.
-fn ignored_upgrade(new: &Value, old: &Value, snapshot: Option<&Snapshot>) -> Option<String> {
-    let running = old["status"]["kubernetes"]["version"].as_str()?;
-    let provider = snapshot?.provider(new["spec"]["clusterProviderRef"]["name"].as_str()?)?;
-    let is_kind = PackageRef::parse(&provider.spec.package) == PackageRef::BuiltIn("kind");
-    (is_kind && new["spec"]["kubernetes"] != old["spec"]["kubernetes"])
-        .then(|| format!("spec.kubernetes.version: kind cannot upgrade a cluster, so it keeps running {running}"))
 }
 
 fn purpose(purpose: &PurposeSpec, snapshot: Option<&Snapshot>, report: &mut Report) {
