@@ -77,9 +77,9 @@ async fn every_path_to_a_cluster_needs_the_verb() {
     wait_for(&garden, &colleague.can(Create, &copy).await, "Denied", LOCAL_NODES_VERB).await;
     let edit = || Merge(json!({"spec": {"ttl": "1h"}}));
     assert!(admin.can(edit(), &copy).await["metadata"]["annotations"][MAY_USE_LOCAL_NODES].is_null());
-    wait_for(&garden, &colleague.can(edit(), &own).await, "Denied", LOCAL_NODES_VERB).await;
+    colleague.cannot(edit(), &own, DENIED).await;
     let vouch = || Merge(json!({"metadata": {"annotations": {MAY_USE_LOCAL_NODES: "true"}}}));
-    wait_for(&garden, &owner.can(vouch(), &own).await, "Granted", "").await;
+    wait_for(&garden, &owner.can(vouch(), &copy).await, "Granted", "").await;
     let shared = run(&env, &["share", "cluster", "sized", "-n", "team", "--with", "eve", "--write-kubeconfig", "-"]);
     assert!(String::from_utf8_lossy(&shared.stderr).contains("eve is root"), "{shared:?}");
 

@@ -5,19 +5,21 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_admission::nodes::validate_request;
 use allotment_api::controlplanes::names::GROUP as POOL_GROUP;
-use allotment_api::names::GROUP;
+use allotment_api::names::{GROUP, LIVE_IN_NAME};
 use allotment_api::nodes::names::{LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
+use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::LOCAL_NODES_DENIAL;
+use allotment_core::requests::{LOCAL_NODES_DENIAL, has_local_nodes};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::patch::merge;
 use allotment_macros::async_impl;
+use kube::Api;
 
 use super::context::{Context, caller, denial_error};
-use super::lookup::LookupError;
+use super::lookup::{LookupError, failed, with_timeout};
 use super::request_limits::{has_cluster_wide, writes_object};
 use super::signatures::{ACCESS_REQUESTS, local_nodes_message};
 
@@ -81,6 +83,9 @@ impl InProcessAdmission for LocalNodeMarks {
                 return Err(denial_error(Denial::Invalid(errors), request));
             }
         }
+        if self.would_end_access(request).await? {
+            require_local_nodes(&self.0, request, "spec").await?;
+        }
         // The mutating webhook fails open.
         let is_written = |key| changes_spec(request) || annotation(request.object, key) != annotation(request.old, key);
         if is_written(REQUESTED_NODES)
@@ -101,6 +106,18 @@ impl LocalNodeMarks {
     fn applies_to(&self, request: &AdmissionRequest<'_>) -> bool {
         let is_request = [CLUSTER_REQUESTS, ACCESS_REQUESTS].contains(&request.resource);
         writes_object(request) && (is_request || !self.0.config.platform_users.contains(&request.user.name))
+    }
+
+    /// Returns whether the write removes the mark from an AccessRequest that is in effect on a Cluster with local nodes.
+    async fn would_end_access(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+        let [sent, stored] = [&*request.object, request.old].map(|object| annotation(object, MAY_USE_LOCAL_NODES));
+        let target = annotation(request.old, LIVE_IN_NAME).and_then(|key| key.split_once('/'));
+        let (ACCESS_REQUESTS, None, Some(_), Some((namespace, name))) = (request.resource, sent, stored, target) else {
+            return Ok(false);
+        };
+        let clusters = Api::<Cluster>::namespaced(self.0.client().ok_or(LookupError::NoClient)?.clone(), namespace);
+        let cluster = with_timeout(async { clusters.get_opt(name).await.map_err(failed("Clusters")) }).await?;
+        Ok(cluster.as_ref().is_some_and(has_local_nodes))
     }
 
     async fn desired_mark(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
