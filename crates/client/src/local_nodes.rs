@@ -56,15 +56,15 @@ pub async fn scale(scope: &Scope, request: &ClusterRequest, nodes: i32) -> anyho
 pub async fn wait(scope: &Scope, request: &ClusterRequest) -> Result<(), Failure> {
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let (api, name) = (scope.with_namespace(&cluster.namespace().unwrap_or_default()).api(), cluster.name_any());
-    if NodesSummary::of(&cluster).is_none() {
-        return Err(anyhow!("Cluster {name} has no NodePool; delete the cluster and create it again").into());
-    }
     let pending = |subject: &str, problem: Option<String>| {
         problem.map_or(WaitStatus::Done, |problem| WaitStatus::Pending(format!("waiting for the {subject}: {problem}")))
     };
     let has_nodes = |cluster: &Cluster| {
         let current = NodesSummary::of(cluster).filter(|pool| pool.requested == requested_nodes(&request.metadata));
-        pending("nodes", current.map_or_else(|| Some("scaling the pool".to_owned()), |pool| pool.problem))
+        pending(
+            "nodes",
+            current.map_or_else(|| Some("the NodePool is missing or outdated".to_owned()), |pool| pool.problem),
+        )
     };
     until(api.clone(), &name, scope.remaining(), has_nodes).await.map_err(|failure| {
         anyhow!(

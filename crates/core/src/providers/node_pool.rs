@@ -85,7 +85,7 @@ pub fn profile_with_pool(
     Some(profile)
 }
 
-/// Returns the pool of a new Cluster. It has the `metadata` of the control plane.
+/// Returns a new pool for a Cluster. It has the `metadata` of the control plane.
 ///
 /// # Errors
 /// Returns the Cluster's health if it may not have these nodes.

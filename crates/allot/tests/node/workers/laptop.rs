@@ -82,6 +82,19 @@ fn create_cluster_adds_the_flag_and_scales() {
 
 #[test]
 #[ignore = "soak(node): starts a cluster"]
+fn a_cluster_gets_a_deleted_pool_back() {
+    let Some(platform) = Platform::start() else { return };
+    let cluster = Kubectl::connect(&platform.allot("create cluster real --nodes 1 --static --write-kubeconfig -"));
+    let uids = "get nodes -o jsonpath={.items[*].metadata.uid}";
+    let before = cluster.run(uids);
+    platform.admin().run("delete nodepools --all --namespace allot-planes --wait=false");
+    cluster.wait_until(uids, "", |after| !after.is_empty() && after != before);
+    platform.allot("create cluster real --nodes 1");
+    cluster.wait_until("get nodes --no-headers", "", |listed| listed.contains(" Ready "));
+}
+
+#[test]
+#[ignore = "soak(node): starts a cluster"]
 fn local_host_runs_pods_and_is_removed_with_its_cluster() {
     let Some(platform) = Platform::start() else { return };
     let (admin, before) = (platform.admin(), machine_state());

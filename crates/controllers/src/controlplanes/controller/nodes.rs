@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use allotment_api::controlplanes::names::RUNTIME;
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
 use allotment_api::nodes::{NodePool, names};
 use allotment_api::reasons::{ControlPlaneReason, NodeCondition, NodeReason};
@@ -56,9 +57,9 @@ impl<'a> Pass<'a> {
     pub(super) fn node_runtime(&self) -> Result<&'a dyn NodeRuntime, Problem> {
         self.runtime()?.nodes().ok_or_else(|| {
             let message = format!(
-                "the {} runtime cannot have a scheduler or nodes; recreate the control plane on the process or \
-                 kubernetes runtime",
-                self.plane.runtime
+                "the {} runtime cannot have a scheduler or nodes; recreate the control plane with the annotation \
+                 {RUNTIME} set to process or kubernetes",
+                self.plane.runtime,
             );
             Problem::new(ControlPlaneReason::RuntimeMismatch, message)
         })

@@ -142,18 +142,22 @@ impl Provider for Nested {
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let objects = self.objects(context);
         let Decision { plan, cluster, config } = self.decide(context)?;
+        let metadata = records::metadata(objects.key.name.clone(), context);
+        let template = config.as_ref().and_then(|config| config.spec.node_pool.as_ref());
+        let missing_pool = template
+            .filter(|_| self.pool(context).is_none())
+            .map(|template| new_pool(&cluster, metadata.clone(), template, self.requested_nodes(&cluster)));
+        match (&plan, missing_pool) {
+            // With the pool first, a new control plane starts with its final flags.
+            (Plan::Create { .. } | Plan::Report(Health::Healthy { .. }), Some(Ok(pool))) => {
+                self.write_pool(context, &Operation::Create(&json!(pool).to_string())).await?;
+            }
+            (Plan::Create { .. }, Some(Err(health))) => return Ok(health),
+            _ => {}
+        }
         let written = match plan {
             Plan::Report(_) => None,
             Plan::Create { runtime, components } => {
-                let metadata = records::metadata(objects.key.name.clone(), context);
-                // With the pool first, the control plane starts with its final flags.
-                if let Some(template) = config.as_ref().and_then(|config| config.spec.node_pool.as_ref()) {
-                    let pool = match new_pool(&cluster, metadata.clone(), template, self.requested_nodes(&cluster)) {
-                        Ok(pool) => json!(pool).to_string(),
-                        Err(health) => return Ok(health),
-                    };
-                    self.write_pool(context, &Operation::Create(&pool)).await?;
-                }
                 objects.create(metadata, runtime, components, &context.version).await?
             }
             Plan::SetVersion(version) => objects.set_version(&version, &context.version).await?,
