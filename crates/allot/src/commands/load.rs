@@ -35,7 +35,7 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
     let uid = find_local_nodes(&platform, namespace, &cluster).await?.with_context(|| {
         format!(
             "cluster {namespace}/{cluster} has no local nodes; push the image to a registry, or create a cluster with \
-             --nodes. For a virtual cluster, name the cluster of its host"
+             --nodes. For a virtual cluster, name the cluster of its host, which `allot get clusters -A` lists"
         )
     })?;
     let selected = Daemon::of_kubeconfig(&platform.kubeconfig).filter(|_| data_dir.is_none());

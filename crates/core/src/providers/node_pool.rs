@@ -57,6 +57,11 @@ impl NodesSummary {
     }
 }
 
+/// Returns why a Cluster does not have the desired number of ready nodes.
+pub fn node_problem(cluster: &Cluster) -> Option<&str> {
+    cluster.status.as_ref()?.provider_status.as_ref()?.get(SUMMARY_KEY)?["problem"].as_str()
+}
+
 /// Adapts a workerless profile to clusters with this pool. Returns `None` if the platform cannot have such nodes.
 ///
 /// `check` returns why local nodes of a version cannot start.

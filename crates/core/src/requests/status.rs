@@ -15,6 +15,7 @@ use super::snapshot::{Snapshot, is_provisioned};
 use crate::conditions::{DesiredCondition, find, is_true};
 use crate::fleet;
 use crate::metadata::whole_seconds;
+use crate::providers::node_pool::node_problem;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
 
 /// Minimum interval between periodic refreshes of a waiting request's findings.
@@ -190,7 +191,11 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
     } else if let Some(message) = fleet::waiting_message(cluster) {
         (false, RequestReadyReason::WaitingForRelease, format!("bound to {bound}, waiting for its release: {message}"))
     } else if is_true(cluster, ConditionType::ClusterHealthy) {
-        (true, RequestReadyReason::ClusterReady, "Cluster is ready".to_owned())
+        let message = match node_problem(cluster) {
+            Some(problem) => format!("the API server is ready, but the nodes are not: {problem}"),
+            None => "Cluster is ready".to_owned(),
+        };
+        (true, RequestReadyReason::ClusterReady, message)
     } else if is_provisioned(cluster) {
         (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which is not healthy"))
     } else {

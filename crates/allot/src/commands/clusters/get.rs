@@ -9,6 +9,7 @@ use allotment_client::listing::{self, ListError};
 use allotment_client::role_access::refers_to;
 use allotment_client::roles;
 use allotment_client::scope::Object;
+use allotment_core::providers::node_pool::node_problem;
 use allotment_system::exit::Outcome;
 use allotment_views::format::age;
 use allotment_views::host::HostUsage;
@@ -68,6 +69,11 @@ pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
     }
     let related = Related::fetch(&platform, namespace).await?;
     let rows: Vec<Row> = requests.iter().map(|request| related.row(request)).collect();
+    for row in &rows {
+        if let Some(problem) = row.cluster.as_ref().and_then(|key| node_problem(related.clusters.get(key)?)) {
+            note(&format!("warning: the nodes of cluster {} are not ready: {problem}", row.name));
+        }
+    }
     match arguments.output {
         Some(Format::Json) => output::data(&output::json(&rows)?),
         Some(Format::Yaml) => output::data(&output::yaml(&rows)?),

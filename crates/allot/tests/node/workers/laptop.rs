@@ -75,6 +75,10 @@ fn create_cluster_adds_the_flag_and_scales() {
         assert_eq!((listed.lines().count(), listed.matches(" Ready ").count()), (nodes, nodes), "{listed}");
     }
     assert!(allot("create cluster plain --nodes 1").unwrap_err().contains("different spec"));
+    allot("down").unwrap();
+    allot(&up).unwrap();
+    let admin = Kubectl::with_file(home.path().join(".local/share/allot/kubeconfig"));
+    admin.wait_until("get clusterrequest real -o jsonpath={.status.message}", "", |it| it.contains("--local-nodes"));
     allot("delete cluster real").unwrap();
     assert_eq!(machine_state(), before);
     allot("down").unwrap();

@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
 use crate::conditions::find;
 use crate::fleet;
+use crate::providers::node_pool::node_problem;
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
@@ -276,6 +277,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && same_status(old.status.as_ref(), new.status.as_ref())
         && fleet::waiting_message(old) == fleet::waiting_message(new)
         && fleet::lacks_payload(old) == fleet::lacks_payload(new)
+        && node_problem(old) == node_problem(new)
 }
 
 /// Compares the status fields that other decisions depend on. Ignores reasons and messages.
