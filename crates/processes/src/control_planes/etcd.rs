@@ -66,8 +66,9 @@ impl EtcdCluster {
             let peer_args = peer_args(template.ports, [0], "new");
             members.set_desired(id, Some(Launch { spec: template.spec(id), peer_args, needs_data: false }))?;
         }
+        let mut outdated = None;
         if stored.len() > 1 || !self.awaits_apiserver(members, template) {
-            update_members(members, template, &stored)?;
+            outdated = update_members(members, template, &stored)?;
         }
 
         let wanted: Vec<_> = (0..replicas).map(MemberId::etcd).collect();
@@ -89,6 +90,11 @@ impl EtcdCluster {
         self.check_quota(members, template.ports);
 
         let mut state = self.observe(members, plane)?;
+        // The member that held up the update can have become ready since.
+        if let Some(id) = outdated.filter(|_| state.readiness == Readiness::Ready) {
+            state.readiness = Readiness::NotReady(Problem::new(Reason::Starting, format!("{id} is about to restart")));
+            state.recheck_after = Some(MEMBERSHIP_INTERVAL);
+        }
         if self.settled.is_none() && state.data_loss.is_none() {
             state.recheck_after = Some(MEMBERSHIP_INTERVAL);
             if let Some(problem) = split {
@@ -209,16 +215,20 @@ fn record_voters(dir: &Path, listed: &[Member]) -> Result<()> {
 }
 
 /// Runs every member that has data. A ready member is replaced only while all others are ready.
-fn update_members(members: &Members, template: &Template<'_>, stored: &[MemberId]) -> Result<()> {
+///
+/// Returns the first member that must wait for that.
+fn update_members(members: &Members, template: &Template<'_>, stored: &[MemberId]) -> Result<Option<MemberId>> {
+    let mut outdated = None;
     for &id in stored {
         let state = members.state(id);
         let is_needed = state.is_ready() && members.active(Etcd).iter().any(|(_, other)| !other.is_ready());
         let spec = state.running.filter(|_| is_needed).unwrap_or_else(|| template.spec(id));
+        outdated = outdated.or((spec != template.spec(id)).then_some(id));
         // Etcd ignores these flags when it has data, and cannot create a cluster from them when it has none.
         let peer_args = peer_args(template.ports, [id.ordinal], "existing");
         members.set_desired(id, Some(Launch { spec, peer_args, needs_data: true }))?;
     }
-    Ok(())
+    Ok(outdated)
 }
 
 /// Matches the processes to etcd's member list, and makes one change to the list. Returns whether none is needed.
