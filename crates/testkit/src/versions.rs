@@ -15,8 +15,24 @@ use crate::embedded::EmbeddedServer;
 use crate::kubernetes::{Kubernetes, Options};
 
 /// What Allotment lacks: the versions that serve it, and a part of its lines in [`describe_api`].
-const MISSING: &[(&[&str], &str)] =
-    &[(&["30", "31"], "v1beta3"), (&["30"], "core.v1.PodResourceClaim source"), (&["30"], "core.v1.ClaimSource ")];
+const MISSING: &[(&[&str], &str)] = &[
+    (&["30", "31"], "v1beta3"),
+    (&["30"], "core.v1.PodResourceClaim source"),
+    (&["30"], "core.v1.ClaimSource "),
+    (&["30"], " /logs/"),
+];
+/// Parts of the lines that Allotment lacks in every version.
+const ALWAYS_MISSING: &[&str] = &[
+    "/bindings",
+    "/componentstatuses",
+    "core.v1.Component",
+    "/proxy",
+    "/watch/",
+    "/pods/{name}/attach",
+    "/pods/{name}/exec",
+    "/pods/{name}/log",
+    "/pods/{name}/portforward",
+];
 
 #[tokio::test]
 #[ignore = "soak(versions): needs kube-apiserver in several versions"]
@@ -56,7 +72,8 @@ async fn compare(programs: &Path) -> Result<Vec<String>> {
     let mut differences: Vec<_> =
         ours.difference(&theirs).map(|it| format!("1.{minor}: only in Allotment: {it}")).collect();
     let mut missing: Vec<_> = theirs.difference(&ours).collect();
-    for (_, part) in MISSING.iter().filter(|(minors, _)| minors.contains(&minor)) {
+    let parts = MISSING.iter().filter(|(minors, _)| minors.contains(&minor)).map(|(_, part)| part);
+    for part in parts.chain(ALWAYS_MISSING) {
         if missing.extract_if(.., |line| line.contains(part)).count() == 0 {
             differences.push(format!("1.{minor}: no longer missing: {part}"));
         }
