@@ -129,7 +129,7 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
     let fixture = Fixture::new().await;
     fixture.check("create cluster dev --pods", 2, "run `allot host add NAME --host-kubeconfig FILE`");
     // This kubeconfig has an exec plugin.
-    fixture.check("create cluster one --write-kubeconfig one", 0, "`--pods`");
+    fixture.check("create cluster one --write-kubeconfig one", 0, "NAME --pods`");
     fixture.check(
         "host add lab --host-kubeconfig one --storage-class a --timeout 2s",
         1,

@@ -229,6 +229,11 @@ mod tests {
 
     fn webhook() -> Webhook {
         let context = Arc::new(Context::new(PLATFORM, Arc::new(FixedClock)));
+        let denies_every_review = tower::service_fn(|_: http::Request<kube::client::Body>| async {
+            let review = json!({"metadata": {}, "spec": {}, "status": {"allowed": false}});
+            http::Response::builder().body(kube::client::Body::from(review.to_vec()))
+        });
+        context.set_client(kube::Client::new(denies_every_review, "default"));
         Webhook::new(areas::admission_chain(areas::ALL, &context))
     }
 
