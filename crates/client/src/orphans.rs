@@ -2,7 +2,7 @@
 
 use allotment_api::hosts;
 use allotment_api::reasons::ConditionType;
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderRef};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterProviderRef};
 use allotment_controllers::providers::LOCAL;
 use allotment_controllers::runtimes::logical::orphans::{self, Orphan};
 use allotment_pki::{KeySource as _, RandomKeys};
@@ -14,7 +14,7 @@ use kube::{Api, Client, ResourceExt as _};
 
 use crate::scope::{Scope, post_params};
 use crate::wait::{self, WaitStatus};
-use crate::{errors, request_status};
+use crate::{errors, listing, request_status};
 
 pub async fn list(platform: &Client) -> anyhow::Result<Vec<Orphan>> {
     orphans::list(platform).await.map_err(|error| anyhow!("cannot list orphans: {}", errors::explain(&error)))
@@ -26,7 +26,7 @@ pub fn is_virtual(orphan: &Orphan) -> bool {
 
 /// Gives an orphan a Cluster, and waits until it is ready. `profile` has the form `PROVIDER/PROFILE`.
 pub async fn reattach(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Cluster, Failure> {
-    let (scope, name) = create_cluster(scope, id, profile).await?;
+    let (scope, name) = create_cluster(scope, find(scope, id).await?, profile).await?;
     let is_ready = |cluster: &Cluster| {
         let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
         match conditions.iter().find(|condition| condition.type_ == ConditionType::Ready.as_str()) {
@@ -40,7 +40,9 @@ pub async fn reattach(scope: &Scope, id: &str, profile: Option<&str>) -> Result<
 
 /// Gives an orphan a Cluster and deletes that, so that its provider cleans up as usual.
 pub async fn delete(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Cluster, Failure> {
-    let (scope, name) = create_cluster(scope, id, profile).await?;
+    let orphan = find(scope, id).await?;
+    check_unreferenced(scope, &orphan).await?;
+    let (scope, name) = create_cluster(scope, orphan, profile).await?;
     let has_finalizer = |cluster: &Cluster| match request_status::is_logical(cluster) {
         true => WaitStatus::Done,
         false => WaitStatus::Pending(format!("waiting for the provider of Cluster {name}")),
@@ -50,11 +52,27 @@ pub async fn delete(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Cl
     Ok(cluster)
 }
 
+async fn find(scope: &Scope, id: &str) -> anyhow::Result<Orphan> {
+    let orphan = list(&scope.platform.client).await?.into_iter().find(|orphan| orphan.id == id);
+    orphan.with_context(|| format!("orphan {id} does not exist; run `allot orphan list`"))
+}
+
+/// Fails if an AccessRequest waits for the orphan's Cluster. It could be granted, and would then block the deletion.
+async fn check_unreferenced(scope: &Scope, orphan: &Orphan) -> anyhow::Result<()> {
+    for access in listing::all::<AccessRequest>(&scope.platform, None).await? {
+        let (namespace, name) = (access.namespace().unwrap_or_default(), access.name_any());
+        if let Some(target) = &access.spec.cluster_ref
+            && (target.namespace.as_ref().unwrap_or(&namespace), &target.name) == (&orphan.namespace, &orphan.name)
+        {
+            bail!("AccessRequest {namespace}/{name} refers to the Cluster of orphan {}; delete it first", orphan.id);
+        }
+    }
+    Ok(())
+}
+
 /// Returns the scope and the name of the new Cluster.
-async fn create_cluster(scope: &Scope, id: &str, profile: Option<&str>) -> anyhow::Result<(Scope, String)> {
-    let platform = &scope.platform.client;
-    let orphan = list(platform).await?.into_iter().find(|orphan| orphan.id == id);
-    let orphan = orphan.with_context(|| format!("orphan {id} does not exist; run `allot orphan list`"))?;
+async fn create_cluster(scope: &Scope, orphan: Orphan, profile: Option<&str>) -> anyhow::Result<(Scope, String)> {
+    let (platform, id) = (&scope.platform.client, &orphan.id);
     let (scope, name) = (scope.with_namespace(&orphan.namespace), &orphan.name);
     if scope.get::<Cluster>(name).await?.is_some() {
         bail!("orphan {id} needs the name of Cluster {}/{name}; delete that Cluster first", orphan.namespace);

@@ -176,6 +176,9 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
     eventually("the former identity is deleted", is_swept).await;
 
     strip_finalizers(&env).await;
+    check(&format!("delete {id}"), 1, "AccessRequest team/direct");
+    requests.delete("direct", &DeleteParams::default()).await.expect("delete succeeds");
+    wait_for_deletion(&requests, "direct").await;
     check(&format!("delete {id}"), 0, "Deleted the data");
     check("list", 0, "No orphans found");
     server.interrupt().await;
