@@ -34,8 +34,10 @@ pub(crate) struct Quotas {
 
 impl Quotas {
     pub(crate) fn new(index: Arc<ClusterIndex>, template: &Template) -> Self {
-        let bytes = template.entries.iter().map(|entry| entry.body.bytes.len() as u64).sum();
-        let bootstrap = Usage { objects: template.entries.len() as u64, bytes };
+        // Clusters from earlier releases lack the platform's own marker, so only Kubernetes' default objects are exempt.
+        let defaults = || template.entries.iter().filter(|entry| entry.resource.as_str().ends_with(".k8s.io"));
+        let bytes = defaults().map(|entry| entry.body.bytes.len() as u64).sum();
+        let bootstrap = Usage { objects: defaults().count() as u64, bytes };
         Quotas {
             index,
             bootstrap,
