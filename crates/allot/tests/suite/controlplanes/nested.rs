@@ -1,5 +1,6 @@
 //! The provider `nested`, the asset and template commands, and the admission of components.
 
+use allotment_api::controlplanes::names::REACHED_VERSION;
 use allotment_api::controlplanes::{NestedConfig, NestedControlPlane, NestedEtcd};
 use allotment_api::requests::{ClusterProvider, ClusterRequest, Purpose};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -102,7 +103,7 @@ async fn exported_channels_drive_versions_and_admission() {
     create(&etcds, json!({"metadata": {"name": "e"}, "spec": {"channel": "legacy"}})).await;
     let planes = Api::<NestedControlPlane>::namespaced(admin, "default");
     create(&planes, json!({"metadata": {"name": "c"}, "spec": {"etcd": {"name": "e"}}})).await;
-    wait_for(&etcds, "e", |etcd| json!(etcd.status)["version"] == "3.5.21").await;
+    wait_for(&etcds, "e", |etcd| json!(etcd.annotations())[REACHED_VERSION] == "3.5.21").await;
 
     let set_flag = async |flag: &str| {
         let patch = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "c-etcd"},
