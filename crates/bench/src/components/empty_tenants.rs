@@ -44,7 +44,7 @@ pub(crate) async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let count: usize = std::env::args().nth(2).map_or(Ok(1000), |count| count.parse())?;
     let version = std::env::args().nth(3).unwrap_or_else(|| "1.36.0".to_owned());
     let dir = tempfile::Builder::new().prefix("allot-tenants-").tempdir()?;
-    let store: Arc<dyn Store> = Arc::new(Embedded::open(dir.path(), Options::default()).await?);
+    let store: Arc<dyn Store> = Arc::new(Embedded::open(&dir.path().join("store"), Options::default()).await?);
     let server = ApiServer::start(ServerConfig {
         store: Arc::clone(&store),
         clock: Arc::new(WallClock),
