@@ -21,6 +21,7 @@ mod nested;
 #[doc(hidden)]
 pub mod orphans;
 mod record;
+mod snapshots;
 mod tenants;
 
 use std::sync::Arc;
@@ -42,6 +43,7 @@ use crate::moved::has_cluster_id;
 pub use nested::NestedLogicalRuntime;
 pub use record::PLANES_NAMESPACE;
 use record::{PAGE_SIZE, from_secret, record_name, to_secret};
+pub use snapshots::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 pub use tenants::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 
 const MANAGER: &str = "allot-logical";

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use allotment_pki::{CaBundle, CertificateAuthority, CertificatePair, PrivateKey, ServiceAccountKeys};
 use async_trait::async_trait;
 
+use super::snapshots::Snapshots;
 use crate::contract::Endpoint;
 use crate::framework::ObjectKey;
 
@@ -77,6 +78,11 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     /// Records that the tenant's owner is gone, so that its clients get a final refusal while it is not served.
     #[doc(hidden)]
     fn mark_orphaned(&self, _id: &str) {}
+
+    /// Returns the snapshots in the store, or `None` if the server does not support them.
+    fn snapshots(&self) -> Option<&dyn Snapshots> {
+        None
+    }
 
     /// Returns a client with full permissions in the tenant.
     fn admin(&self, id: &str) -> kube::Client;
