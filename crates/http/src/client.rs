@@ -11,7 +11,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, HOST, LOCATION, PROXY_AUTHORIZATION, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
-use http_body_util::{BodyExt as _, Empty};
+use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
@@ -30,7 +30,7 @@ const AGENT: &str = concat!("allot/", env!("CARGO_PKG_VERSION"));
 
 type SelectProxy = Box<dyn Fn(&Uri) -> Result<Option<Proxy>, Error> + Send + Sync>;
 
-/// A client for requests without a body.
+/// A client that keeps no connections.
 pub struct Client {
     /// The system's CAs are loaded on first use, because plain HTTP must work without them.
     tls: OnceLock<Result<Arc<ClientConfig>, Error>>,
@@ -68,6 +68,11 @@ impl Client {
         Client::direct(Arc::new(client_builder(Arc::new(ServerVerifier::insecure())).with_no_client_auth()))
     }
 
+    /// Verifies servers with `tls` instead of the system's CAs.
+    pub fn with_tls(self, tls: Arc<ClientConfig>) -> Self {
+        Client { tls: OnceLock::from(Ok(tls)), ..self }
+    }
+
     /// Permits redirects from `https` to `http`, for content that the caller verifies.
     pub fn allow_downgrade(self) -> Self {
         Client { allows_downgrade: true, ..self }
@@ -81,7 +86,13 @@ impl Client {
     /// Sends one request and follows no redirect. Any status is a success.
     pub fn send(&self, method: Method, url: &str, headers: HeaderMap) -> BoxFuture<'_, Result<Response<Body>, Error>> {
         let url = url.parse::<Uri>();
-        async move { self.exchange(method, &url.map_err(|_| Error::Url)?, headers).await }.boxed()
+        async move { self.exchange(method, &url.map_err(|_| Error::Url)?, headers, Vec::new()).await }.boxed()
+    }
+
+    /// Sends one request with a body, like [`Client::send`].
+    pub fn request(&self, request: Request<Vec<u8>>) -> BoxFuture<'_, Result<Response<Body>, Error>> {
+        let (head, body) = request.into_parts();
+        async move { self.exchange(head.method, &head.uri, head.headers, body).await }.boxed()
     }
 
     async fn follow(&self, url: Option<Uri>, mut headers: HeaderMap) -> Result<Response<Body>, Error> {
@@ -92,7 +103,7 @@ impl Client {
                 let (user, password) = user_info.split_once(':').unwrap_or((&user_info, ""));
                 headers.entry(AUTHORIZATION).or_insert(basic_auth(user, password));
             }
-            let response = self.exchange(Method::GET, &url, headers.clone()).await?;
+            let response = self.exchange(Method::GET, &url, headers.clone(), Vec::new()).await?;
             let is_redirect = matches!(response.status().as_u16(), 301..=303 | 307 | 308);
             let Some(location) = response.headers().get(LOCATION).filter(|_| is_redirect) else { return Ok(response) };
             let next = resolve(&url, location.as_bytes()).ok_or(Error::Url)?;
@@ -107,7 +118,13 @@ impl Client {
         Err(Error::TooManyRedirects)
     }
 
-    async fn exchange(&self, method: Method, url: &Uri, mut headers: HeaderMap) -> Result<Response<Body>, Error> {
+    async fn exchange(
+        &self,
+        method: Method,
+        url: &Uri,
+        mut headers: HeaderMap,
+        body: Vec<u8>,
+    ) -> Result<Response<Body>, Error> {
         let (Some("http" | "https"), (_, host)) = (url.scheme_str(), split_authority(url)) else {
             return Err(Error::Url);
         };
@@ -131,7 +148,7 @@ impl Client {
         // A connection error also fails the request or the body, which reports it.
         driver.spawn(connection.map(drop));
 
-        let request = Request::builder().method(method).uri(target).body(Empty::<Bytes>::new());
+        let request = Request::builder().method(method).uri(target).body(Full::new(Bytes::from(body)));
         let mut request = request.map_err(|_| Error::Url)?;
         *request.headers_mut() = headers;
         let response = within(self.read_timeout, sender.send_request(request)).await?.map_err(Error::transport)?;
