@@ -26,4 +26,5 @@ pub mod roles;
 pub mod scope;
 pub mod sharing;
 pub mod shoot;
+pub mod snapshots;
 pub mod wait;

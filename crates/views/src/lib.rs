@@ -15,5 +15,6 @@ pub mod preview;
 pub mod profile;
 pub mod rejection;
 pub mod shoot;
+pub mod snapshot;
 pub mod tree;
 pub mod versions;

@@ -58,6 +58,7 @@ mod nodes;
 mod placement;
 mod releases;
 mod requests;
+mod snapshots;
 mod tenancy;
 
 pub use catalog::CatalogReason;
@@ -71,12 +72,14 @@ pub use requests::{
     AccessReason, ClusterConditionReason, FindingReason, PrefixReason, ProviderReason, RequestReadyReason,
     RequestReason, SparesReason, Verdict,
 };
+pub use snapshots::{CopyReason, SnapshotReason};
 pub use tenancy::{MembershipState, ProjectPhase, TenancyReason};
 
 /// The enums of each module, in the order of the reference page.
 pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     common::ENUM_DOCS,
     requests::ENUM_DOCS,
+    snapshots::ENUM_DOCS,
     catalog::ENUM_DOCS,
     controlplanes::ENUM_DOCS,
     tenancy::ENUM_DOCS,

@@ -7,6 +7,7 @@ mod access_request;
 mod cluster;
 mod cluster_provider;
 mod cluster_request;
+mod cluster_snapshot;
 mod equivalence;
 mod existing_config;
 mod fleet;
@@ -36,6 +37,7 @@ pub use cluster_provider::{
     SupportedTrait, SupportedVersion,
 };
 pub use cluster_request::{ClusterRequest, ClusterRequestSpec, ClusterRequestStatus, Finding};
+pub use cluster_snapshot::{ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, SnapshotContent};
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};
 pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, KubeconfigRefType};
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
@@ -61,6 +63,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         also_served_as_v1(crd::<ClusterRequestGrant>()),
         also_served_as_v1(crd::<AccessRequest>()),
         crd::<AccessPolicy>(),
+        crd::<ClusterSnapshot>(),
     ]
 }
 

@@ -1,0 +1,119 @@
+//! ClusterSnapshot: the objects of a cluster at one revision, from which new clusters are copied.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterProviderRef, NameRef};
+use crate::reasons::{ConditionType, SnapshotReason};
+
+/// The source of the snapshot. The spec is immutable.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(
+    group = "cluster.openmcp.cloud",
+    version = "v1alpha1",
+    kind = "ClusterSnapshot",
+    plural = "clustersnapshots",
+    singular = "clustersnapshot",
+    shortname = "csnap",
+    category = "openmcp",
+    namespaced,
+    status = "ClusterSnapshotStatus",
+    derive = "PartialEq",
+    doc = "A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including \
+     its Secrets. It never changes and outlives its source. Copying it requires the verb `use`.",
+    printcolumn(name = "Source", type_ = "string", json_path = ".spec.clusterRequestRef.name"),
+    printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
+    printcolumn(name = "Version", type_ = "string", json_path = ".status.content.version"),
+    printcolumn(name = "Objects", type_ = "integer", json_path = ".status.content.objects"),
+    printcolumn(name = "Bytes", type_ = "integer", json_path = ".status.content.bytes", priority = 1),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ClusterSnapshotSpec {
+    /// The granted ClusterRequest in the same namespace whose cluster is the source.
+    pub cluster_request_ref: NameRef,
+}
+
+/// Observed state of the ClusterSnapshot.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ClusterSnapshotStatus {
+    /// Conditions: `Ready`, which is true while new clusters can be copied from the snapshot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "super::conditions_schema")]
+    pub conditions: Vec<Condition>,
+    /// What the snapshot holds. It is set while the snapshot is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<SnapshotContent>,
+}
+
+/// The description of a snapshot's data.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SnapshotContent {
+    /// The source's provider and profile. Copies prefer the same profile.
+    pub cluster_provider_ref: ClusterProviderRef,
+    /// Whether the source and its copies are virtual clusters. Otherwise they are logical clusters.
+    #[serde(rename = "virtual")]
+    pub is_virtual: bool,
+    /// The Kubernetes version of the source and its copies.
+    pub version: String,
+    /// The time at which the source was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_at: Option<Time>,
+    /// The resource version at which the source was read.
+    pub revision: String,
+    /// The number of objects.
+    pub objects: i64,
+    /// How many of the objects are Secrets.
+    pub secrets: i64,
+    /// The size of the objects as JSON, in bytes.
+    pub bytes: i64,
+}
+
+impl ClusterSnapshot {
+    /// The RBAC verb that allows copying a snapshot.
+    pub const USE_VERB: &str = "use";
+    /// The finalizer that releases a snapshot's data.
+    pub const FINALIZER: &str = "cluster.openmcp.cloud/snapshot-data";
+    /// Annotation that admission sets: the UID of the Cluster for which it checked the author's access.
+    pub const SOURCE_UID: &str = "allotment.dev/snapshot-source-uid";
+    /// Annotation that admission sets on an external API server, on a snapshot and on a request for a copy. It proves
+    /// that the author's permissions were checked.
+    pub const SIGNATURE: &str = "allotment.dev/snapshot-signature";
+    /// Annotation of a snapshot that was taken. It is never taken again, even if its data is lost.
+    pub const TAKEN: &str = "cluster.openmcp.cloud/snapshot-taken";
+    /// Annotation of a snapshot that will never be taken. Its value is the cause.
+    pub const FAILURE: &str = "cluster.openmcp.cloud/snapshot-failure";
+    /// Annotation on a Cluster: `namespace/name` of the snapshot that it starts from. It is immutable.
+    pub const COPY_OF: &str = "allotment.dev/copy-of";
+    /// Annotation that the platform adds to [`Self::COPY_OF`]: the snapshot's UID.
+    pub const COPY_OF_UID: &str = "allotment.dev/copy-of-uid";
+
+    /// Returns a new snapshot of the cluster of a ClusterRequest.
+    pub fn of_request(name: &str, request: &str) -> Self {
+        ClusterSnapshot::new(name, ClusterSnapshotSpec { cluster_request_ref: NameRef { name: request.to_owned() } })
+    }
+
+    /// Returns the content, if new clusters can be copied from the snapshot.
+    pub fn usable_content(&self) -> Option<&SnapshotContent> {
+        self.status.as_ref()?.content.as_ref().filter(|_| self.metadata.deletion_timestamp.is_none())
+    }
+
+    /// Returns the reason and the message of the `Ready` condition, also before the controller has set it.
+    pub fn state(&self) -> (&str, &str) {
+        let mut conditions = self.status.iter().flat_map(|status| &status.conditions);
+        match conditions.find(|condition| condition.type_ == ConditionType::Ready.as_str()) {
+            _ if self.metadata.deletion_timestamp.is_some() => {
+                (SnapshotReason::Deleting.as_str(), "the snapshot is being deleted; use another one")
+            }
+            Some(ready) => (&ready.reason, &ready.message),
+            None => (SnapshotReason::Pending.as_str(), "the snapshot has not been taken yet; wait until it is ready"),
+        }
+    }
+}

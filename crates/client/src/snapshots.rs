@@ -1,0 +1,63 @@
+//! Lists, takes and deletes ClusterSnapshots.
+
+use allotment_api::reasons::SnapshotReason;
+use allotment_api::requests::{ClusterSnapshot, ObjectRef, SnapshotContent};
+use allotment_controllers::framework::is_conflict;
+use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
+use allotment_system::exit::{Code, Failure};
+use allotment_views::snapshot::SnapshotSummary;
+use anyhow::anyhow;
+
+use crate::listing::{ListError, PAGE_SIZE};
+use crate::reader::Reader;
+use crate::scope::{Scope, post_params};
+use crate::wait::{self, WaitStatus};
+
+/// Lists the snapshots in one namespace or all.
+pub async fn list(reader: &impl Reader, namespace: Option<&str>) -> Result<Vec<SnapshotSummary>, ListError> {
+    Ok(reader.list::<ClusterSnapshot>(namespace, PAGE_SIZE).await?.iter().map(SnapshotSummary::of).collect())
+}
+
+/// Parses `NAME` or `NAMESPACE/NAME`.
+pub fn parse_reference(text: &str) -> Result<ObjectRef, String> {
+    let (namespace, name) = text.split_once('/').map_or((None, text), |(namespace, name)| (Some(namespace), name));
+    if !dns1123_subdomain(name).is_empty() || namespace.is_some_and(|it| !dns1123_label(it).is_empty()) {
+        return Err("expected the NAME or NAMESPACE/NAME of a snapshot; `allot get snapshots` lists them".to_owned());
+    }
+    Ok(ObjectRef { name: name.to_owned(), namespace: namespace.map(str::to_owned) })
+}
+
+/// Takes a snapshot of the ClusterRequest `cluster`, and waits until it is ready.
+///
+/// An existing snapshot is an error, because it would not hold the cluster's current objects.
+pub async fn create(scope: &Scope, name: &str, cluster: &str) -> Result<SnapshotContent, Failure> {
+    let (api, namespace) = (scope.api::<ClusterSnapshot>(), &scope.namespace);
+    let delete = format!("`allot delete snapshot {}`", scope.arguments(name));
+    api.create(&post_params(), &ClusterSnapshot::of_request(name, cluster)).await.map_err(|error| {
+        if is_conflict(&error) {
+            anyhow!(
+                "snapshot {namespace}/{name} already exists and never changes; choose another name, or run {delete}"
+            )
+        } else {
+            scope.error::<ClusterSnapshot>(name, &error)
+        }
+    })?;
+    let check = |snapshot: &ClusterSnapshot| match snapshot.state() {
+        (reason, message) if reason == SnapshotReason::Pending.as_str() => WaitStatus::Pending(message.to_owned()),
+        _ => WaitStatus::Done,
+    };
+    let snapshot = wait::until(api, name, scope.remaining(), check).await?;
+    snapshot.usable_content().cloned().ok_or_else(|| {
+        let (_, cause) = snapshot.state();
+        Failure::new(Code::Denied, format!("snapshot {namespace}/{name}: {cause}\nhint: to remove it, run {delete}"))
+    })
+}
+
+/// Deletes a snapshot, waits until it is gone, and returns the message for the user.
+pub async fn delete(scope: &Scope, name: &str) -> anyhow::Result<String> {
+    let Some(snapshot) = scope.get::<ClusterSnapshot>(name).await? else {
+        return Ok(format!("Snapshot {name} does not exist in namespace {}.", scope.namespace));
+    };
+    scope.delete(&snapshot).await?;
+    Ok(format!("Deleted snapshot {name}. Its copies are not affected."))
+}

@@ -1,0 +1,84 @@
+//! The state of ClusterSnapshots, and what users must know about their copies.
+
+use allotment_api::requests::{ClusterSnapshot, SnapshotContent};
+use k8s_openapi::jiff::Timestamp;
+use serde::Serialize;
+
+use crate::format;
+
+/// The headings of [`SnapshotSummary::cells`].
+pub const COLUMNS: [&str; 8] = ["NAME", "STATUS", "SOURCE", "TYPE", "VERSION", "OBJECTS", "SIZE", "AGE"];
+
+#[derive(Debug, Serialize)]
+pub struct SnapshotSummary {
+    pub name: String,
+    pub namespace: String,
+    /// `Ready`, or the reason why the snapshot is not.
+    pub status: String,
+    pub message: String,
+    /// The name of the ClusterRequest, which may no longer exist.
+    pub source: String,
+    /// Set while the snapshot is ready.
+    pub content: Option<SnapshotContent>,
+    pub created: Option<Timestamp>,
+}
+
+impl SnapshotSummary {
+    pub fn of(snapshot: &ClusterSnapshot) -> Self {
+        let ((reason, message), content) = (snapshot.state(), snapshot.usable_content());
+        SnapshotSummary {
+            name: snapshot.metadata.name.clone().unwrap_or_default(),
+            namespace: snapshot.metadata.namespace.clone().unwrap_or_default(),
+            status: if content.is_some() { "Ready" } else { reason }.to_owned(),
+            message: message.to_owned(),
+            source: snapshot.spec.cluster_request_ref.name.clone(),
+            content: content.cloned(),
+            created: snapshot.metadata.creation_timestamp.as_ref().map(|time| time.0),
+        }
+    }
+
+    /// Returns the cells under [`COLUMNS`].
+    pub fn cells(&self, now: Timestamp) -> Vec<String> {
+        let cell = |text: fn(&SnapshotContent) -> String| self.content.as_ref().map_or_else(|| "-".to_owned(), text);
+        vec![
+            self.name.clone(),
+            self.status.clone(),
+            self.source.clone(),
+            cell(|content| cluster_type(content).to_owned()),
+            cell(|content| content.version.clone()),
+            cell(|content| content.objects.to_string()),
+            cell(|content| format::size(content.bytes.unsigned_abs())),
+            format::age(self.created, now),
+        ]
+    }
+}
+
+/// Describes a snapshot's data in a few words.
+pub fn describe(content: &SnapshotContent) -> String {
+    let (kind, size) = (cluster_type(content), format::size(content.bytes.unsigned_abs()));
+    format!("{kind} cluster, Kubernetes {}, {} objects, {size}", content.version, content.objects)
+}
+
+/// Returns what the owner of a snapshot must know.
+pub fn notes(content: &SnapshotContent) -> Vec<String> {
+    let secrets = match content.secrets {
+        0 => None,
+        1 => Some("1 Secret".to_owned()),
+        count => Some(format!("{count} Secrets")),
+    };
+    let secrets = secrets.map(|secrets| format!("The snapshot contains {secrets}, which every copy gets."));
+    secrets.into_iter().chain(content.is_virtual.then(|| VIRTUAL_COPY.to_owned())).collect()
+}
+
+/// Returns what the user of a copy must know. `snapshot` is `NAMESPACE/NAME`.
+pub fn copy_notes(snapshot: &str, is_virtual: bool) -> Vec<String> {
+    let origin = format!("This cluster is a copy of snapshot {snapshot}, including its applications' Secrets.");
+    std::iter::once(origin).chain(is_virtual.then(|| VIRTUAL_COPY.to_owned())).collect()
+}
+
+const VIRTUAL_COPY: &str = "A copy starts its workloads again, with new addresses and empty volumes. It does not serve \
+                            the source's Ingress host names.";
+
+fn cluster_type(content: &SnapshotContent) -> &'static str {
+    if content.is_virtual { "virtual" } else { "logical" }
+}
