@@ -2,6 +2,8 @@
 //!
 //! Allotment must serve nothing more, and `docs/reference/kubernetes-versions.md` must list what it lacks.
 
+mod gates;
+
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -67,6 +69,8 @@ async fn compare(programs: &Path) -> Result<Vec<String>> {
         EmbeddedServer::start_as(&programs.join("store"), ServerOptions::default(), &format!("1.{minor}.0")).await?;
     let ours = describe_api(&mut Client::new(server.target().clone())).await?;
     let theirs = describe_api(&mut reference).await?;
+    let our_gates = gates::try_cases(&mut Client::new(server.target().clone())).await?;
+    let their_gates = gates::try_cases(&mut reference).await?;
     server.stop().await;
 
     let mut differences: Vec<_> =
@@ -79,6 +83,8 @@ async fn compare(programs: &Path) -> Result<Vec<String>> {
         }
     }
     differences.extend(missing.iter().map(|line| format!("1.{minor}: only in Kubernetes: {line}")));
+    let gates = our_gates.iter().zip(&their_gates).filter(|(ours, theirs)| ours != theirs);
+    differences.extend(gates.map(|(ours, theirs)| format!("1.{minor}: {ours:?}, but in Kubernetes {theirs:?}")));
     Ok(differences)
 }
 

@@ -33,6 +33,10 @@ impl Minor {
         let number = version.strip_prefix("1.").and_then(|rest| rest.split('.').next()?.parse().ok());
         number.map_or(Minor::NEWEST, Minor).clamp(Minor::OLDEST, Minor::NEWEST)
     }
+
+    pub(super) fn is_before(self, number: u8) -> bool {
+        self.0 < number
+    }
 }
 
 impl fmt::Display for Minor {

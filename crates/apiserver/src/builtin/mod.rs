@@ -11,6 +11,7 @@ pub(crate) mod certificates;
 mod core;
 pub(crate) mod devices;
 mod flowcontrol;
+mod gates;
 pub(crate) mod limits;
 mod minor;
 mod networking;

@@ -235,6 +235,9 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     let reservation = services::before_write(cx, resource, None, &mut object).await?;
     certificates::before_write(cx, resource, Operation::Create, &mut object).await?;
     devices::before_write(cx, resource, Operation::Create, &mut object).await?;
+    for text in resource.version().schema.drop_gated_fields(None, &mut object) {
+        cx.warn(text);
+    }
     resource.kind.strategy.prepare(Operation::Create, &mut object);
     super::run_validation(cx, resource, || validate(resource, &object)).await?;
     for text in resource.kind.strategy.warnings(Operation::Create, &object) {

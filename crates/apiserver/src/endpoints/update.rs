@@ -297,6 +297,9 @@ async fn prepare_update(
     let reservation = services::before_write(cx, resource, Some(old), &mut object).await?;
     certificates::before_write(cx, resource, operation, &mut object).await?;
     devices::before_write(cx, resource, operation, &mut object).await?;
+    for text in resource.version().schema.drop_gated_fields(Some(old), &mut object) {
+        cx.warn(text);
+    }
     resource.kind.strategy.prepare(operation, &mut object);
     update_generation(resource, subresource, options.number_type_changed, old, &mut object);
     if subresource == "scale" && resource.kind.custom {

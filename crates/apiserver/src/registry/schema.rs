@@ -89,6 +89,12 @@ pub trait Schema: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Drops the fields whose feature gates are off in the schema's Kubernetes version, and returns warnings.
+    #[doc(hidden)]
+    fn drop_gated_fields(&self, _old: Option<&Map>, _object: &mut Map) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Validates an update of the status subresource (422).
     fn validate_status(&self, old: &Map, object: &Map) -> Vec<FieldError> {
         self.validate(Some(old), object)

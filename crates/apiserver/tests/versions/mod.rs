@@ -119,7 +119,7 @@ async fn protobuf_drops_a_later_field_silently() {
     // A PodTemplate named `p` with one container, and `h` in field 41 of its PodSpec.
     let body = b"k8s\0\x12\x15\x0a\x03\x0a\x01p\x12\x0e\x12\x0c\x12\x06\x0a\x01c\x12\x01i\xca\x02\x01h";
     let path = "/clusters/a/api/v1/namespaces/default/podtemplates?fieldValidation=Strict";
-    for (version, expected) in [("1.33.0", ""), ("1.34.0", "h")] {
+    for (version, expected) in [("1.33.0", ""), ("1.35.0", "h")] {
         let created = send_as(&serving(version).await, "POST", path, "vnd.kubernetes.protobuf", body.into()).await;
         assert_eq!((created.code, &*created.text(&["template", "spec", "hostnameOverride"])), (201, expected));
     }

@@ -3,15 +3,16 @@
 use std::sync::OnceLock;
 
 use allotment_machinery::apply::TypeRef;
+use allotment_machinery::field::FieldError;
 use allotment_machinery::json::Map;
 use allotment_machinery::patch::strategic;
 use allotment_machinery::schema::NamedSchema;
 
-use crate::builtin::Minor;
 use crate::builtin::types::canonical;
 use crate::builtin::types::defaults;
 use crate::builtin::types::expand;
 use crate::builtin::types::{self, Message};
+use crate::builtin::{Minor, gates};
 use crate::registry::{DecodeError, Decoded, PatchError, Published, Schema};
 
 /// The schema of one built-in kind in one version of Kubernetes.
@@ -31,6 +32,11 @@ impl TypeSchema {
 
     fn expanded(&self) -> &NamedSchema {
         self.expanded.get_or_init(|| expand::schema_as_of(self.name, self.minor))
+    }
+
+    /// Returns the kind, unless this is the newest version, which has all gates of [`gates`] on.
+    fn gated_kind(&self) -> Option<&str> {
+        (self.minor < Minor::NEWEST).then(|| self.name.rsplit('.').next())?
     }
 
     fn message(&self) -> Result<&'static Message, DecodeError> {
@@ -57,6 +63,14 @@ impl Schema for TypeSchema {
         if let Ok(message) = self.message() {
             defaults::apply(message, object);
         }
+    }
+
+    fn drop_gated_fields(&self, old: Option<&Map>, object: &mut Map) -> Vec<String> {
+        self.gated_kind().map(|kind| gates::drop_gated_fields(kind, self.minor, old, object)).unwrap_or_default()
+    }
+
+    fn validate(&self, old: Option<&Map>, object: &Map) -> Vec<FieldError> {
+        self.gated_kind().map(|kind| gates::validate(kind, self.minor, old, object)).unwrap_or_default()
     }
 
     fn type_ref(&self) -> Option<TypeRef<'_>> {
