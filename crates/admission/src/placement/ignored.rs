@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::catalog::{Other, Shoot, ShootSpec};
-use allotment_api::gardener::GardenerConfig;
+use allotment_api::gardener::{ClusterConfig, GardenerConfig};
 use allotment_api::placement::{DEFAULT_SCHEDULER, EMERGENCY_STOP_ANNOTATION, Seed};
 use allotment_core::agent::workers::{selected_source, workers};
 use allotment_core::placement::Policy;
@@ -43,6 +43,7 @@ impl Ignored {
         match write.kind {
             "Seed" => ignored.seed(&decode(object).ok()?),
             "Shoot" => ignored.shoot("spec", &decode::<Shoot>(object).ok()?.spec, write.namespace, policy),
+            "ClusterConfig" => ignored.patch(&decode(object).ok()?, write.namespace, policy),
             _ => ignored.template(&decode(object).ok()?, policy),
         }
         Some(ignored)
@@ -85,6 +86,23 @@ impl Ignored {
             for name in unused_fields(worker).into_iter().filter(|name| name != "machine") {
                 self.add(format!("{at}.provider.workers[{index}].{name}"), &json!(worker), NOT_IMPLEMENTED);
             }
+        }
+    }
+
+    fn patch(&mut self, config: &ClusterConfig, namespace: &str, policy: &Policy) {
+        let cause = "no effect, because a ClusterConfig changes only labels, annotations and the spec";
+        let patch = json!(config.spec.shoot_template);
+        for (at, object, used) in [
+            ("spec.shootTemplate", &patch, &["apiVersion", "kind", "metadata", "spec"][..]),
+            ("spec.shootTemplate.metadata", &patch["metadata"], &["labels", "annotations"]),
+        ] {
+            let unused = object.as_object().into_iter().flatten().filter(|(name, _)| !used.contains(&name.as_str()));
+            unused.for_each(|(name, value)| self.add(format!("{at}.{name}"), value, cause));
+        }
+        let (version, cause) = (&patch["spec"]["kubernetes"]["version"], "no effect; set the version in the Cluster");
+        self.add("spec.shootTemplate.spec.kubernetes.version", version, cause);
+        if let Ok(spec) = serde_json::from_value(patch["spec"].clone()) {
+            self.shoot("spec.shootTemplate.spec", &spec, namespace, policy);
         }
     }
 

@@ -166,3 +166,19 @@ fn warns_once_about_settings_that_the_scheduler_or_the_agent_ignores() {
         assert_eq!([paths(&Value::Null), paths(&object)], [expected, ""], "{object}");
     }
 }
+
+#[test]
+fn cluster_config_gets_a_warning_for_each_field_that_reaches_no_shoot() {
+    let patch = json!({"purpose": "production", "metadata": {"name": "mine", "labels": {"a": "b"}},
+        "spec": {"purpose": "production", "kubernetes": {"version": "1.33.1"}}});
+    let config = json!({"metadata": {}, "spec": {"shootTemplate": patch}});
+    let warnings = |old: &Value| {
+        let rule = |write: &Write<'_>, _: &LookupResults| Ok(ignored_settings(write, &Policy::default()));
+        run("ClusterConfig", [old, &config], |_| Found::Answer(true), rule).expect("admitted")
+    };
+    let created = warnings(&Value::Null);
+    let fields: Vec<_> = created.iter().filter_map(|warning| warning.split(':').next()).collect();
+    let outside = "spec.shootTemplate.metadata.name, spec.shootTemplate.purpose";
+    assert_eq!(fields, [outside, "spec.shootTemplate.spec.kubernetes.version"]);
+    assert!(warnings(&config).is_empty());
+}

@@ -79,7 +79,9 @@ impl InProcessAdmission for GardenerAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         matches!(
             (group, resource),
-            (gardener::GROUP, "providerconfigs") | (catalog::GROUP, "shoots") | (names::GROUP, "clusters")
+            (gardener::GROUP, "providerconfigs" | "clusterconfigs")
+                | (catalog::GROUP, "shoots")
+                | (names::GROUP, "clusters")
         )
     }
 
@@ -105,6 +107,11 @@ impl InProcessAdmission for GardenerAdmission {
                 return Ok(
                     [validate_config(request)?, warnings, ignored_setting_warnings(&self.context, &write)].concat()
                 );
+            }
+            ("clusterconfigs", false) => {
+                let caller = caller(request.user);
+                let write = self.context.write(request, &caller);
+                return Ok(write.map(|write| ignored_setting_warnings(&self.context, &write)).unwrap_or_default());
             }
             ("shoots", false) => self.protect_cleanup(request).await?,
             ("clusters", true) => self.protect_host(request),
