@@ -123,11 +123,6 @@ pub fn connect_external(
     })
 }
 
-/// Connects to the cluster that kubectl would use, and never to the platform that granted it.
-pub fn connect_cluster(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<kube::Client>> {
-    Box::pin(async move { Ok(ClusterClient::connect(target).await?.client) })
-}
-
 /// A connection to any cluster.
 pub struct ClusterClient {
     pub client: kube::Client,
@@ -136,7 +131,7 @@ pub struct ClusterClient {
 }
 
 impl ClusterClient {
-    /// Connects like [`connect_cluster`].
+    /// Connects to the cluster that kubectl would use, and never to the platform that granted it.
     pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let mut target = target.clone();

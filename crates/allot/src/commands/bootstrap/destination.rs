@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
-use allotment_client::connection::{self, Target};
+use allotment_client::connection::{ClusterClient, Target};
 use allotment_client::errors;
 use allotment_controllers::client::{ClientConfig, Kubeconfig as LoadedKubeconfig};
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, Term};
@@ -76,15 +76,15 @@ impl Destination {
     /// Connects with the stored credential.
     pub(super) async fn open(dir: &DataDir, faults: &Faults) -> Result<Self> {
         let path = dir.moved_kubeconfig();
-        let client = connection::connect_cluster(&Target { kubeconfig: Some(path.clone()), context: None }).await;
-        let client = client.map_err(|error| {
+        let connection = ClusterClient::connect(&Target { kubeconfig: Some(path.clone()), context: None }).await;
+        let connection = connection.map_err(|error| {
             anyhow!(
                 "{}\nhint: if its token has expired, replace {} with an admin kubeconfig",
                 errors::describe(&error),
                 path.display()
             )
         });
-        Ok(Destination { client: faults.layer(client?), identity: identity(dir)? })
+        Ok(Destination { client: faults.layer(connection?.client), identity: identity(dir)? })
     }
 
     pub(super) fn installer(&self) -> DestinationInstaller {
