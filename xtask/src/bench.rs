@@ -24,6 +24,7 @@ const END_TO_END: &[&str] = &[
     "memory",
     "definitions",
     "tenants",
+    "versions",
     "catalog",
     "api",
     "etcd",

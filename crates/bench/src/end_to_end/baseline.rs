@@ -1,6 +1,6 @@
 //! Compares throughput with that of the `allot` binary in `ALLOT_BASELINE`, if that is set.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Result;
@@ -27,27 +27,36 @@ impl Throughput {
     }
 }
 
-/// Measures both binaries in each round, in alternating order. Prints the medians and the ratios for each operation.
+/// Compares a binary with the baseline.
 pub(super) async fn compare<const N: usize>(
     binary: &Path,
     operations: [&str; N],
     measure: impl AsyncFn(&Path) -> Result<[Throughput; N]>,
 ) -> Result<()> {
-    let baseline = std::env::var_os("ALLOT_BASELINE").map(PathBuf::from);
-    let binaries = std::iter::once(binary).chain(baseline.as_deref());
-    let mut sides: Vec<_> = binaries.map(|binary| (binary, Vec::new())).collect();
+    let (binary, baseline) = (binary.to_string_lossy(), std::env::var("ALLOT_BASELINE").ok());
+    let binaries: Vec<&str> = std::iter::once(&*binary).chain(baseline.as_deref()).collect();
+    compare_sides(&binaries, operations, async |binary| measure(Path::new(binary)).await).await
+}
+
+/// Measures each side in each round, in alternating order. Prints the medians, and the first side's ratio to the second.
+pub(super) async fn compare_sides<const N: usize>(
+    sides: &[&str],
+    operations: [&str; N],
+    measure: impl AsyncFn(&str) -> Result<[Throughput; N]>,
+) -> Result<()> {
+    let mut sides: Vec<_> = sides.iter().map(|side| (*side, Vec::new())).collect();
     for round in 0..scaled(ROUNDS) {
         for turn in 0..sides.len() {
             let index = (round + turn) % sides.len();
-            let (binary, results) = &mut sides[index];
-            results.push(measure(binary).await?);
+            let (side, results) = &mut sides[index];
+            results.push(measure(side).await?);
         }
     }
     for (index, operation) in operations.into_iter().enumerate() {
-        for (binary, results) in &sides {
+        for (side, results) in &sides {
             let [_, rate, _] = spread(results.iter().map(|it| it[index].per_second));
             let [_, cpu, _] = spread(results.iter().map(|it| it[index].cpu));
-            println!("{operation}, {}: {rate:.0}/s, {cpu:.1} µs of server CPU each", binary.display());
+            println!("{operation}, {side}: {rate:.0}/s, {cpu:.1} µs of server CPU each");
         }
         if let [(_, ours), (_, theirs)] = &sides[..] {
             let ratios =

@@ -27,6 +27,7 @@ mod rest;
 mod sizing;
 mod spare;
 mod steady;
+mod versions;
 mod virtual_clusters;
 mod watches;
 
@@ -87,6 +88,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "payload" => payload::run(binary),
         "placement" => placement::run(binary).await,
         "pods" => pods::run(binary).await,
+        "versions" => versions::run(binary).await,
         "virtual" => virtual_clusters::idle::run(binary).await,
         "first-pod" => virtual_clusters::first_pod::run(binary).await,
         "rollout" => virtual_clusters::rollout::run(binary).await,
