@@ -37,15 +37,17 @@ pub(crate) fn crd<K: CustomResourceExt>() -> CustomResourceDefinition {
     })
 }
 
-/// Returns the CRD of the released type `K`, with the spec fields of `Extended`, which wraps its spec.
+/// Returns the CRD of the released type `K`, with the spec and status fields of `Extended`, which wraps it.
 pub(crate) fn extended_crd<K: CustomResourceExt, Extended: CustomResourceExt>() -> CustomResourceDefinition {
-    fn spec(crd: &mut CustomResourceDefinition) -> Option<&mut JSONSchemaProps> {
+    fn part<'a>(crd: &'a mut CustomResourceDefinition, name: &str) -> Option<&'a mut JSONSchemaProps> {
         let root = crd.spec.versions.first_mut()?.schema.as_mut()?.open_api_v3_schema.as_mut()?;
-        root.properties.as_mut()?.get_mut("spec")
+        root.properties.as_mut()?.get_mut(name)
     }
     let (mut released, mut extended) = (crd::<K>(), crd::<Extended>());
-    if let Some((released, extended)) = spec(&mut released).zip(spec(&mut extended)) {
-        released.properties = extended.properties.take();
+    for name in ["spec", "status"] {
+        if let Some((released, extended)) = part(&mut released, name).zip(part(&mut extended, name)) {
+            released.properties = extended.properties.take();
+        }
     }
     released
 }

@@ -21,6 +21,7 @@ pub mod placement;
 pub mod reader;
 pub mod request_spec;
 pub mod request_status;
+pub mod requests;
 pub mod role_access;
 pub mod roles;
 pub mod scope;

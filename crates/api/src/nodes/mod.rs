@@ -12,9 +12,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 
 use crate::crds::{crd, without_defaults};
 
-pub use extensions::{
-    ExtendedClusterRequest, ExtendedClusterRequestSpec, ExtendedNestedConfig, ExtendedNestedConfigSpec,
-};
+pub use extensions::{ExtendedNestedConfig, ExtendedNestedConfigSpec};
 pub use pool::{NodePool, NodePoolSpec, NodePoolStatus, NodeTaint, PoolAddOns, PoolNetwork, PoolTemplate};
 pub use scheduler::{NestedScheduler, NestedSchedulerSpec};
 pub use source::{ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, SourceKind};

@@ -30,7 +30,8 @@ use crate::traits::TraitEntry;
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".status.clusterRef.name"),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.message", priority = 1),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Expires", type_ = "string", json_path = ".status.expiresAt")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRequestSpec {

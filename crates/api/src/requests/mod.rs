@@ -10,6 +10,7 @@ mod cluster_request;
 mod cluster_snapshot;
 mod equivalence;
 mod existing_config;
+mod extensions;
 mod fleet;
 mod grant;
 mod kind_config;
@@ -22,7 +23,6 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
 use crate::crds::{also_served_as_v1, crd, extended_crd};
-use crate::nodes::ExtendedClusterRequest;
 
 pub use access_policy::{AccessPolicy, AccessPolicySpec, PolicyPeer};
 pub use access_request::{
@@ -40,6 +40,12 @@ pub use cluster_request::{ClusterRequest, ClusterRequestSpec, ClusterRequestStat
 pub use cluster_snapshot::{ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, SnapshotContent};
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};
 pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, KubeconfigRefType};
+pub use extensions::{
+    AccessExtensions, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
+    ExtendedClusterRequestSpec, ExtendedClusterRequestStatus, ExtendedPurpose, ExtendedPurposeSpec,
+    ExtendedPurposeStatus, Extensions, PurposeExtensions, PurposeStatusExtensions, RequestExtensions,
+    RequestStatusExtensions, SecretFormat,
+};
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{
     BoundClusterRef, ClusterRequestGrant, ClusterRequestGrantSpec, ClusterRequestGrantStatus, GrantPhase,
@@ -56,12 +62,12 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         crd::<ProviderConfig>(),
         crd::<ExistingConfig>(),
         crd::<KindConfig>(),
-        crd::<Purpose>(),
+        extended_crd::<Purpose, ExtendedPurpose>(),
         crd::<TraitEquivalence>(),
         crd::<Cluster>(),
         extended_crd::<ClusterRequest, ExtendedClusterRequest>(),
         also_served_as_v1(crd::<ClusterRequestGrant>()),
-        also_served_as_v1(crd::<AccessRequest>()),
+        also_served_as_v1(extended_crd::<AccessRequest, ExtendedAccessRequest>()),
         crd::<AccessPolicy>(),
         crd::<ClusterSnapshot>(),
     ]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
-    KindConfig, ProviderConfig, Purpose, TraitEquivalence,
+    AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ExistingConfig, ExtendedAccessRequest,
+    ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
 };
 use allotment_core::requests::Snapshot;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -76,14 +76,14 @@ fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {
     registry.watch::<ProviderConfig, _>(cache);
     registry.watch::<ExistingConfig, _>(cache);
     registry.watch::<KindConfig, _>(cache);
-    registry.watch::<Purpose, _>(cache);
+    registry.watch_with(cache, WatchOptions::default(), ExtendedPurpose::fold);
     registry.watch::<TraitEquivalence, _>(cache);
     registry.watch::<Namespace, _>(cache);
     registry.watch::<Cluster, _>(cache);
-    registry.watch::<ClusterRequest, _>(cache);
+    registry.watch_with(cache, WatchOptions::default(), ExtendedClusterRequest::fold);
     registry.watch::<ClusterRequestGrant, _>(cache);
     registry.watch::<AccessPolicy, _>(cache);
-    registry.watch::<AccessRequest, _>(cache);
+    registry.watch_with(cache, WatchOptions::default(), ExtendedAccessRequest::fold);
 
     let secrets = WatchOptions::default().labels(ACCESS_REQUEST);
     registry.watch_with(cache, secrets, |secret: Secret| AccessSecret::read(&secret));

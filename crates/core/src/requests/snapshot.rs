@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Profile, Purpose,
-    PurposeSpec, Tenant,
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Extensions as _,
+    Profile, Purpose, PurposeExtensions, PurposeSpec, Tenant,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
@@ -322,6 +322,11 @@ impl Snapshot {
     /// Returns a ClusterRequest's position in the reconcile order.
     pub fn rank(&self, key: &ObjectKey) -> Option<Rank> {
         self.requests.get(key).map(|request| Rank::of(request))
+    }
+
+    /// Returns the later fields of a Purpose's spec.
+    pub fn purpose_extensions(&self, name: &str) -> Option<PurposeExtensions> {
+        self.purposes.get(name).map(PurposeExtensions::of)
     }
 
     /// Returns the Cluster with this key.

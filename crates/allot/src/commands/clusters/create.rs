@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
-use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, Extensions as _, RequestExtensions};
 use allotment_client::connection::{self, Target};
 use allotment_client::errors;
 use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
-use allotment_client::{access, local_nodes, request_status};
+use allotment_client::{access, local_nodes, request_status, requests};
 use allotment_core::conditions;
-use allotment_core::requests::requested_nodes;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -62,7 +61,8 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     super::kind::ensure_provider(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     simulation::ensure_profile(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     let name = arguments.object.name.as_str();
-    let is_new = ensure_request(&scope, name, request_spec::spec(&arguments.spec_args), arguments.nodes).await?;
+    let is_new =
+        ensure_request(&scope, name, request_spec::spec(&arguments.spec_args), &extensions(&arguments)).await?;
     let request = wait_until_ready(&scope, name).await?;
     if arguments.nodes.is_some() {
         local_nodes::wait(&scope, &request).await?;
@@ -124,12 +124,19 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
 }
 
+/// Returns the fields of the request that its released type lacks.
+fn extensions(arguments: &CreateCluster) -> RequestExtensions {
+    let mut extensions = RequestExtensions::default();
+    extensions.nodes = arguments.nodes;
+    extensions
+}
+
 /// Creates the ClusterRequest, or checks that the existing one matches the flags and scales it. Returns whether it is new.
 pub(crate) async fn ensure_request(
     scope: &Scope,
     name: &str,
     flags: ClusterRequestSpec,
-    nodes: Option<i32>,
+    extensions: &RequestExtensions,
 ) -> anyhow::Result<bool> {
     let has_flags = flags != ClusterRequestSpec::default();
     let mut desired = ClusterRequest::new(name, flags);
@@ -137,12 +144,14 @@ pub(crate) async fn ensure_request(
         desired.spec.purposes.push(DEFAULT_PURPOSE.to_owned());
     }
     desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
-    let nodes_of = |request: &ClusterRequest| requested_nodes(&request.metadata);
-    match scope.get::<ClusterRequest>(name).await? {
+    let nodes = extensions.nodes;
+    let nodes_of = |request: &ClusterRequest| RequestExtensions::of(request).nodes;
+    match requests::get(scope, name).await? {
         None => ensure_namespace(scope).await,
         Some(existing) if existing.metadata.deletion_timestamp.is_some() => scope.wait_for_deletion(&existing).await?,
         Some(existing)
-            if (existing.spec != desired.spec || nodes_of(&existing) != nodes) && is_failed_attempt(&existing) =>
+            if (existing.spec != desired.spec || RequestExtensions::of(&existing) != *extensions)
+                && is_failed_attempt(&existing) =>
         {
             // The precondition protects a request that was granted in the meantime.
             let unchanged = Preconditions { uid: existing.uid(), resource_version: existing.resource_version() };
@@ -158,16 +167,12 @@ pub(crate) async fn ensure_request(
         }
         Some(existing) => {
             if let Some(nodes) = nodes.filter(|_| nodes != nodes_of(&existing)) {
-                local_nodes::scale(scope, &existing, nodes).await?;
+                requests::scale(scope, &existing, nodes).await?;
             }
             return Ok(false);
         }
     }
-    if let Some(nodes) = nodes {
-        local_nodes::create(scope, &desired, nodes).await?;
-    } else if scope.ensure(&desired).await?.spec != desired.spec {
-        bail!(request_status::conflict(&scope.namespace, name));
-    }
+    requests::create(scope, &desired, extensions).await?;
     Ok(true)
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::CLUSTERS_NAMESPACE;
-use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, ObjectRef};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, ObjectRef, RequestExtensions};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
 use allotment_core::requests::requested_nodes;
@@ -43,7 +43,9 @@ pub(crate) async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> 
         );
     }
     let nodes = existing.and_then(|request| requested_nodes(&request.metadata)).unwrap_or(1);
-    ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), Some(nodes)).await?;
+    let mut extensions = RequestExtensions::default();
+    extensions.nodes = Some(nodes);
+    ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions).await?;
     let request = wait_until_ready(&scope, REQUEST).await?;
     Ok(request.status.and_then(|status| status.cluster_ref).context("the granted request names no Cluster")?)
 }

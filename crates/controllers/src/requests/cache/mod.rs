@@ -62,7 +62,8 @@ pub struct Queues {
     pub(crate) gardener_configs: Arc<Queue<ObjectKey>>,
 }
 
-/// All objects that the controllers read.
+/// All objects that the controllers read. ClusterRequests, Purposes and AccessRequests are folded, so
+/// [`Extensions::of`](allotment_api::requests::Extensions::of) returns their later fields.
 #[derive(Debug, Default)]
 pub struct State {
     /// The indexed view that decision functions read.

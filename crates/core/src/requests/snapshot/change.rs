@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_api::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ObjectRef, Profile,
-    Purpose,
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Extensions as _,
+    ObjectRef, Profile, Purpose, PurposeExtensions,
 };
 use allotment_api::traits::{COMPUTE, VIRTUAL};
 use allotment_api::{gardener, names};
@@ -74,6 +74,7 @@ impl Snapshot {
         self.dirty_purposes.insert(name.clone());
         // The status and the spare's name change whenever a spare is used, and affect no other object.
         let unchanged = self.purpose(&name) == purpose.as_ref().map(|purpose| &purpose.spec)
+            && self.purposes.get(&name).map(PurposeExtensions::of) == purpose.as_ref().map(PurposeExtensions::of)
             && self.purposes.get(&name).map(is_operator_created) == purpose.as_ref().map(is_operator_created);
         put(&mut self.purposes, name.clone(), purpose);
         if unchanged {

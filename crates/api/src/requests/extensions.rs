@@ -1,0 +1,265 @@
+//! The fields that were added to released kinds, whose Rust types cannot gain fields (ADR 79).
+//!
+//! Read an object as its `Extended` type, and call `fold`. The result has the released type, which caches and decisions
+//! use, and [`Extensions::of`] returns its later fields.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use kube::{CustomResource, Resource};
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    AccessRequest, AccessRequestSpec, AccessRequestStatus, ClusterRequest, ClusterRequestSpec, ClusterRequestStatus,
+    ObjectRef, Purpose, PurposeSpec, PurposeStatus,
+};
+
+// These are not valid annotation keys. No stored object can have them, and an API server rejects a folded object.
+const SPEC_KEY: &str = "folded:spec";
+const STATUS_KEY: &str = "folded:status";
+
+/// The later fields of a spec or a status. A folded object holds them in an annotation that exists only in memory.
+pub trait Extensions: Default + PartialEq + Serialize + DeserializeOwned {
+    /// The released type.
+    type Object: Resource;
+    /// The key of the annotation.
+    const KEY: &'static str;
+
+    /// Returns the fields of a folded object. They are unset if the object was read as the released type.
+    fn of(object: &Self::Object) -> Self {
+        let text = object.meta().annotations.as_ref().and_then(|annotations| annotations.get(Self::KEY));
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+
+    /// Replaces the fields that an object holds.
+    fn attach(&self, metadata: &mut ObjectMeta) {
+        if *self != Self::default() {
+            let text = serde_json::to_string(self).expect("API types serialize to JSON");
+            metadata.annotations.get_or_insert_default().insert(Self::KEY.to_owned(), text);
+        } else if let Some(annotations) = &mut metadata.annotations {
+            annotations.remove(Self::KEY);
+        }
+    }
+}
+
+/// The later fields of a ClusterRequest's spec.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RequestExtensions {
+    /// Number of local nodes. The request gets a dedicated Cluster of the provider `nested`, and a later change scales
+    /// it. It needs the verb `use-local-nodes` on `nodepools`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<i32>,
+    /// The ClusterSnapshot whose objects the cluster starts with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_ref: Option<ObjectRef>,
+    /// Time from the request's creation until the platform deletes it and its access, as a Go duration such as `2h`.
+    /// Raise it to postpone the deletion. If neither the request nor a Purpose sets one, the request does not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub lifetime: Option<String>,
+}
+
+/// The later fields of a ClusterRequest's status.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RequestStatusExtensions {
+    /// Time at which `spec.lifetime` ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+}
+
+/// The complete spec of a ClusterRequest.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(group = "cluster.openmcp.cloud", version = "v1alpha1", kind = "ClusterRequest", namespaced)]
+#[kube(root = "ExtendedClusterRequest", status = "ExtendedClusterRequestStatus")]
+#[kube(attr = "non_exhaustive", doc = "A ClusterRequest with all its fields.")]
+#[non_exhaustive]
+pub struct ExtendedClusterRequestSpec {
+    /// The fields of the released type.
+    #[serde(flatten)]
+    pub base: ClusterRequestSpec,
+    /// The later fields.
+    #[serde(flatten)]
+    pub extensions: RequestExtensions,
+}
+
+/// The complete status of a ClusterRequest.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ExtendedClusterRequestStatus {
+    /// The fields of the released type.
+    #[serde(flatten)]
+    pub base: ClusterRequestStatus,
+    /// The later fields.
+    #[serde(flatten)]
+    pub extensions: RequestStatusExtensions,
+}
+
+impl ExtendedClusterRequest {
+    /// Converts the object to the released type, from which [`Extensions::of`] reads the later fields.
+    pub fn fold(mut self) -> ClusterRequest {
+        self.spec.extensions.attach(&mut self.metadata);
+        let (status, extensions) = self.status.map(|status| (status.base, status.extensions)).unzip();
+        extensions.unwrap_or_default().attach(&mut self.metadata);
+        ClusterRequest { metadata: self.metadata, spec: self.spec.base, status }
+    }
+}
+
+impl Extensions for RequestExtensions {
+    type Object = ClusterRequest;
+    const KEY: &'static str = SPEC_KEY;
+}
+
+impl Extensions for RequestStatusExtensions {
+    type Object = ClusterRequest;
+    const KEY: &'static str = STATUS_KEY;
+}
+
+/// The later fields of a Purpose's spec.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PurposeExtensions {
+    /// What the Purpose is for, in one line for users who choose between Purposes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub description: Option<String>,
+    /// The ClusterSnapshot whose objects each new cluster starts with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_ref: Option<ObjectRef>,
+    /// The `spec.lifetime` of a new request that sets none, as a Go duration. Defaults to `maxLifetime`. If a request
+    /// has several Purposes, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub default_lifetime: Option<String>,
+    /// Maximum `spec.lifetime` of a request, as a Go duration. If a request has several Purposes, the lowest value
+    /// applies. Lowering it does not shorten the lifetime of existing requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub max_lifetime: Option<String>,
+}
+
+/// The later fields of a Purpose's status.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PurposeStatusExtensions {}
+
+/// The complete spec of a Purpose.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(group = "cluster.openmcp.cloud", version = "v1alpha1", kind = "Purpose")]
+#[kube(root = "ExtendedPurpose", status = "ExtendedPurposeStatus")]
+#[kube(attr = "non_exhaustive", doc = "A Purpose with all its fields.")]
+#[non_exhaustive]
+pub struct ExtendedPurposeSpec {
+    /// The fields of the released type.
+    #[serde(flatten)]
+    pub base: PurposeSpec,
+    /// The later fields.
+    #[serde(flatten)]
+    pub extensions: PurposeExtensions,
+}
+
+/// The complete status of a Purpose.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ExtendedPurposeStatus {
+    /// The fields of the released type.
+    #[serde(flatten)]
+    pub base: PurposeStatus,
+    /// The later fields.
+    #[serde(flatten)]
+    pub extensions: PurposeStatusExtensions,
+}
+
+impl ExtendedPurpose {
+    /// Converts the object to the released type, from which [`Extensions::of`] reads the later fields.
+    pub fn fold(mut self) -> Purpose {
+        self.spec.extensions.attach(&mut self.metadata);
+        let (status, extensions) = self.status.map(|status| (status.base, status.extensions)).unzip();
+        extensions.unwrap_or_default().attach(&mut self.metadata);
+        Purpose { metadata: self.metadata, spec: self.spec.base, status }
+    }
+}
+
+impl Extensions for PurposeExtensions {
+    type Object = Purpose;
+    const KEY: &'static str = SPEC_KEY;
+}
+
+impl Extensions for PurposeStatusExtensions {
+    type Object = Purpose;
+    const KEY: &'static str = STATUS_KEY;
+}
+
+/// The later fields of an AccessRequest's spec.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct AccessExtensions {
+    /// The GitOps tool that reads the Secret. The Secret gets that tool's keys and labels in addition to the usual
+    /// ones. It needs the type `Token`, and the permission to create Secrets in this namespace. It cannot be changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_format: Option<SecretFormat>,
+}
+
+/// The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum SecretFormat {
+    /// A cluster Secret of Argo CD.
+    #[serde(rename = "ArgoCD")]
+    ArgoCd,
+    /// A kubeconfig Secret for the `spec.kubeConfig` of a Kustomization or a HelmRelease.
+    Flux,
+}
+
+/// The complete spec of an AccessRequest.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(group = "cluster.openmcp.cloud", version = "v1alpha1", kind = "AccessRequest", namespaced)]
+#[kube(root = "ExtendedAccessRequest", status = "AccessRequestStatus")]
+#[kube(attr = "non_exhaustive", doc = "An AccessRequest with all its fields.")]
+#[non_exhaustive]
+pub struct ExtendedAccessRequestSpec {
+    /// The fields of the released type.
+    #[serde(flatten)]
+    pub base: AccessRequestSpec,
+    /// The later fields.
+    #[serde(flatten)]
+    pub extensions: AccessExtensions,
+}
+
+impl ExtendedAccessRequest {
+    /// Converts the object to the released type, from which [`Extensions::of`] reads the later fields.
+    pub fn fold(mut self) -> AccessRequest {
+        self.spec.extensions.attach(&mut self.metadata);
+        AccessRequest { metadata: self.metadata, spec: self.spec.base, status: self.status }
+    }
+}
+
+impl Extensions for AccessExtensions {
+    type Object = AccessRequest;
+    const KEY: &'static str = SPEC_KEY;
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn folded_object_keeps_the_later_fields() {
+        let object = json!({
+            "metadata": {"annotations": {STATUS_KEY: r#"{"expiresAt": "2030-01-01T00:00:00Z"}"#}},
+            "spec": {"purposes": ["mcp"], "lifetime": "2h"},
+        });
+        let request = serde_json::from_value::<ExtendedClusterRequest>(object).unwrap().fold();
+        assert_eq!(request.spec.purposes, ["mcp"]);
+        assert_eq!(RequestExtensions::of(&request).lifetime.as_deref(), Some("2h"));
+        assert_eq!(RequestStatusExtensions::of(&request).expires_at, None, "a submitted annotation does not count");
+    }
+}

@@ -1,0 +1,77 @@
+//! Creates and updates ClusterRequests, including the fields that the released type lacks.
+
+use allotment_api::nodes::names::{MAY_USE_LOCAL_NODES, REQUESTED_NODES};
+use allotment_api::requests::{ClusterRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec, RequestExtensions};
+use allotment_controllers::framework::is_conflict;
+use anyhow::{bail, ensure};
+use kube::ResourceExt;
+use kube::api::{ObjectMeta, Patch, PatchParams, ValidationDirective};
+use serde_json::json;
+
+use crate::request_status;
+use crate::scope::{Scope, post_params};
+
+/// Returns a folded request, whose later fields `RequestExtensions::of` reads.
+pub async fn get(scope: &Scope, name: &str) -> anyhow::Result<Option<ClusterRequest>> {
+    Ok(scope.get(name).await?.map(ExtendedClusterRequest::fold))
+}
+
+/// Creates a request, unless one with its name and spec exists.
+pub async fn create(scope: &Scope, request: &ClusterRequest, extensions: &RequestExtensions) -> anyhow::Result<()> {
+    let (api, name) = (scope.api::<ExtendedClusterRequest>(), request.name_any());
+    let mut desired = ExtendedClusterRequest::new(&name, ExtendedClusterRequestSpec::default());
+    desired.metadata = request.metadata.clone();
+    (desired.spec.base, desired.spec.extensions) = (request.spec.clone(), extensions.clone());
+    if let Some(nodes) = extensions.nodes {
+        // Admission sets both, except for a user who shares the controllers' identity in external mode.
+        let annotations = [(REQUESTED_NODES, nodes.to_string()), (MAY_USE_LOCAL_NODES, "true".to_owned())];
+        desired.annotations_mut().extend(annotations.map(|(key, value)| (key.to_owned(), value)));
+    }
+    let failed = |error: kube::Error| scope.error::<ClusterRequest>(&name, &error);
+    match api.create(&post_params(), &desired).await {
+        Ok(created) => {
+            if let Some(field) = first_difference(extensions, &created.spec.extensions) {
+                scope.delete(&created).await?;
+                bail!("this platform does not know the field spec.{field}; upgrade it");
+            }
+        }
+        Err(error) if is_conflict(&error) => {
+            let stored = api.get(&name).await.map_err(failed)?.spec;
+            let is_same = stored.base == request.spec && first_difference(extensions, &stored.extensions).is_none();
+            ensure!(is_same, request_status::conflict(&scope.namespace, &name));
+        }
+        Err(error) => return Err(failed(error)),
+    }
+    Ok(())
+}
+
+/// Writes the fields that are set in `changes`. The UID and the resource version in `request` are preconditions.
+pub async fn update(scope: &Scope, request: &ObjectMeta, changes: &RequestExtensions) -> kube::Result<()> {
+    let mut metadata = json!({"uid": request.uid});
+    if let Some(version) = &request.resource_version {
+        metadata["resourceVersion"] = json!(version);
+    }
+    if let Some(nodes) = changes.nodes {
+        metadata["annotations"] = json!({REQUESTED_NODES: nodes.to_string()});
+    }
+    let patch = Patch::Merge(json!({"metadata": metadata, "spec": changes}));
+    let (field_manager, field_validation) = (post_params().field_manager, Some(ValidationDirective::Strict));
+    let params = PatchParams { field_manager, field_validation, ..PatchParams::default() };
+    scope.api::<ClusterRequest>().patch(request.name.as_deref().unwrap_or_default(), &params, &patch).await.map(drop)
+}
+
+/// Changes the `spec.nodes` of a request that has the field.
+pub async fn scale(scope: &Scope, request: &ClusterRequest, nodes: i32) -> anyhow::Result<()> {
+    let mut changes = RequestExtensions::default();
+    changes.nodes = Some(nodes);
+    let any_version = ObjectMeta { resource_version: None, ..request.metadata.clone() };
+    update(scope, &any_version, &changes)
+        .await
+        .map_err(|error| scope.error::<ClusterRequest>(&request.name_any(), &error))
+}
+
+/// Returns the first field that is set in `desired`, and has another value in `stored`.
+fn first_difference(desired: &RequestExtensions, stored: &RequestExtensions) -> Option<String> {
+    let (desired, stored) = (json!(desired), json!(stored));
+    desired.as_object()?.iter().find(|(field, value)| stored[field.as_str()] != **value).map(|(field, _)| field.clone())
+}
