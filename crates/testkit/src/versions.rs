@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::embedded::EmbeddedServer;
 use crate::kubernetes::{Kubernetes, Options};
 
-/// What Allotment lacks: the versions that serve it, and a part of its lines in [`describe_api`].
+/// The APIs that Allotment lacks. Each has the versions that serve it, and a part of its lines in [`describe_api`].
 const MISSING: &[(&[&str], &str)] = &[
     (&["30", "31"], "v1beta3"),
     (&["30"], "core.v1.PodResourceClaim source"),

@@ -25,7 +25,7 @@ pub(super) fn estimate<'s>(tree: &IdedExpr, types: &Types<'s>, root: Declaration
     Estimator { types, root, locals: Vec::new(), budget }.visit(tree).cost
 }
 
-/// What is known about a subexpression.
+/// The estimated cost and size of a subexpression.
 #[derive(Clone, Default)]
 struct Estimate<'c> {
     cost: u64,
