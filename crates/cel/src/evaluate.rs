@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::budget::{Budget, UNIT};
+use crate::dialect::{self, Dialect};
 use crate::error::EvalError;
-use crate::library::{self, Function, Regex};
+use crate::library::{self, Function, Overload, Regex};
 use crate::node::{Item, Macro, MacroKind, Node, Select, Selection};
 use crate::value::{MapBuilder, Outcome, Value};
 
@@ -13,12 +14,19 @@ use crate::value::{MapBuilder, Outcome, Value};
 const MAX_CACHED_REGEXES: usize = 8;
 
 /// Evaluates a program's root. A variable that could not be bound fails only the expressions that read it.
-pub(crate) fn evaluate<'a>(root: &'a Node, globals: &[Outcome<'a>], budget: &mut Budget) -> Outcome<'a> {
-    Interpreter { globals, budget, locals: Vec::new(), constants: BTreeMap::new(), regexes: Vec::new() }.run(root)
+pub(crate) fn evaluate<'a>(
+    root: &'a Node,
+    globals: &[Outcome<'a>],
+    dialect: Dialect,
+    budget: &mut Budget,
+) -> Outcome<'a> {
+    Interpreter { globals, dialect, budget, locals: Vec::new(), constants: BTreeMap::new(), regexes: Vec::new() }
+        .run(root)
 }
 
 struct Interpreter<'e, 'a> {
     globals: &'e [Outcome<'a>],
+    dialect: Dialect,
     budget: &'e mut Budget,
     locals: Vec<Value<'a>>,
     constants: BTreeMap<usize, Value<'a>>,
@@ -45,9 +53,9 @@ impl<'a> Interpreter<'_, 'a> {
             Node::Literal(literal) => Ok(Value::from_literal(literal)),
             Node::Constant(index, literal) => self.constant(*index, literal),
             Node::Global(index) => self.global(*index),
-            Node::Local(index) => Ok(self.locals[*index].clone()),
+            Node::Local(index) => Ok(self.dialect.resolve(self.locals[*index].clone())),
             Node::Select(select) => self.select(select),
-            Node::Call(function, arguments) => self.call(function, arguments),
+            Node::Call(function, overload, arguments) => self.call(function, *overload, arguments),
             Node::Regex(source) => self.regex(source),
             Node::Logical(decisive, operands) => self.logical(*decisive, operands),
             Node::Conditional(operands) => self.conditional(operands),
@@ -64,7 +72,7 @@ impl<'a> Interpreter<'_, 'a> {
 
     fn global(&mut self, index: usize) -> Outcome<'a> {
         match self.globals.get(index) {
-            Some(Ok(value)) => Ok(value.clone()),
+            Some(Ok(value)) => Ok(self.dialect.resolve(value.clone())),
             Some(Err(error)) => self.budget.charge_items(10).and(Err(error.clone())),
             None => Err(EvalError::failed("no such attribute")),
         }
@@ -79,15 +87,24 @@ impl<'a> Interpreter<'_, 'a> {
 
     fn select(&mut self, select: &'a Select) -> Outcome<'a> {
         let operand = self.run(&select.operand)?;
-        select_field(&operand, select, self.budget)
+        select_field(&self.resolve(&select.operand, operand), select, self.budget)
     }
 
-    fn call(&mut self, function: &Function, arguments: &'a [Node]) -> Outcome<'a> {
+    /// Prepares the value of `operand` for a selection. Only the start of a chain of selections changes.
+    fn resolve(&self, operand: &Node, value: Value<'a>) -> Value<'a> {
+        if operand.is_selection() { value } else { self.dialect.resolve(value) }
+    }
+
+    fn call(&mut self, function: &Function, overload: Option<&Overload>, arguments: &'a [Node]) -> Outcome<'a> {
         let mut values = Vec::with_capacity(arguments.len());
         for argument in arguments {
-            values.push(self.run(argument)?);
+            let value = self.run(argument)?;
+            values.push(if function.is_index() { self.resolve(argument, value) } else { value });
         }
-        function.call(&values, self.budget)
+        match self.dialect {
+            Dialect::Lenient => function.call(&values, self.budget),
+            Dialect::Kubernetes => dialect::call(function, overload, &values, self.budget),
+        }
     }
 
     fn regex(&mut self, source: &'a Node) -> Outcome<'a> {
@@ -97,6 +114,9 @@ impl<'a> Interpreter<'_, 'a> {
             return Ok(Value::Regex(Arc::clone(regex)));
         }
         let regex = Arc::new(Regex::new(&source, self.budget)?);
+        if self.dialect == Dialect::Kubernetes {
+            library::check_repetitions(&source)?;
+        }
         self.regexes.truncate(MAX_CACHED_REGEXES - 1);
         self.regexes.insert(0, Arc::clone(&regex));
         Ok(Value::Regex(regex))
@@ -117,7 +137,7 @@ impl<'a> Interpreter<'_, 'a> {
 
     fn conditional(&mut self, [condition, then, otherwise]: &'a [Node; 3]) -> Outcome<'a> {
         let chosen = if self.test(condition)? { then } else { otherwise };
-        self.run(chosen)
+        self.run(chosen).map(|value| self.resolve(chosen, value))
     }
 
     fn or_else(&mut self, unwrap: bool, [optional, alternative]: &'a [Node; 2]) -> Outcome<'a> {
@@ -172,7 +192,9 @@ impl<'a> Interpreter<'_, 'a> {
         let Some(value) = value else { return Ok(Value::NONE) };
         self.locals.push((**value).clone());
         let result = self.run(&call.body)?;
-        if call.kind == MacroKind::OptMap { Value::optional(Some(result)) } else { Ok(result) }
+        let result = if call.kind == MacroKind::OptMap { Value::optional(Some(result)) } else { Ok(result) };
+        // cel-go expands these macros into a conditional.
+        result.map(|value| self.dialect.resolve(value))
     }
 
     fn iterate(&mut self, call: &'a Macro, range: &Value<'a>, outer: usize) -> Outcome<'a> {

@@ -11,6 +11,7 @@ mod activation;
 mod budget;
 mod check;
 mod declaration;
+mod dialect;
 mod error;
 mod evaluate;
 mod library;
@@ -22,6 +23,7 @@ mod value;
 
 pub use activation::Activation;
 pub use budget::Budget;
+pub use dialect::Dialect;
 pub use error::{CompileError, EvalError};
 pub use library::{AccessCheck, AccessDecision, Authorizer};
 pub use program::{Environment, Program, ResultType};

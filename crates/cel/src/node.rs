@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::library::{Function, Regex};
+use crate::library::{Function, Overload, Regex};
 
 #[derive(Debug)]
 pub(crate) enum Node {
@@ -14,8 +14,8 @@ pub(crate) enum Node {
     /// A macro's variable, by its position among those in scope.
     Local(usize),
     Select(Box<Select>),
-    /// A function or operator. A method's receiver is the first argument.
-    Call(&'static Function, Box<[Node]>),
+    /// A function or operator, with its overload if only one fits. A method's receiver is the first argument.
+    Call(&'static Function, Option<&'static Overload>, Box<[Node]>),
     /// Compiles a regular expression that is not a literal.
     Regex(Box<Node>),
     /// `||` or `&&`, with the operand value that decides the result.
@@ -29,6 +29,17 @@ pub(crate) enum Node {
     List(Box<[Item]>),
     Map(Box<[(Node, Item)]>),
     Macro(Box<Macro>),
+}
+
+impl Node {
+    /// Returns whether the node selects a field or an element, or chooses between two nodes. cel-go evaluates a chain
+    /// of such nodes in one step.
+    pub(crate) fn is_selection(&self) -> bool {
+        match self {
+            Node::Call(function, ..) => function.is_index(),
+            other => matches!(other, Node::Select(_) | Node::Conditional(_)),
+        }
+    }
 }
 
 #[derive(Debug)]

@@ -8,6 +8,7 @@ use allotment_machinery::schema::Schema;
 use crate::budget::Budget;
 use crate::check::{self, Options, Type};
 use crate::declaration::Declaration;
+use crate::dialect::Dialect;
 use crate::error::{CompileError, EvalError};
 use crate::evaluate::evaluate;
 use crate::node::Node;
@@ -54,6 +55,14 @@ impl<'s> Environment<'s> {
         let declared = Type::of(declaration).unwrap_or(Type::Dyn);
         self.variables.push(Variable { name: name.into(), declared, declaration: Some(declaration) });
         self
+    }
+
+    /// Changes the schema of the variable `name` for the following expressions.
+    pub fn set_schema(&mut self, name: &str, schema: &'s Schema) {
+        if let Some(variable) = self.variables.iter_mut().find(|variable| variable.name == name) {
+            variable.declaration = Some(Declaration::new(schema));
+            variable.declared = variable.declaration.and_then(Type::of).unwrap_or(Type::Dyn);
+        }
     }
 
     /// Declares `authorizer` and `authorizer.requestResource`, which only an [`Activation`](crate::Activation) can bind.
@@ -117,7 +126,7 @@ impl<'s> Environment<'s> {
         let bound = values.iter().zip(&self.variables);
         let globals: Vec<_> =
             bound.map(|(value, variable)| Value::from_json(value, variable.declaration, budget)).collect();
-        budget.limit_call(|budget| evaluate(&program.root, &globals, budget)?.to_json(budget))
+        budget.limit_call(|budget| evaluate(&program.root, &globals, Dialect::Lenient, budget)?.to_json(budget))
     }
 }
 

@@ -1,4 +1,4 @@
-# Expressions that the grammar does not generate, by their use. Both servers must give the same verdict.
+# Expressions that every run sends, by their use. Both servers must give the same verdict.
 Rule:
   - self.s.matches('^[\\p{L}\\p{N} ]{1,63}$')
   - self.pattern.matches('^\\p{L}{1,1000}$')
@@ -20,6 +20,33 @@ Rule:
   - self.unbounded.all(a, size(a) > 0 && size(a) < 9 && a != 'a')
   - self.unbounded.map(a, a).size() > 0
   - self.records.map(r, [r]).map(r, [r]).map(r, [r]).size() > 0
+  - self.ints == self.port
+  - self.ints != self.port && !(self.port == self.ints) && !(dyn(self.ints) == null)
+  - self.port in self.groups[0]
+  - sets.contains(dyn(self.groups[0]), [1])
+  - "dyn(self.open[0]) == {'x': 1}"
+  - size(self.set + dyn(self.groups[0])) == 4
+  - size(self.ints + dyn(self.words)) == 5
+  - (self.ints + dyn(self.words))[3] != 0
+  - dyn(self.groups[0]).max() != 1
+  - "'%s'.format([dyn(self.open[0])]) != ''"
+  - quantity('2') == quantity('1').add(1)
+  - quantity('1').add(1) == quantity('2') && !(quantity('2') in [quantity('1').add(1)])
+  - self.?wait.value() == self.wait && optional.of(self).value().wait == self.wait
+  - dyn(optional.of(self).wait.value()) == '2 days' && [self.?set].all(s, s.value() != [2, 1])
+  - string(optional.of(self).d.value()) == '2'
+  - "[optional.of(self).d.value()].max() > 1.0"
+  - "[timestamp('9999-12-31T23:59:59Z')].all(t, t.getFullYear('+05:30') == 10000 && t.getDayOfWeek('+05:30') == 6)"
+  - "'%e'.format([1234.5]) == '1.234500×10⁰³' && '%e'.format([0.0 / 0.0]) == '   NaN'"
+  - self.s.matches('a**')
+  - self.s.matches('(a{100}|b){2,11}')
+  - self.s.matches(self.pattern + '+')
+  - "!self.s.matches(r'(?:a*?)+\\**[]**][[:alpha:]++]\\Q**\\E\\x{2000}+b{,2}*c{1000}(d{10}){100}')"
+  - self.s.matches(string('('))
+  - matches('(', 'a')
+  - "size({duration('1s'): 1}) == 1"
+  - "(self.b ? optional.of(self) : optional.none()).value().wait == self.wait"
+  - self.?set.optMap(s, s).value() == [2, 1]
 Cost:
   - type(self.port) == string && type(self.time) == google.protobuf.Timestamp
   - self.?s.optFlatMap(s, optional.of(s.size())).hasValue()
@@ -46,6 +73,18 @@ OptionalTransition:
   - oldSelf.i.value() < self.i
   - oldSelf.?absent.orValue('') == self.absent
   - oldSelf.optMap(old, old.words.all(w, w in self.words)).orValue(true)
+  - has(oldSelf.value().empty)
+  - oldSelf.value().time < self.time
+  - self.wait == oldSelf.value().wait
+  - oldSelf.?wait.orValue(self.wait) == self.wait
+  - oldSelf.value().set == self.set
+  - string(oldSelf.value().data) != ''
+  - oldSelf.value().__namespace__ == 1
+  - self.open == oldSelf.value().open
+  - oldSelf.value().open == self.open
+  - self.groups == oldSelf.value().groups
+  - timestamp(oldSelf.value().time) == self.time
+  - timestamp(dyn(oldSelf.value().time)) == self.time
 Policy:
   - object.spec.b
   - variables.spec.b
@@ -57,6 +96,13 @@ Policy:
   - object.spec.s.matches('^\\p{L}{1,63}$')
   - jsonpatch.escapeKey('a') == 'a'
   - Object{} != null
+  - dyn(null) in dyn(object.spec.embedded)
+  - quantity('8') == quantity('1').add(object.spec.i)
+  - quantity('8') != quantity('1').add(object.spec.i)
+  - true || has(namespaceObject.kind)
+  - true || has(namespaceObject.metadata.uid)
+  - true || has(namespaceObject.metadata.ownerReferences)
+  - true || has(namespaceObject.metadata.generation)
 PolicyMessage:
   - object.metadata.name
   - "'a' + object.metadata.name"

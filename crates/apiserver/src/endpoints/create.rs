@@ -239,7 +239,7 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
         cx.warn(text);
     }
     resource.kind.strategy.prepare(Operation::Create, &mut object);
-    super::run_validation(cx, resource, || validate(resource, &object)).await?;
+    super::run_validation(cx, resource, || validate(cx, resource, &object)).await?;
     for text in resource.kind.strategy.warnings(Operation::Create, &object) {
         cx.warn(text);
     }
@@ -359,7 +359,7 @@ fn check_no_version(object: &Map) -> Result<(), ApiError> {
     }
 }
 
-fn validate(resource: &RegisteredResource, object: &Map) -> Result<(), ApiError> {
+fn validate(cx: &Context, resource: &RegisteredResource, object: &Map) -> Result<(), ApiError> {
     check_kind(resource, None, object)?;
     let empty = Map::new();
     let metadata = object.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
@@ -374,7 +374,7 @@ fn validate(resource: &RegisteredResource, object: &Map) -> Result<(), ApiError>
         errors.splice(0..0, rules::validate_create(metadata, resource.kind.namespaced, rule));
     }
     // Only updates have warnings, which are about unchanged values.
-    resource.version().schema.validate_rules(None, object, &mut errors);
+    resource.version().schema.validate_rules_as(cx.tenant.cel_dialect, None, object, &mut errors);
     if errors.is_empty() {
         return Ok(());
     }

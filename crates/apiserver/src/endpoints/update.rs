@@ -308,7 +308,7 @@ async fn prepare_update(
     }
     let (warnings, result) = super::run_validation(cx, resource, || {
         let mut warnings = Vec::new();
-        let result = validate(resource, operation, old, &object, name, &mut warnings);
+        let result = validate(cx, resource, operation, old, &object, name, &mut warnings);
         (warnings, result)
     })
     .await;
@@ -382,6 +382,7 @@ fn update_generation(
 }
 
 fn validate(
+    cx: &Context,
     resource: &RegisteredResource,
     operation: Operation<'_>,
     old: &Map,
@@ -406,7 +407,7 @@ fn validate(
         _ => schema.validate(Some(old), new),
     });
     errors.extend(resource.kind.strategy.validate(operation, new));
-    *warnings = schema.validate_rules(Some(old), new, &mut errors);
+    *warnings = schema.validate_rules_as(cx.tenant.cel_dialect, Some(old), new, &mut errors);
     if errors.is_empty() {
         Ok(())
     } else {

@@ -384,8 +384,8 @@ impl ApiServer {
     async fn start_serving(&self, config: TenantConfig) -> Result<Arc<TenantState>, ApiError> {
         let tenant = config.tenant.clone();
         self.storage().set_template(&config.template);
-        let registry = Arc::new(self.initial_registry(&config).await?);
-        let state = Arc::new(TenantState::new(config, registry, self));
+        let (registry, cel_dialect) = self.initial_api(&config).await?;
+        let state = Arc::new(TenantState::new(config, Arc::new(registry), cel_dialect, self));
         let state = {
             let mut tenants = self.shared.tenants.write().ignore_poison();
             Arc::clone(tenants.entry(tenant).or_insert(state))

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
+use allotment_cel::Dialect;
 use allotment_machinery::schema::{Interner, PatternAccount};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Template, Tenant};
@@ -63,6 +64,7 @@ pub struct TenantState {
     pub root_ca_pem: Arc<str>,
     /// Authenticators and the RBAC index.
     pub access: Access,
+    pub(crate) cel_dialect: Dialect,
     pub(crate) service_allocator: ServiceAllocator,
     pub(super) pending_growth: PendingGrowth,
     pub(crate) quota_ledgers: Ledgers,
@@ -98,7 +100,7 @@ struct Published {
 }
 
 impl TenantState {
-    pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, server: &ApiServer) -> Self {
+    pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, cel_dialect: Dialect, server: &ApiServer) -> Self {
         let published = Published { version: config.version.as_str().into(), root_ca_pem: config.root_ca_pem.clone() };
         TenantState {
             tenant: config.tenant,
@@ -106,6 +108,7 @@ impl TenantState {
             server_url: config.server_url,
             root_ca_pem: config.root_ca_pem,
             access: Access::new(config.access),
+            cel_dialect,
             service_allocator: ServiceAllocator::default(),
             pending_growth: PendingGrowth::default(),
             quota_ledgers: Ledgers::default(),

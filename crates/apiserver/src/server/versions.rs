@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use allotment_cel::Dialect;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_machinery::sync::IgnorePoison;
@@ -22,7 +23,8 @@ const MARKER_NAME: &str = "versioned-api";
 pub(super) type EarlierRegistries = Mutex<BTreeMap<Minor, Registry>>;
 
 /// Returns the object that marks a tenant whose API depends on its version. The tenants of Allotment 0.2 and earlier
-/// lack it. They keep the newest API, because they may have stored any of its objects.
+/// lack it. They keep the newest API, because they may have stored any of its objects. They also keep the lenient
+/// dialect of CEL, because their rules may depend on it (ADR 72).
 pub(super) fn marker() -> Option<TemplateEntry> {
     let object = json!({"metadata": {"name": MARKER_NAME, "uid": "5c1d6f0e-7b0a-8c55-9d3e-0a0000007100"}});
     let (resource, body) = (Resource::new(MARKER_RESOURCE, ""), Encoded::of(object.as_object()?)?);
@@ -30,23 +32,23 @@ pub(super) fn marker() -> Option<TemplateEntry> {
 }
 
 impl ApiServer {
-    /// Returns the built-in kinds of a tenant whose key space exists.
-    pub(super) async fn initial_registry(&self, config: &TenantConfig) -> Result<Registry, ApiError> {
+    /// Returns the built-in kinds and the CEL dialect of a tenant whose key space exists.
+    pub(super) async fn initial_api(&self, config: &TenantConfig) -> Result<(Registry, Dialect), ApiError> {
         let minor = Minor::closest(&config.version);
-        if minor < Minor::NEWEST {
-            let (tenant, resource) = (config.tenant.clone(), Resource::new(MARKER_RESOURCE, ""));
-            let key = Key { tenant, resource, namespace: "".into(), name: MARKER_NAME.into() };
-            if self.store().get(&key).await.map_err(|error| api_error(&error))?.is_none() {
-                tracing::warn!(
-                    tenant = config.tenant.as_str(),
-                    "this cluster reports Kubernetes {minor} but keeps the API of {}, because an earlier release \
-                     created it; create a new cluster to get the API of {minor}",
-                    Minor::NEWEST
-                );
-                return Ok(self.registry_of(Minor::NEWEST));
-            }
+        let (tenant, resource) = (config.tenant.clone(), Resource::new(MARKER_RESOURCE, ""));
+        let key = Key { tenant, resource, namespace: "".into(), name: MARKER_NAME.into() };
+        if self.store().get(&key).await.map_err(|error| api_error(&error))?.is_some() {
+            return Ok((self.registry_of(minor), Dialect::Kubernetes));
         }
-        Ok(self.registry_of(minor))
+        if minor < Minor::NEWEST {
+            tracing::warn!(
+                tenant = config.tenant.as_str(),
+                "this cluster reports Kubernetes {minor} but keeps the API of {}, because an earlier release \
+                 created it; create a new cluster to get the API of {minor}",
+                Minor::NEWEST
+            );
+        }
+        Ok((self.registry_of(Minor::NEWEST), Dialect::Lenient))
     }
 
     /// Extends a tenant's API to that of `version`. It never removes anything, because objects may depend on it.

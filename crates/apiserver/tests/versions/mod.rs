@@ -20,6 +20,16 @@ async fn serving(version: &str) -> Fixture {
     fixture
 }
 
+/// Starts a server whose store has the tenant `a` as an earlier release created it.
+async fn upgraded() -> Fixture {
+    let fixture = Fixture::new().await;
+    let mut template = bootstrap_template(jiff::Timestamp::UNIX_EPOCH);
+    template.entries.retain(|entry| &*entry.name != "versioned-api");
+    let write = Write::Instantiate { tenant: Tenant::logical("a"), template: Arc::new(template) };
+    fixture.store.commit(write).await.expect("a tenant");
+    fixture
+}
+
 /// Returns a Pod with a field of 1.34, and one that 1.31 added to an embedded message.
 fn pod(name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {
@@ -134,11 +144,7 @@ async fn crd_cannot_store_objects_of_a_later_kind() {
 
 #[tokio::test]
 async fn only_a_tenant_of_an_earlier_release_keeps_the_newest_api() {
-    let fixture = Fixture::new().await;
-    let mut template = bootstrap_template(jiff::Timestamp::UNIX_EPOCH);
-    template.entries.retain(|entry| &*entry.name != "versioned-api");
-    let write = Write::Instantiate { tenant: Tenant::logical("a"), template: Arc::new(template) };
-    fixture.store.commit(write).await.expect("a tenant");
+    let fixture = upgraded().await;
     fixture.set_version("a", "1.30.14").await;
     fixture.set_version("new", "1.30.14").await;
     fixture.create(DEVICE_CLASSES, device_class()).await;
@@ -154,6 +160,28 @@ async fn only_a_tenant_of_an_earlier_release_keeps_the_newest_api() {
         }
     }
     fixture.create(&format!("{PODS}?fieldValidation=Strict"), pod("p")).await;
+}
+
+#[tokio::test]
+async fn only_a_tenant_of_an_earlier_release_keeps_the_lenient_dialect_of_cel() {
+    let fixture = upgraded().await;
+    let rule = json!({"rule": "!oldSelf.hasValue() || oldSelf.value().wait < self.wait", "optionalOldSelf": true});
+    let crd = json!({"metadata": {"name": "things.example.com"}, "spec": {
+        "group": "example.com", "scope": "Cluster", "names": {"plural": "things", "kind": "Thing"},
+        "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {
+            "type": "object", "properties": {"wait": {"type": "string", "format": "duration"}},
+            "x-kubernetes-validations": [rule]
+        }}}]
+    }});
+    let thing = json!({"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "t"}, "wait": "1s"});
+    for (id, code) in [("a", 200), ("new", 422)] {
+        let things = format!("/clusters/{id}/apis/example.com/v1/things");
+        fixture.tenant(id).await;
+        fixture.create(&CRDS.replace("/a/", &format!("/{id}/")), crd.clone()).await;
+        fixture.wait_for(&things, |response| response.code == 200).await;
+        fixture.create(&things, thing.clone()).await;
+        assert_eq!(fixture.patch(&format!("{things}/t"), &json!({"wait": "2s"})).await.code, code);
+    }
 }
 
 #[tokio::test]

@@ -29,7 +29,7 @@ impl<'c, 's> Checker<'c, 's> {
             Selection::Required => typed(node, of, offset),
             Selection::Presence => typed(Node::Literal(Literal::Bool(true)), Type::Bool, offset),
             Selection::Optional => {
-                typed(Node::Call(library::find("optional.of")?, [node].into()), of.optional(), offset)
+                typed(Node::Call(library::find("optional.of")?, None, [node].into()), of.optional(), offset)
             }
         })
     }

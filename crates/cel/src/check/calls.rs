@@ -7,7 +7,7 @@ use cel::common::ast::{CallExpr, Expr, LiteralValue};
 
 use super::{Checked, Checker, Type, Typed, typed};
 use crate::error::{CompileError, EvalError};
-use crate::library::{self, Function, Regex};
+use crate::library::{self, Function, Overload, Regex};
 use crate::node::{Literal, Node, Selection};
 use crate::value::Value;
 
@@ -50,7 +50,7 @@ impl<'c, 's> Checker<'c, 's> {
         if matches!(name, "_&&_" | "_||_") {
             arguments.iter().try_for_each(|argument| self.expect(argument, &Type::Bool))?;
         }
-        let Some(result) = self.resolve_overload(function, is_method, &arguments) else {
+        let Some((result, overload)) = self.resolve_overload(function, is_method, &arguments) else {
             return Err(self.no_overload(name, is_method, &arguments, offset));
         };
         self.check_literal_arguments(name, &mut arguments)?;
@@ -78,16 +78,17 @@ impl<'c, 's> Checker<'c, 's> {
             }
             _ => Err(nodes),
         };
-        typed(node.unwrap_or_else(|nodes| Node::Call(function, nodes)), result, offset)
+        typed(node.unwrap_or_else(|nodes| Node::Call(function, overload, nodes)), result, offset)
     }
 
-    /// Returns the result type of the overloads that accept `arguments`, which is `dyn` if they disagree.
+    /// Returns the result type of the overloads that accept `arguments`, which is `dyn` if they disagree. Also
+    /// returns the overload if there is only one.
     pub(super) fn resolve_overload(
         &mut self,
-        function: &Function,
+        function: &'static Function,
         is_method: bool,
         arguments: &[Typed<'s>],
-    ) -> Option<Type<'s>> {
+    ) -> Option<(Type<'s>, Option<&'static Overload>)> {
         let mut result = None;
         for overload in &function.overloads {
             if overload.is_method != is_method || overload.parameters.len() != arguments.len() {
@@ -97,7 +98,10 @@ impl<'c, 's> Checker<'c, 's> {
             let parameters: Vec<Type<'s>> = overload.parameters.iter().map(|of| of.instantiate(first)).collect();
             if self.inference.unify_all(arguments.iter().map(|argument| &argument.of).zip(&parameters)) {
                 let own = self.inference.resolve(&overload.result.instantiate(first));
-                result = Some(if result.is_none_or(|previous| previous == own) { own } else { Type::Dyn });
+                result = Some(match result {
+                    None => (own, Some(overload)),
+                    Some((previous, _)) => (if previous == own { own } else { Type::Dyn }, None),
+                });
             }
         }
         result

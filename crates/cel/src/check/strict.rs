@@ -5,15 +5,12 @@ use cel::common::ast::{CallExpr, EntryExpr, Expr, LiteralValue};
 
 use super::macros::Written;
 use super::{Checker, Type, Typed};
+use crate::dialect::Dialect;
 use crate::error::{CompileError, EvalError};
 use crate::evaluate::evaluate;
-use crate::library::{self, Function};
+use crate::library::{self, CONVERSIONS, Function, Regex};
 use crate::node::{Item, Literal, Node};
 use crate::value::Value;
-
-/// The functions that kube-apiserver evaluates during compilation if their argument is constant.
-const CONVERSIONS: [&str; 10] =
-    ["bool", "bytes", "double", "duration", "dyn", "int", "string", "timestamp", "type", "uint"];
 
 impl<'s> Checker<'_, 's> {
     pub(super) fn check_new_call(
@@ -26,14 +23,22 @@ impl<'s> Checker<'_, 's> {
         match (function.name, arguments) {
             ("jsonpatch.escapeKey", _) if !self.options.has_constructors => Err(self.undeclared(offset, "jsonpatch")),
             ("format", [_, list]) => self.check_clauses(call).map_err(|problem| self.error(list.offset, &problem)),
-            ("_[_]" | "_[?_]", [_, key]) if is_folded(&key.node) => match evaluate(&key.node, &[], self.budget) {
-                Ok(Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) | Value::String(_)) | Err(_) => {
-                    Ok(())
+            (name @ ("matches" | "find" | "findAll"), [text, pattern, ..]) => {
+                // cel-go takes the first argument for the pattern, even in `matches(text, pattern)`.
+                if call.target.is_none() && matches!(text.node, Node::Literal(_)) {
+                    self.check_pattern(name, text)?;
                 }
-                Ok(other) => Err(self.error(key.offset, &format!("invalid qualifier type: {}", other.type_name()))),
-            },
+                self.check_pattern(name, pattern)
+            }
+            ("_[_]" | "_[?_]", [_, key]) if is_folded(&key.node) => {
+                match evaluate(&key.node, &[], Dialect::Kubernetes, self.budget) {
+                    Ok(Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) | Value::String(_))
+                    | Err(_) => Ok(()),
+                    Ok(other) => Err(self.error(key.offset, &format!("invalid qualifier type: {}", other.type_name()))),
+                }
+            }
             (name, [argument]) if CONVERSIONS.contains(&name) && is_folded(&argument.node) => {
-                let value = evaluate(&argument.node, &[], self.budget);
+                let value = evaluate(&argument.node, &[], Dialect::Kubernetes, self.budget);
                 match value.ok().and_then(|value| function.call(&[value], self.budget).err()) {
                     // The caller reports an exhausted budget.
                     None | Some(EvalError::CostLimit) => Ok(()),
@@ -67,6 +72,24 @@ impl<'s> Checker<'_, 's> {
             }
         }
         Ok(())
+    }
+
+    /// Checks a regular expression that kube-apiserver compiles together with the call of `name`.
+    fn check_pattern(&mut self, name: &str, pattern: &Typed<'s>) -> Result<(), CompileError> {
+        let checked = match &pattern.node {
+            Node::Literal(Literal::Regex(regex)) => library::check_repetitions(regex.source()),
+            Node::Literal(Literal::String(source)) => {
+                Regex::new(source, self.budget).and_then(|_| library::check_repetitions(source))
+            }
+            computed if is_folded(computed) => evaluate(computed, &[], Dialect::Kubernetes, self.budget).map(drop),
+            _ => Ok(()),
+        };
+        match checked {
+            Err(EvalError::Failed(cause)) => {
+                Err(self.error(pattern.offset, &format!("invalid {name} argument: {cause}")))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Checks that the items of a literal list fit the clauses of a literal template.
@@ -121,7 +144,8 @@ fn is_folded(node: &Node) -> bool {
     while let Some(node) = pending.pop() {
         match node {
             Node::Literal(_) | Node::Constant(..) => {}
-            Node::Call(function, arguments) if CONVERSIONS.contains(&function.name) => pending.extend(arguments),
+            Node::Call(function, _, arguments) if CONVERSIONS.contains(&function.name) => pending.extend(arguments),
+            Node::Regex(source) => pending.push(source),
             Node::List(items) => pending.extend(items.iter().map(|item| &item.value)),
             Node::Map(entries) => pending.extend(entries.iter().flat_map(|(key, item)| [key, &item.value])),
             _ => return false,

@@ -23,6 +23,10 @@ pub(super) const SIGNATURES: &str = "
     type(A) type
 ";
 
+/// The names of the conversions. kube-apiserver evaluates them during compilation if their argument is constant.
+pub(crate) const CONVERSIONS: [&str; 10] =
+    ["bool", "bytes", "double", "duration", "dyn", "int", "string", "timestamp", "type", "uint"];
+
 /// 2^63, the first double that exceeds the range of `int`.
 const INT_LIMIT: f64 = 9_223_372_036_854_775_808.0;
 

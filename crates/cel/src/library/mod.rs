@@ -13,6 +13,7 @@ mod network;
 mod operators;
 mod quantity;
 mod regex;
+mod repetitions;
 mod semver;
 mod signature;
 mod strings;
@@ -26,13 +27,14 @@ use std::sync::LazyLock;
 
 pub(crate) use authorizer::Authorization;
 pub use authorizer::{AccessCheck, AccessDecision, Authorizer};
-pub(crate) use conversions::describe;
+pub(crate) use conversions::{CONVERSIONS, describe};
 pub(crate) use lists::sort_by_keys;
 pub(crate) use network::Cidr;
 pub(crate) use quantity::Quantity;
 pub(crate) use regex::Regex;
+pub(crate) use repetitions::check_repetitions;
 pub(crate) use semver::Semver;
-use signature::Overload;
+pub(crate) use signature::Overload;
 pub(crate) use template::{check_template, template_verbs};
 pub(crate) use time::Timestamp;
 pub(crate) use url::Url;
@@ -90,6 +92,10 @@ pub(crate) struct Function {
 }
 
 impl Function {
+    pub(crate) fn is_index(&self) -> bool {
+        matches!(self.name, "_[_]" | "_[?_]")
+    }
+
     /// Calls the overload that accepts the values.
     pub(crate) fn call<'a>(&self, arguments: &[Value<'a>], budget: &mut Budget) -> Outcome<'a> {
         for library in &self.libraries {

@@ -117,7 +117,7 @@ pub(super) fn arithmetic<'a>(operator: &str, left: &Value<'a>, right: &Value<'a>
             budget.charge(left.len() + right.len())?;
             Value::Bytes([&**left, &**right].concat().into())
         }
-        ("_+_", Value::List(left), Value::List(right)) => left.concat(right, budget)?,
+        ("_+_", Value::List(left), Value::List(right)) => Value::List(left.concat(right, budget)?),
         _ => return Err(EvalError::NoOverload),
     })
 }

@@ -26,6 +26,8 @@ pub(crate) struct Quantity {
     pub(crate) amount: quantity::Quantity,
     /// Whether Kubernetes stores the amount as an integer. This depends on its spelling: `1000m` is not an integer.
     is_integral: bool,
+    /// Whether this is a result of `add` or `sub`, which kube-apiserver does not accept on the right side of `==`.
+    pub(crate) is_sum: bool,
 }
 
 impl Quantity {
@@ -47,7 +49,7 @@ impl Quantity {
                 whole + fraction <= 18 && exponent.is_some_and(|exponent: i64| fraction <= exponent)
             }
         };
-        Ok(Quantity { amount, is_integral })
+        Ok(Quantity { amount, is_integral, is_sum: false })
     }
 
     fn as_integer(&self) -> Option<i64> {
@@ -62,7 +64,7 @@ impl Quantity {
             (0, _) => other.is_integral,
             _ => self.is_integral && other.is_integral,
         };
-        Value::Quantity(Rc::new(Quantity { amount, is_integral }))
+        Value::Quantity(Rc::new(Quantity { amount, is_integral, is_sum: true }))
     }
 }
 
@@ -91,7 +93,8 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
         }
         ("add" | "sub", [Value::Quantity(own), Value::Quantity(other)]) => own.combine(name, other),
         ("add" | "sub", [Value::Quantity(own), Value::Int(units)]) => {
-            own.combine(name, &Quantity { amount: quantity::Quantity::from_units(*units), is_integral: true })
+            let amount = quantity::Quantity::from_units(*units);
+            own.combine(name, &Quantity { amount, is_integral: true, is_sum: false })
         }
         _ => return Err(EvalError::NoOverload),
     })

@@ -8,6 +8,7 @@ use crate::check::Type;
 
 const COMPARABLE: &str = "int uint double bool duration timestamp string bytes";
 
+#[derive(Debug)]
 pub(crate) struct Overload {
     pub(crate) is_method: bool,
     pub(crate) parameters: Vec<Type<'static>>,

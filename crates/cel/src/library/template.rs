@@ -106,6 +106,10 @@ fn write_clause(clause: Clause, value: &Value<'_>, out: &mut String, budget: &mu
             return Err(EvalError::failed(problem));
         }
     };
+    if clause.verb == 'e' {
+        // cel-go takes the precision of this clause for its width.
+        out.push_str(&" ".repeat(usize::from(clause.precision).saturating_sub(text.chars().count())));
+    }
     out.push_str(&if clause.verb == 'X' { text.to_ascii_uppercase() } else { text });
     budget.charge(2 * UNIT + if matches!(clause.verb, 'f' | 'e') { 400 + usize::from(clause.precision) } else { 40 })
 }
@@ -118,7 +122,6 @@ fn decimal(value: f64, clause: Clause) -> String {
     // Negative zero has no sign.
     let value = value + 0.0;
     if clause.verb == 'e' {
-        // cel-go ignores the precision of this clause.
         let text = format!("{value:.6e}");
         let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
         let superscript = |symbol: char| "⁰¹²³⁴⁵⁶⁷⁸⁹⁻".chars().nth(symbol.to_digit(10).unwrap_or(10) as usize);
@@ -150,6 +153,9 @@ fn write_value(value: &Value<'_>, nested: bool, out: &mut String, budget: &mut B
         Value::Map(map) => {
             out.push('{');
             for (index, key) in map.keys().enumerate() {
+                if matches!(key, Value::Duration(_)) {
+                    return Err(EvalError::failed("error during formatting: a map key cannot be a duration"));
+                }
                 out.push_str(if index == 0 { "" } else { ", " });
                 write_value(&key, true, out, budget)?;
                 out.push(':');

@@ -25,6 +25,9 @@ const SECOND: i64 = 1_000_000_000;
 const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 /// The years 1 to 9999, in seconds since the epoch.
 const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+/// The period after which dates and weekdays repeat.
+const CYCLE_YEARS: i64 = 400;
+const CYCLE_SECONDS: i64 = 146_097 * 24 * 3600;
 
 /// An instant, with the UTC offset in which it was written.
 #[derive(Clone, Copy, Debug)]
@@ -105,17 +108,20 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
         ("getMinutes", [Value::Duration(nanos)]) => Ok(Value::Int(nanos / (60 * SECOND))),
         ("getSeconds", [Value::Duration(nanos)]) => Ok(Value::Int(nanos / SECOND)),
         ("getMilliseconds", [Value::Duration(nanos)]) => Ok(Value::Int(nanos / 1_000_000)),
-        (_, [Value::Timestamp(time)]) => Ok(component(name, time.local(0))),
+        (_, [Value::Timestamp(time)]) => Ok(component(name, *time, 0)),
         (_, [Value::Timestamp(time), Value::String(zone)]) => {
-            Ok(component(name, time.local(zone_offset(zone, *time, budget)?)))
+            Ok(component(name, *time, zone_offset(zone, *time, budget)?))
         }
         _ => Err(EvalError::NoOverload),
     }
 }
 
-fn component(getter: &str, local: DateTime) -> Value<'static> {
+fn component(getter: &str, time: Timestamp, offset: i32) -> Value<'static> {
+    // An offset can lead into the year 10000, which `DateTime` lacks.
+    let cycles = i64::from(time.seconds + i64::from(offset) > *SECONDS.end());
+    let local = Timestamp { seconds: time.seconds - cycles * CYCLE_SECONDS, ..time }.local(offset);
     Value::Int(match getter {
-        "getFullYear" => local.year().into(),
+        "getFullYear" => i64::from(local.year()) + cycles * CYCLE_YEARS,
         "getMonth" => (local.month() - 1).into(),
         "getDayOfYear" => (local.day_of_year() - 1).into(),
         "getDayOfMonth" => (local.day() - 1).into(),

@@ -12,6 +12,7 @@ use super::tree::RuleNode;
 use super::validation::validate_default;
 use crate::budget::Budget;
 use crate::declaration::{Declaration, MAX_REQUEST_BYTES};
+use crate::dialect::Dialect;
 
 /// Limits of the estimated cost of one expression and of a whole schema, as in Kubernetes.
 const MAX_EXPRESSION_COST: u64 = 10_000_000;
@@ -43,6 +44,8 @@ pub struct Exemptions {
     /// The expressions of the rules that would be rejected if they were new.
     rules: BTreeSet<[Box<str>; 2]>,
     exceeds_total_cost: bool,
+    /// Whether a default violates a rule in [`Dialect::Kubernetes`].
+    has_invalid_default: bool,
 }
 
 impl Exemptions {
@@ -59,6 +62,7 @@ impl Exemptions {
                     _ => drop(self.rules.insert(rule.expressions())),
                 }
             }
+            self.has_invalid_default |= !site.default_errors(Dialect::Kubernetes, budget).is_empty();
         });
         self.exceeds_total_cost |= total > MAX_SCHEMA_COST;
     }
@@ -85,9 +89,8 @@ impl Exemptions {
             check_total_cost(costs, path, &mut errors);
         }
         if errors.is_empty() {
-            root.walk(&mut errors, &mut |site, errors| {
-                errors.extend(validate_default(site.node, site.declaration, &site.path.child("default"), budget));
-            });
+            let dialect = if self.has_invalid_default { Dialect::Lenient } else { Dialect::Kubernetes };
+            root.walk(&mut errors, &mut |site, errors| errors.extend(site.default_errors(dialect, budget)));
         }
         errors
     }
@@ -144,6 +147,10 @@ impl<'a> Site<'a> {
         let _ = budget.charge_items(visited);
         let message = compiled.message.as_ref().map_or(Some(0), |message| Some(message.as_ref().ok()?.cost));
         [Some(compiled.rule.cost.saturating_mul(occurrences)), message]
+    }
+
+    fn default_errors(&self, dialect: Dialect, budget: &mut Budget) -> Vec<FieldError> {
+        validate_default(self.node, self.declaration, &self.path.child("default"), dialect, budget)
     }
 
     /// Iterates over the rules and their paths.

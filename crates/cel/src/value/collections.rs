@@ -18,17 +18,20 @@ pub(crate) enum List<'a> {
     Built(Rc<BuiltList<'a>>),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct BuiltList<'a> {
     items: Vec<Value<'a>>,
-    list_type: Option<&'a ListType>,
+    /// The declaration of the left operand, if the list is a result of `+`.
+    declaration: Option<Declaration<'a>>,
+    /// The position from which the items do not fit the declaration.
+    invalid_from: Option<usize>,
     pub(super) depth: usize,
 }
 
 impl<'a> List<'a> {
-    pub(super) fn new(items: Vec<Value<'a>>, list_type: Option<&'a ListType>) -> Result<Self, EvalError> {
+    pub(super) fn new(items: Vec<Value<'a>>, declaration: Option<Declaration<'a>>) -> Result<Self, EvalError> {
         let depth = nesting(items.iter())?;
-        Ok(List::Built(Rc::new(BuiltList { items, list_type, depth })))
+        Ok(List::Built(Rc::new(BuiltList { items, declaration, invalid_from: None, depth })))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -38,12 +41,24 @@ impl<'a> List<'a> {
         }
     }
 
+    pub(crate) fn declaration(&self) -> Option<Declaration<'a>> {
+        match self {
+            List::Json(_, declaration) => *declaration,
+            List::Built(list) => list.declaration,
+        }
+    }
+
+    /// Makes reading the items of a computed list fail, starting at `index`.
+    pub(crate) fn invalid_from(mut self, index: usize) -> Self {
+        if let List::Built(list) = &mut self {
+            Rc::make_mut(list).invalid_from = Some(index);
+        }
+        self
+    }
+
     /// Returns the list type, unless the list is atomic.
-    pub(super) fn unordered_type(&self) -> Option<&'a ListType> {
-        let list_type = match self {
-            List::Json(_, declaration) => declaration.map(|declaration| &declaration.schema.list_type),
-            List::Built(list) => list.list_type,
-        };
+    pub(crate) fn unordered_type(&self) -> Option<&'a ListType> {
+        let list_type = self.declaration().map(|declaration| &declaration.schema.list_type);
         list_type.filter(|list_type| **list_type != ListType::Atomic)
     }
 
@@ -52,6 +67,9 @@ impl<'a> List<'a> {
         let item = match self {
             List::Json(items, declaration) => {
                 items.get(index).map(|item| Value::from_json(item, declaration.and_then(Declaration::element), budget))
+            }
+            List::Built(list) if list.invalid_from.is_some_and(|first| index >= first) => {
+                Some(Err(EvalError::failed("invalid data, an added item does not have the JSON type of the list")))
             }
             List::Built(list) => list.items.get(index).cloned().map(Ok),
         };
@@ -64,11 +82,11 @@ impl<'a> List<'a> {
     }
 
     /// Implements `+`. It is the union for a set, and a merge by key for a list of type `map`.
-    pub(crate) fn concat(&self, other: &Self, budget: &mut Budget) -> Outcome<'a> {
+    pub(crate) fn concat(&self, other: &Self, budget: &mut Budget) -> Result<Self, EvalError> {
         let (mut items, added) = (self.to_vec(budget)?, other.to_vec(budget)?);
         let Some(list_type) = self.unordered_type() else {
             items.extend(added);
-            return Value::list(items);
+            return List::new(items, self.declaration());
         };
         let mut positions = BTreeMap::new();
         for (position, item) in items.iter().enumerate() {
@@ -81,7 +99,7 @@ impl<'a> List<'a> {
                 None => items.push(item),
             }
         }
-        List::new(items, Some(list_type)).map(Value::List)
+        List::new(items, self.declaration())
     }
 }
 
@@ -106,6 +124,7 @@ enum Key<'k> {
     Integer(i128),
     /// The bits of a number with a fraction.
     Fraction(u64),
+    Duration(i64),
     String(Cow<'k, str>),
 }
 
@@ -117,6 +136,7 @@ impl<'k> Key<'k> {
             Value::Uint(value) => Key::Integer((*value).into()),
             Value::Double(value) if value.fract() == 0.0 && value.abs() < 1e30 => Key::Integer(*value as i128),
             Value::Double(value) => Key::Fraction(value.to_bits()),
+            Value::Duration(nanos) => Key::Duration(*nanos),
             Value::String(text) => Key::String(Cow::Borrowed(text)),
             _ => return None,
         })
@@ -129,6 +149,10 @@ impl<'a> Map<'a> {
             Map::Json(map, _) => map.len(),
             Map::Built(map) => map.entries.len(),
         }
+    }
+
+    pub(crate) fn declaration(&self) -> Option<Declaration<'a>> {
+        if let Map::Json(_, declaration) = self { *declaration } else { None }
     }
 
     /// Iterates over the keys. An object's keys are its escaped field names.
@@ -163,6 +187,7 @@ impl<'a> Map<'a> {
             (Map::Json(map, declaration), Value::String(name)) => {
                 (map.get(name), declaration.and_then(Declaration::element))
             }
+            (Map::Json(_, None), _) => return Ok(None),
             (Map::Json(..), _) => return Err(EvalError::NoOverload),
         };
         value.map(|value| Value::from_json(value, declaration, budget)).transpose()
@@ -186,6 +211,7 @@ impl<'a> MapBuilder<'a> {
             }
             Some(Key::Bool(value)) => Key::Bool(value),
             Some(Key::Integer(value)) => Key::Integer(value),
+            Some(Key::Duration(nanos)) => Key::Duration(nanos),
             Some(Key::Fraction(bits)) => Key::Fraction(bits),
             None => return Err(EvalError::failed(format!("unsupported key type: {}", key.type_name()))),
         };

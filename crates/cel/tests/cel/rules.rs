@@ -92,6 +92,21 @@ fn updates_are_exempt_only_from_checks_that_the_stored_rules_fail() {
     assert!(!can_update(list(9, &[quadratic]), list(9000, &[quadratic])));
     assert!(can_update(list(2000, &[quadratic; 13]), list(2001, &[quadratic; 13])));
     assert!(!can_update(list(2000, &[quadratic; 12]), list(2000, &[quadratic; 13])));
+    let sum = "quantity('2') == quantity('1').add(self)";
+    let lenient = |default| schema(&format!("{{type: integer, default: {default}, rules: [{{rule: \"{sum}\"}}]}}"));
+    assert!(can_update(lenient(1), lenient(1)) && !can_update(lenient(1), lenient(2)));
+    assert!(!can_update(list(1, &["true"]), lenient(1)));
+}
+
+#[test]
+fn optional_old_self_has_no_schema() {
+    let spec = |rule: &str| {
+        let rules = format!("[{{rule: '!oldSelf.hasValue() || {rule}', optionalOldSelf: true, message: changed}}]");
+        format!("{{type: object, properties: {{wait: {{type: string, format: duration}}}}, rules: {rules}}}")
+    };
+    let value = "{wait: 1s}";
+    check(&spec("self == oldSelf.value()"), Some(value), value, &["spec: Invalid value: changed"]);
+    check(&spec("self.wait == duration(dyn(oldSelf.value().wait))"), Some(value), value, &[]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ const USES: [(Use, u64); 9] = [
     (Use::ApplyConfiguration, 0),
 ];
 
-/// Where an expression is written.
+/// The field of a CRD or policy that holds an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Use {
     /// A CRD's rule, evaluated on create.
@@ -57,7 +57,7 @@ enum Use {
     ApplyConfiguration,
 }
 
-/// What a server does with an expression.
+/// The result of sending an expression to a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
     /// The rule is rejected because its estimated cost exceeds the limit by this factor.
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     /// The number of entries in `differences.yaml`. Never raise it.
-    const KNOWN_DIFFERENCES: usize = 111;
+    const KNOWN_DIFFERENCES: usize = 9;
 
     #[test]
     fn the_list_of_differences_only_shrinks() {

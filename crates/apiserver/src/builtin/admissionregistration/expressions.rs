@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use allotment_cel::{AccessCheck, Activation, Authorizer, Budget, CompileError, Environment, Program, ResultType};
 use allotment_machinery::json::{Map, Value};
-use allotment_machinery::schema::{Additional, Schema, SchemaRef, Shape};
+use allotment_machinery::schema::{Additional, NamedSchema, Schema, SchemaRef, Shape};
 
 /// The prefix of the message of a [`CompileError`].
 pub(crate) const COMPILATION_FAILED: &str = "compilation failed: ";
@@ -29,6 +29,19 @@ static REQUEST: LazyLock<Schema> = LazyLock::new(|| {
             ("options", Schema::of(Shape::IntOrString).into()),
         ],
     )
+});
+
+/// The type of `namespaceObject` in stored expressions.
+static NAMESPACE: LazyLock<NamedSchema> = LazyLock::new(|| crate::builtin::message_schema("core/v1.Namespace"));
+
+/// The type of `namespaceObject` in new expressions, without the fields that kube-apiserver does not declare.
+static STRICT_NAMESPACE: LazyLock<Schema> = LazyLock::new(|| {
+    const UNDECLARED: [&str; 6] = ["apiVersion", "kind", "managedFields", "ownerReferences", "selfLink", "uid"];
+    fn declared(schema: &Schema) -> impl Iterator<Item = (Box<str>, SchemaRef)> {
+        schema.properties.iter().filter(|(name, _)| !UNDECLARED.contains(&&**name)).cloned()
+    }
+    let parts = declared(NAMESPACE.get());
+    Schema::object(parts.map(|(name, part)| (name, SchemaRef::from(Schema::object(declared(part.get()))))))
 });
 
 /// An expression and the result of its compilation.
@@ -78,8 +91,6 @@ impl<'s> Compiler<'s> {
 
     /// Creates a compiler that checks expressions against the schemas of the object and the params.
     pub(crate) fn typed(object: &'s Schema, params: Option<&'s Schema>) -> Self {
-        static NAMESPACE: LazyLock<allotment_machinery::schema::NamedSchema> =
-            LazyLock::new(|| crate::builtin::message_schema("core/v1.Namespace"));
         let environment = Environment::default()
             .with_schema("object", object)
             .with_schema("oldObject", object)
@@ -106,7 +117,7 @@ impl<'s> Compiler<'s> {
 
     /// Compiles a variable, which the following expressions can read as `variables.NAME`.
     pub(crate) fn define(&mut self, name: &str, source: &str) -> Expression {
-        self.environment.set_strict(self.is_new(source));
+        self.set_strict(self.is_new(source));
         let program = self.environment.define(format!("variables.{name}"), source, &mut self.budget);
         Expression { source: source.to_owned(), program: program.map_err(compilation_failed) }
     }
@@ -117,13 +128,18 @@ impl<'s> Compiler<'s> {
 
     fn program(&mut self, source: &str, returns: Returns) -> Result<Program, String> {
         let is_new = self.is_new(source);
-        self.environment.set_strict(is_new);
+        self.set_strict(is_new);
         let program = self.environment.compile(source, &mut self.budget).map_err(compilation_failed)?;
         let is_authorizer = |name: &str| name.starts_with("authorizer");
         if is_new && returns == Returns::String && self.environment.variables_of(&program).any(is_authorizer) {
             return Err(format!("{COMPILATION_FAILED}undeclared reference to 'authorizer' in a messageExpression"));
         }
         returns.check(program, is_new)
+    }
+
+    fn set_strict(&mut self, is_strict: bool) {
+        self.environment.set_strict(is_strict);
+        self.environment.set_schema("namespaceObject", if is_strict { &STRICT_NAMESPACE } else { NAMESPACE.get() });
     }
 
     fn is_new(&self, source: &str) -> bool {

@@ -122,7 +122,8 @@ fn attempt<T>(
     requested.subresource.clone_from(&request.cx.info.subresource);
     requested.namespace = text(inputs.request, "namespace").to_owned();
     requested.name = text(inputs.request, "name").to_owned();
-    let activation = inputs.bind(&authorizer, requested);
+    let dialect = request.cx.tenant.cel_dialect;
+    let activation = inputs.bind(&authorizer, requested).map(|activation| activation.with_dialect(dialect));
     let result = activation.and_then(|activation| work(&mut Evaluator { activation, budget: Budget::default() }));
     (result, undecided.take())
 }
