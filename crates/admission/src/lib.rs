@@ -16,6 +16,8 @@ mod mistakes;
 pub mod nodes;
 pub mod placement;
 mod requests;
+#[doc(hidden)]
+pub mod snapshots;
 pub mod tenancy;
 #[doc(hidden)]
 pub mod warnings;

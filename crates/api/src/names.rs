@@ -10,6 +10,10 @@ pub const VERSION: &str = "v1alpha1";
 pub const API_VERSION: &str = "cluster.openmcp.cloud/v1alpha1";
 /// API group of the ProviderConfigs of the built-in provider `local`.
 pub const LOCAL_GROUP: &str = "local.cluster.openmcp.cloud";
+/// Package of the built-in provider `local`.
+pub const LOCAL_PACKAGE: &str = "builtin:local";
+/// Finalizer on the Clusters of the built-in provider `local`.
+pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
 /// API group of the ProviderConfigs of the built-in provider `existing`.
 pub const EXISTING_GROUP: &str = "existing.cluster.openmcp.cloud";
 /// If this annotation of a kind ProviderConfig is `true`, it serves only requests that ask for its vendor trait.

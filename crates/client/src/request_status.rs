@@ -17,7 +17,7 @@ use crate::hosts;
 use crate::wait::{WaitStatus, until_with};
 
 const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
-pub const LOCAL_FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
+pub const LOCAL_FINALIZER: &str = allotment_api::names::LOCAL_FINALIZER;
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
 pub fn wait<'a>(

@@ -17,6 +17,9 @@ pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
     /// Returns whether admission has seen the protected fields of an object in Gardener's API group.
     fn was_object_admitted(&self, resource: &str, object: &Value) -> bool;
 
+    /// Returns whether `signature` is admission's signature of `message`, or none is required.
+    fn has_signed(&self, message: &str, signature: &str) -> bool;
+
     /// Returns a value that changes whenever the result for an unchanged object can change.
     fn revision(&self) -> Option<i64>;
 }

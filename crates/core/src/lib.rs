@@ -10,6 +10,8 @@ pub mod agent;
 #[doc(hidden)]
 pub mod bypass;
 pub mod catalog;
+#[doc(hidden)]
+pub mod cluster_snapshots;
 pub mod conditions;
 pub mod controlplanes;
 pub mod decisions;

@@ -43,6 +43,7 @@ use crate::admission::Context;
 use crate::admission::bypass_audit::BypassAudit;
 use crate::admission::in_flight::InFlightWrites;
 use crate::admission::signer::{SignatureCheck, Signer};
+use crate::admission::snapshots::{SnapshotAdmission, SnapshotSigner};
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::manifests::Installer;
@@ -305,6 +306,7 @@ impl ExternalLandscape {
     pub fn signing_webhook(&self) -> Webhook {
         let (key, context) = (self.authenticator.key.clone(), self.admission.clone());
         let [chain, rules] = [(); 2].map(|()| areas::admission_chain(&self.areas, &context));
+        let chain = chain.with_last(SnapshotSigner(SnapshotAdmission(context.clone())));
         Webhook::new(chain.with_last(Signer { key, context, rules }))
     }
 

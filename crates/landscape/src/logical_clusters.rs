@@ -253,8 +253,9 @@ impl LogicalClusters {
     pub fn providers(&self, platform: Client) -> ProviderRegistry {
         let existing = Existing::new(platform.clone(), self.env.clone());
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
-        let runtime = LogicalRuntime::new(platform, self.backend(), self.keys.clone(), self.env.clone());
-        ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(Arc::new(runtime)))])
+        let runtime = Arc::new(LogicalRuntime::new(platform, self.backend(), self.keys.clone(), self.env.clone()));
+        ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(runtime.clone()))])
+            .with_snapshots(runtime)
             .with_fleets(self.fleets.get().cloned().unwrap_or_default())
     }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::names::{ALL_FINDINGS, MAX_REQUESTS_PER_NAMESPACE, OPERATOR_CREATED, UNLIMITED};
 use allotment_api::requests::{
-    AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
-    ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
+    AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec,
+    ClusterRequestSpec, ClusterSpec, ExtendedClusterRequest, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
@@ -263,7 +263,9 @@ fn cluster_request(
     {
         report.warnings.push(format!("spec.kubernetes.version: {text} is deprecated"));
     }
-    let Ok(mut candidate) = serde_json::from_value::<ClusterRequest>(object.clone()) else { return };
+    let Ok(mut candidate) = ExtendedClusterRequest::deserialize(object).map(ExtendedClusterRequest::fold) else {
+        return;
+    };
     candidate.metadata.namespace = Some(request.namespace.to_owned());
     let resolved = snapshot.resolve(&candidate);
     if let Ok(aggregated) = &resolved {

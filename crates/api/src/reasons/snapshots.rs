@@ -15,7 +15,7 @@ string_enums! {
         Deleting,
     }
 
-    /// Further values of `status.reason` in a ClusterRequest for a copy, and of a Purpose's `SparesReady` condition.
+    /// Further values of `status.reason` in a ClusterRequest for a copy of a ClusterSnapshot.
     CopyReason [non_exhaustive] {
         /// Denied: the ClusterSnapshot does not exist. List the snapshots with `allot get snapshots`.
         SnapshotNotFound,

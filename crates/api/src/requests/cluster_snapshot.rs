@@ -21,6 +21,7 @@ use crate::reasons::{ConditionType, SnapshotReason};
     namespaced,
     status = "ClusterSnapshotStatus",
     derive = "PartialEq",
+    attr = "non_exhaustive",
     doc = "A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including \
      its Secrets. It never changes and outlives its source. Copying it requires the verb `use`.",
     printcolumn(name = "Source", type_ = "string", json_path = ".spec.clusterRequestRef.name"),

@@ -51,7 +51,8 @@ pub struct RequestExtensions {
     /// it. It needs the verb `use-local-nodes` on `nodepools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<i32>,
-    /// The ClusterSnapshot whose objects the cluster starts with.
+    /// The ClusterSnapshot whose objects the cluster starts with. The cluster is dedicated, and has the kind and
+    /// version of the source. It needs the verb `use` on the snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_ref: Option<ObjectRef>,
     /// Time from the request's creation until the platform deletes it and its access, as a Go duration such as `2h`.
@@ -127,7 +128,8 @@ pub struct PurposeExtensions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub description: Option<String>,
-    /// The ClusterSnapshot whose objects each new cluster starts with.
+    /// The ClusterSnapshot whose objects each new cluster starts with. The namespace is required. The Purpose's author
+    /// needs the verb `use` on the snapshot, and its requesters do not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_ref: Option<ObjectRef>,
     /// The `spec.lifetime` of a new request that sets none, as a Go duration. Defaults to `maxLifetime`. If a request

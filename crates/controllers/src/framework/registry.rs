@@ -63,6 +63,16 @@ impl Registry {
         self.watch_with(cache, WatchOptions::default(), |object: K| object);
     }
 
+    /// Works like [`Self::watch`], but the cache can sync without this kind.
+    pub(crate) fn watch_without_waiting<K, S>(&mut self, cache: &Arc<Cache<S>>)
+    where
+        K: Cached<S> + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send,
+        S: CacheState,
+    {
+        let cache = cache.clone();
+        self.watches.subscribe(WatchOptions::<K>::default(), move |event| cache.apply_event(event));
+    }
+
     /// Registers a watch that converts each object before storing it. The conversion runs outside the cache's lock.
     ///
     /// Watches of the same `K` with equal options share one connection, even across areas. Register only one watch

@@ -14,6 +14,7 @@ use crate::controlplanes::ControlPlaneOptions;
 use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::requests::cache::RequestsCache;
+use crate::runtimes::logical::LogicalRuntime;
 
 /// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
@@ -24,6 +25,7 @@ pub struct ProviderRegistry {
     /// The settings of the provider `nested`, until the controllers start it.
     nested: Option<ControlPlaneOptions>,
     has_gardener: bool,
+    snapshot_runtime: Option<Arc<LogicalRuntime>>,
     admission_check: Option<Arc<dyn AdmissionCheck>>,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
@@ -43,6 +45,7 @@ impl ProviderRegistry {
             fleets: FleetOptions::default(),
             nested: None,
             has_gardener: false,
+            snapshot_runtime: None,
             admission_check: None,
             external: None,
         }
@@ -53,6 +56,17 @@ impl ProviderRegistry {
     pub fn with_provider(mut self, provider: Arc<dyn Provider>) -> Self {
         self.providers.push(provider);
         self
+    }
+
+    /// Enables ClusterSnapshots of the clusters in the store of `runtime`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_snapshots(self, runtime: Arc<LogicalRuntime>) -> Self {
+        ProviderRegistry { snapshot_runtime: Some(runtime), ..self }
+    }
+
+    pub(crate) fn snapshot_runtime(&self) -> Option<Arc<LogicalRuntime>> {
+        self.snapshot_runtime.clone()
     }
 
     /// Sets the runner for external providers.

@@ -5,6 +5,7 @@ pub(crate) mod cache;
 pub(crate) mod metrics;
 mod scheduler;
 mod setup;
+mod snapshots;
 mod spares;
 
 pub(crate) use setup::register;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
-    AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ExistingConfig, ExtendedAccessRequest,
-    ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
+    AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExistingConfig,
+    ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
 };
 use allotment_core::requests::Snapshot;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -13,6 +13,7 @@ use k8s_openapi::api::core::v1::{Namespace, Secret};
 
 use super::cache::{AccessSecret, RequestsCache, State};
 use super::scheduler::{Scheduler, SchedulingLock};
+use super::snapshots;
 use super::spares::SparesController;
 use crate::access::AccessController;
 use crate::clusters::{CleanupController, LifecycleController, ProvisioningController, remove_stray_records};
@@ -34,9 +35,12 @@ pub(crate) fn register(
     register_watches(registry, &cache);
 
     let Some(env) = registry.env.clone() else {
+        // During an upgrade, a standby must become ready before a new leader installs this CRD.
+        registry.watch_without_waiting::<ClusterSnapshot, _>(&cache);
         providers.register_gardener(registry, &cache);
         return None;
     };
+    registry.watch::<ClusterSnapshot, _>(&cache);
     cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());
@@ -47,6 +51,9 @@ pub(crate) fn register(
     let scheduling_lock = SchedulingLock::default();
     let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
 
+    if let Some(runtime) = providers.snapshot_runtime() {
+        snapshots::register(registry, &cache, runtime, env.clone(), scheduling_lock.clone());
+    }
     let scheduler = Scheduler::new(client.clone(), cache.clone(), env.clone(), scheduling_lock.clone());
     let configs = ConfigController::new(cache.clone(), providers.clone());
     let provider_status = ProviderController::new(client.clone(), cache.clone(), providers.clone(), env.clone());

@@ -199,7 +199,10 @@ fn policy_applies(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, n
 
 /// Returns a ClusterRequest's Cluster and prefix. A Grant can be forged, so the request's UID must also be in the
 /// Cluster's `spec.tenants`.
-fn bound_cluster<'a>(snapshot: &'a Snapshot, key: &ObjectKey) -> Result<(ObjectKey, &'a Cluster, String), Refused> {
+pub(crate) fn bound_cluster<'a>(
+    snapshot: &'a Snapshot,
+    key: &ObjectKey,
+) -> Result<(ObjectKey, &'a Cluster, String), Refused> {
     let request = snapshot.request(key).filter(|request| request.metadata.deletion_timestamp.is_none());
     let Some(request) = request else {
         return Err(Refused::new(
@@ -261,6 +264,17 @@ fn check_ceilings(
         }
     }
     Ok(())
+}
+
+/// Returns a Purpose whose ceiling keeps a user in `groups` from some resources of a dedicated Cluster.
+pub(crate) fn withholding_full_access(snapshot: &Snapshot, cluster: &Cluster, groups: &[String]) -> Option<String> {
+    let all = || vec!["*".to_owned()];
+    let everything = ApiRule { api_groups: Some(all()), resources: Some(all()), verbs: all(), ..ApiRule::default() };
+    let permission = Permission { namespace: None, rules: vec![everything] };
+    ceilings_of(snapshot, cluster).into_iter().find_map(|ClusterCeiling { purpose, rules }| {
+        let permitted: Vec<PolicyRule> = rules.iter().filter(|it| is_open_to(it, groups)).map(ceiling_rule).collect();
+        first_uncovered(&permitted, &permission).map(|_| purpose)
+    })
 }
 
 /// Lists the rules of a ceiling that the requester can use, and counts those that do not fit in a message.

@@ -29,6 +29,7 @@ pub mod reserved_rules;
 mod status;
 
 pub use authorize::exceeded_ceiling;
+pub(crate) use authorize::{bound_cluster, withholding_full_access};
 pub use decide::{decide_access, decide_unadmitted_access, fallback_secret_name};
 pub(crate) use default_ceiling::default_ceiling;
 pub use delegated::secret_rbac;

@@ -107,7 +107,13 @@ impl<'a> Spares<'a> {
         let requirements = snapshot.resolve(request).ok()?;
         let lacks_namespace = requirements.namespace.as_ref().is_some_and(|name| !snapshot.has_namespace(name));
         let purposes = request.spec.purposes.iter().cloned().collect();
-        let search = Search { purposes: &purposes, requirements: &requirements, from, now };
+        let search = Search {
+            purposes: &purposes,
+            requirements: &requirements,
+            from,
+            copy_of: snapshot.snapshot_uid_of(request),
+            now,
+        };
         if lacks_namespace
             || snapshot.purpose_needing_operator(request).is_some()
             || snapshot.best_existing(&search).is_some()

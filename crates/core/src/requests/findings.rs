@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use allotment_api::reasons::FindingReason;
+use allotment_api::reasons::{CopyReason, FindingReason};
 use allotment_api::requests::Finding;
 use allotment_machinery::json::write_string;
 
@@ -252,6 +252,8 @@ pub struct Findings {
     /// Per candidate: an index into `mismatches` and the Cluster name, which is `None` for a profile.
     listed: Vec<(usize, Option<Arc<str>>)>,
     omitted: usize,
+    /// Set if the request's snapshot rules out all candidates.
+    pub(super) copy_reason: Option<CopyReason>,
 }
 
 /// A borrowed finding.
@@ -269,6 +271,10 @@ impl Findings {
         let mut candidates = Candidates::with_capacity(1);
         candidates.add_profile("", "", unmet.len(), unmet);
         candidates.bounded(Audience::Administrator, Clone::clone)
+    }
+
+    pub(super) fn of_copy(reason: CopyReason) -> Self {
+        Findings { copy_reason: Some(reason), ..Findings::default() }
     }
 
     /// Returns the findings as API types.

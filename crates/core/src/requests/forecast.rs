@@ -68,7 +68,7 @@ impl fmt::Display for Forecast {
             Forecast::NewCluster { provider, profile, .. } => {
                 write!(f, "would create a Cluster from {provider}/{profile}")
             }
-            Forecast::Refused(refusal) => write!(f, "would be {}: {}", refusal.reason.verdict(), refusal.reason),
+            Forecast::Refused(refusal) => write!(f, "would be {}: {}", refusal.reason.verdict(), refusal.reason_code()),
             Forecast::Waiting { .. } => {
                 let reason = RequestReason::Scheduling;
                 write!(f, "would be {}: {reason}", reason.verdict())

@@ -179,8 +179,11 @@ pub(super) fn decide_placed(
             };
             let profile = ClusterProviderRef { name: provider, profile };
             let purposes = &request.spec.purposes;
-            let cluster =
+            let mut cluster =
                 new_cluster(snapshot, purposes, &requirements, &name, profile, version, vec![tenant(key, uid, prefix)]);
+            if let Ok(Some(source)) = snapshot.source_of_request(request) {
+                source.mark(&mut cluster);
+            }
             Plan::CreateCluster { write: create(Kind::Cluster, name, &cluster), cluster: Box::new(cluster) }
         }
     }

@@ -7,12 +7,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names;
-use allotment_api::reasons::{ConditionType, FindingReason, RequestReason};
+use allotment_api::reasons::{ConditionType, CopyReason, FindingReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use k8s_openapi::jiff::Timestamp;
 
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
+use super::copies::starts_from;
 use super::findings::{Audience, Findings, Unmet};
 use super::limits::is_from_operator;
 use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
@@ -58,6 +59,11 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// Returns the value of `status.reason`. For a copy of a snapshot, it can be more specific than [`Self::reason`].
+    pub fn reason_code(&self) -> &'static str {
+        self.findings.copy_reason.map_or(self.reason.as_str(), CopyReason::as_str)
+    }
+
     fn plain(reason: RequestReason, message: String) -> Self {
         Refusal { reason, message, findings: Findings::default() }
     }
@@ -76,6 +82,8 @@ pub(crate) struct Search<'a> {
     pub(crate) requirements: &'a Aggregated,
     /// The request's namespace.
     pub(crate) from: &'a str,
+    /// The UID of the ClusterSnapshot that the Cluster must start from.
+    pub(crate) copy_of: Option<&'a str>,
     pub(crate) now: Timestamp,
 }
 
@@ -102,7 +110,8 @@ pub fn counts_against(
 }
 
 impl Snapshot {
-    /// Merges the request with its Purposes. Fails if a Purpose is missing or not allowed, or if traits conflict.
+    /// Merges the request with its Purposes. Fails if a Purpose is missing or not allowed, if traits conflict, or
+    /// if its ClusterSnapshot cannot be copied.
     pub fn resolve(&self, request: &ClusterRequest) -> Result<Aggregated, Refusal> {
         let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
         let named = || request.spec.purposes.iter().map(|name| (name.as_str(), self.purpose(name)));
@@ -152,6 +161,9 @@ impl Snapshot {
             may_use_local_nodes: may_use_local_nodes(&request.metadata),
         };
         self.add_exclusions(&mut requirements, &request.spec.purposes, author);
+        if let Some(source) = self.source_of_request(request)? {
+            self.require_copy(&mut requirements, &source)?;
+        }
         Ok(requirements)
     }
 
@@ -171,7 +183,7 @@ impl Snapshot {
     ) -> Placement {
         let purposes: BTreeSet<String> = request.spec.purposes.iter().cloned().collect();
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
-        let search = Search { purposes: &purposes, requirements, from, now };
+        let search = Search { purposes: &purposes, requirements, from, copy_of: self.snapshot_uid_of(request), now };
         if let Some(cluster) = self.best_existing(&search) {
             return Placement::Existing { cluster };
         }
@@ -316,7 +328,7 @@ impl Snapshot {
         let eligible = spares.filter_map(|key| {
             let cluster = self.clusters.get(key).filter(|cluster| !self.is_overdue(cluster, now))?;
             let reference = &cluster.spec.cluster_provider_ref;
-            if !search.requirements.is_dedicated_on(self.profile_of(cluster)) {
+            if !search.requirements.is_dedicated_on(self.profile_of(cluster)) || !starts_from(cluster, search.copy_of) {
                 return None;
             }
             let shape = Shape {
@@ -437,8 +449,12 @@ impl Snapshot {
     }
 }
 
-/// Returns whether a profile needs no opt-in, or the requirements ask for its opt-in trait or list it.
+/// Returns whether a profile needs no opt-in, or the requirements ask for its opt-in trait or list it. A copy also
+/// needs a provider that supports copies.
 pub(crate) fn opts_in(requirements: &Aggregated, provider: &str, profile: &ProfileEntry) -> bool {
+    if !profile.supports_copies && requirements.is_copy() {
+        return false;
+    }
     let Some(without) = &profile.traits_without_opt_in else { return true };
     let mut expressions = requirements.demands.iter().map(|demand| &demand.expression);
     expressions.any(|expression| expression.holds(&profile.traits) && !expression.holds(without))

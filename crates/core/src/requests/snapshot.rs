@@ -23,6 +23,7 @@ use allotment_api::requests::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
+use super::copies::CopyInputs;
 use super::expressions::Equivalences;
 use super::findings::Members;
 use super::queue::{QueueOrder, Rank};
@@ -75,6 +76,8 @@ pub(crate) struct ProfileEntry {
     pub(crate) traits: BTreeSet<String>,
     /// Whether the Clusters are virtual, so that each has one tenant.
     pub(crate) is_virtual: bool,
+    /// Whether the provider can start a Cluster from a ClusterSnapshot.
+    pub(crate) supports_copies: bool,
     /// The traits without those that opt in, if the profile has an `optInTrait` or is virtual.
     pub(crate) traits_without_opt_in: Option<BTreeSet<String>>,
     pub(crate) versions: SupportedVersions,
@@ -153,6 +156,7 @@ pub struct Snapshot {
     /// Purposes with a positive `spec.warm`.
     warm: BTreeSet<String>,
     garden: Garden,
+    pub(super) copies: CopyInputs,
     pub(crate) provisioning_deadline_secs: i64,
 }
 
@@ -212,6 +216,7 @@ impl Snapshot {
             deleted_clusters: VecDeque::new(),
             warm: BTreeSet::new(),
             garden: Garden::default(),
+            copies: CopyInputs::default(),
             provisioning_deadline_secs: seconds,
         }
     }

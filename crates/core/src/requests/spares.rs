@@ -20,6 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::{Aggregated, aggregate};
+use super::copies::copied_snapshot;
 use super::displacement::is_claimed;
 use super::local_nodes::may_use_local_nodes;
 use super::new_cluster::{free_name, new_cluster};
@@ -137,6 +138,13 @@ fn pool_state(
         let overdue = ranked.available().filter_map(|key| snapshot.provisioning_deadline(snapshot.clusters.get(key)?));
         return PoolState::Full { again: overdue.min() };
     }
+    let source = match snapshot.copy_source(None, &[name.to_owned()]) {
+        Ok(source) => source,
+        Err(refusal) => {
+            let message = format!("cannot create a spare Cluster: {}", refusal.message);
+            return PoolState::Missing(SparesReason::NoProfileFits, message);
+        }
+    };
     let Some(requirements) = requirements else {
         let message =
             "cannot create a spare Cluster: the Purpose's traits can never be satisfied; fix spec.traits".to_owned();
@@ -195,6 +203,9 @@ fn pool_state(
             let purposes = [name.to_owned()];
             let mut spare = new_cluster(snapshot, &purposes, requirements, &key, profile, version.text, Vec::new());
             spare.metadata.annotations.get_or_insert_default().insert(names::SPARE.to_owned(), "true".to_owned());
+            if let Some(source) = source {
+                source.mark(&mut spare);
+            }
             PoolState::Next(PurposePlan::CreateSpare(create(Kind::Cluster, key, &spare)))
         }
         None => match free_name(snapshot, namespace, name, proposals) {
@@ -262,17 +273,22 @@ fn spare_requirements(snapshot: &Snapshot, name: &str) -> Option<Aggregated> {
     let author =
         Author { is_operator: true, may_use_local_nodes: may_use_local_nodes(&snapshot.purposes.get(name)?.metadata) };
     snapshot.add_exclusions(&mut requirements, &request.purposes, author);
+    if let Some(source) = snapshot.copy_source(None, &request.purposes).ok()? {
+        snapshot.require_copy(&mut requirements, &source).ok()?;
+    }
     Some(requirements)
 }
 
-/// Ranks a Purpose's spares. `requirements` is `None` if the Purpose contradicts itself.
+/// Ranks a Purpose's spares. `requirements` is `None` if the Purpose contradicts itself or lacks its snapshot.
 fn rank<'a>(snapshot: &'a Snapshot, name: &str, requirements: Option<&Aggregated>, now: Timestamp) -> Ranked<'a> {
     let warm = snapshot.purpose(name).and_then(|purpose| usize::try_from(purpose.warm?).ok()).unwrap_or(0);
     let keys = snapshot.unused_spares.get(name).into_iter().flatten();
+    let copy_of = snapshot.copy_source(None, &[name.to_owned()]).ok().flatten().map(|source| source.uid);
     let mut spares: Vec<_> = keys
         .filter_map(|key| {
             let cluster = snapshot.clusters.get(key)?;
             let usefulness = requirements
+                .filter(|_| copied_snapshot(cluster) == copy_of)
                 .map_or(Usefulness::Useless, |requirements| usefulness(snapshot, cluster, requirements, now));
             Some((usefulness, !fleet::is_usable(cluster), key))
         })

@@ -6,6 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::Aggregated;
+use super::copies::copy_failure;
 use super::findings::Findings;
 use super::plan::Plan;
 use super::prefixes;
@@ -169,7 +170,8 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
         }
     };
     status.status = Some(reason.verdict());
-    status.reason = reason.as_str().to_owned();
+    let code = if let Outcome::Refused { refusal, .. } = outcome { refusal.reason_code() } else { reason.as_str() };
+    status.reason = code.to_owned();
     let old = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
     status.conditions =
         conditions.iter().map(|condition| condition.to_condition(old, request.metadata.generation, now)).collect();
@@ -198,6 +200,8 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
         (true, RequestReadyReason::ClusterReady, message)
     } else if is_provisioned(cluster) {
         (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which is not healthy"))
+    } else if let Some(cause) = copy_failure(cluster) {
+        (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which has failed: {cause}"))
     } else {
         (false, RequestReadyReason::ClusterCreating, format!("bound to {bound}, being created"))
     }

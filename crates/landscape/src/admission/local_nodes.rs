@@ -148,11 +148,11 @@ fn nodes_of(object: &Value) -> Option<i64> {
     object.at(&["spec", "nodes"]).and_then(Value::as_i64)
 }
 
-fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+pub(super) fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object.at(&["metadata", "annotations", key]).and_then(Value::as_str)
 }
 
-fn set_annotation(object: &mut Value, key: &str, value: Option<String>) {
+pub(super) fn set_annotation(object: &mut Value, key: &str, value: Option<String>) {
     if annotation(object, key) != value.as_deref() {
         let patch = json!({"metadata": {"annotations": {(key): (value.map_or(Value::Null, Value::from))}}});
         *object = merge::apply(std::mem::take(object), patch);

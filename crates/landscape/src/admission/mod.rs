@@ -28,6 +28,7 @@ pub(crate) mod requests;
 mod runtime_warnings;
 pub(crate) mod signatures;
 pub(crate) mod signer;
+pub(crate) mod snapshots;
 pub(crate) mod team_creation;
 pub(crate) mod tenancy;
 

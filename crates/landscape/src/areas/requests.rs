@@ -1,7 +1,7 @@
 //! The requests area: ClusterRequests, AccessRequests, Clusters, Purposes and providers.
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, EXISTING_GROUP, GROUP, KIND_GROUP, LOCAL_GROUP, PROVIDER_USER_PREFIX};
-use allotment_api::requests::{ClusterProvider, ProviderConfig, Purpose};
+use allotment_api::requests::{ClusterProvider, ClusterSnapshot, ProviderConfig, Purpose};
 use allotment_controllers::strict_defaults::INITIALIZED_MARKER;
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
@@ -14,6 +14,7 @@ use crate::admission::event_rate::EVENT_GROUPS;
 use crate::admission::local_nodes::LocalNodeMarks;
 use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
+use crate::admission::snapshots::SnapshotAdmission;
 use crate::error::LandscapeError;
 
 const PROVIDER: &str = include_str!("../../embedded/provider.yaml");
@@ -38,7 +39,8 @@ pub(crate) const AREA: Area = Area {
         let rules = Box::new(RequestsAdmission::new(context.clone()));
         let limits = Box::new(RequestLimits::new(context.clone()));
         let marks = Box::new(LocalNodeMarks(context.clone()));
-        Box::new(Chain::new(vec![rules, marks, limits, Box::new(DirectClusters(context))]))
+        let snapshots = Box::new(SnapshotAdmission(context.clone()));
+        Box::new(Chain::new(vec![rules, marks, snapshots, limits, Box::new(DirectClusters(context))]))
     },
     extra_webhooks: provider_webhooks,
 };
@@ -46,7 +48,8 @@ pub(crate) const AREA: Area = Area {
 /// Returns the roles for requesters. None can write Clusters or Grants, which would bypass the scheduler.
 fn roles() -> Roles {
     const PURPOSES_VIEW: &str = "allotment:purposes-view";
-    let visible = ["accesspolicies", "accessrequests", "clusterrequestgrants", "clusterrequests", "clusters"];
+    let visible =
+        ["accesspolicies", "accessrequests", "clusterrequestgrants", "clusterrequests", "clusters", "clustersnapshots"];
     let read = ["get", "list", "watch"];
     let write = ["create", "delete", "deletecollection", "patch", "update"];
     Roles {
@@ -56,10 +59,17 @@ fn roles() -> Roles {
                 "allotment:requests-edit",
                 Some("edit"),
                 GROUP,
-                &["accessrequests", "clusterrequests"],
+                &["accessrequests", "clusterrequests", "clustersnapshots"],
                 &write,
             ),
             cluster_role("allotment:requests-admin", Some("admin"), GROUP, &["accesspolicies"], &write),
+            cluster_role(
+                "allotment:snapshots-use",
+                Some("edit"),
+                GROUP,
+                &["clustersnapshots"],
+                &[ClusterSnapshot::USE_VERB],
+            ),
             cluster_role(PURPOSES_VIEW, None, GROUP, &["purposes"], &read),
         ],
         bindings: vec![bind_to_authenticated(PURPOSES_VIEW)],

@@ -193,6 +193,10 @@ impl AdmissionCheck for Authenticator {
         self.complete_key().is_none_or(|key| is_signed(&key, resource, object))
     }
 
+    fn has_signed(&self, message: &str, signature: &str) -> bool {
+        self.required_key().is_none_or(|key| key.mac.verify(message, signature))
+    }
+
     fn revision(&self) -> Option<i64> {
         self.complete_key().map(|key| key.unsigned_until)
     }

@@ -119,6 +119,8 @@ pub(super) enum Obstacle {
     Logical(String),
     #[error("{0} is a virtual cluster, whose data is in the bootstrap server's store; request it after the move")]
     Virtual(Key),
+    #[error("{0} has its data in the bootstrap server's store; delete it, and take it again after the move")]
+    Snapshot(Key),
     #[error("{0} belongs to an external provider, which would not recognize the copy; delete it")]
     ExternalProvider(Key),
     #[error("{0} is of a kind that does not move; delete it, and create it again after the move")]
@@ -204,6 +206,8 @@ fn obstacle(object: &DynamicObject, virtual_providers: &[String]) -> Option<Obst
     } else if has_finalizer(LOCAL_FINALIZER) || runs_on(object, RuntimeKind::Logical) {
         let cluster = object.annotations().get(CLUSTER_ANNOTATION).map(|cluster| format!("Cluster {cluster}"));
         Some(Obstacle::Logical(cluster.unwrap_or_else(|| key.to_string())))
+    } else if kind == (GROUP, "ClusterSnapshot") {
+        Some(Obstacle::Snapshot(key))
     } else if has_finalizer(EXTERNAL_FINALIZER_PREFIX) {
         Some(Obstacle::ExternalProvider(key))
     } else {

@@ -4,6 +4,7 @@ mod versions;
 
 use std::sync::Arc;
 
+use allotment_api::names::LOCAL_FINALIZER;
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_macros::async_impl;
 
@@ -37,7 +38,7 @@ impl Provider for Local {
     }
 
     fn finalizer(&self) -> &'static str {
-        "local.cluster.openmcp.cloud/plane"
+        LOCAL_FINALIZER
     }
 
     fn offers(&self, configs: &[Config]) -> Offers {

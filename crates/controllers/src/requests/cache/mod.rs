@@ -8,6 +8,7 @@ mod kubeconfig;
 mod nested;
 mod placement;
 mod provider_config;
+mod snapshots;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +20,8 @@ use allotment_api::gardener::{ClusterConfig, GardenerConfig};
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use allotment_api::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
-    KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
+    ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
 };
 use allotment_core::requests::{Rank, Snapshot, Step, schedule_batch};
 use jiff::Timestamp;
@@ -60,6 +61,7 @@ pub struct Queues {
     /// Fleets, by ProviderConfig. The key's namespace holds the ClusterProvider.
     pub(crate) fleets: Arc<Queue<ObjectKey>>,
     pub(crate) gardener_configs: Arc<Queue<ObjectKey>>,
+    pub(crate) cluster_snapshots: Arc<Queue<ObjectKey>>,
 }
 
 /// All objects that the controllers read. ClusterRequests, Purposes and AccessRequests are folded, so
@@ -95,6 +97,7 @@ pub struct State {
     pub equivalences: ObjectCache<TraitEquivalence>,
     pub access: ObjectCache<AccessRequest>,
     pub policies: ObjectCache<AccessPolicy>,
+    pub(crate) cluster_snapshots: ObjectCache<ClusterSnapshot>,
     /// Namespaces, for their labels.
     pub namespaces: ObjectCache<Namespace>,
     /// Summaries of the AccessRequests' Secrets, without tokens.

@@ -4,7 +4,7 @@ use allotment_api::requests::{ExistingConfig, ExistingConfigSpec, KindConfig, Ki
 use kube::ResourceExt;
 
 /// The package of the `local` provider.
-pub const LOCAL: &str = "builtin:local";
+pub const LOCAL: &str = allotment_api::names::LOCAL_PACKAGE;
 /// The package of the `existing` provider.
 pub const EXISTING: &str = "builtin:existing";
 /// The package of the `kind` provider.

@@ -27,9 +27,9 @@ mod tenants;
 use std::sync::Arc;
 
 use allotment_api::reasons::ClusterConditionReason;
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{Cluster, ClusterSnapshot};
 use allotment_core::providers::{Health, Removal};
-use allotment_core::requests::is_provisioned;
+use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, Patch, PatchParams};
@@ -78,10 +78,21 @@ impl LogicalRuntime {
 
     /// Serves the Cluster's control plane. Creates it first if needed, unless the Cluster is terminating.
     pub async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        let (tenant, is_marked) = match self.read_marked_record(context).await? {
+        let key = ObjectKey::new(&context.namespace, &context.name);
+        let deleted = || Health::Progressing {
+            message: "the Cluster was deleted before its control plane was created".to_owned(),
+        };
+        // `new` is the Cluster, if its data may still have to be created.
+        let (tenant, is_marked, new) = match self.read_marked_record(context).await? {
             Some((tenant, is_marked)) => match self.check_store(&tenant, is_marked).await? {
                 Some(unhealthy) => return Ok(unhealthy),
-                None => (tenant, is_marked),
+                None if self.tenants.is_served(&tenant.id) || !self.is_absent(&tenant.id).await? => {
+                    (tenant, is_marked, None)
+                }
+                None => {
+                    let Some(cluster) = self.read_cluster(&key, &context.uid).await? else { return Ok(deleted()) };
+                    (tenant, is_marked, Some(cluster))
+                }
             },
             None if context.going => {
                 let message = "the Cluster is being deleted and its control plane was never created".to_owned();
@@ -91,18 +102,23 @@ impl LogicalRuntime {
                 let tenant = self.create_record(context).await?;
                 // A stale cache can show a deleted Cluster. Check after writing the record, because any later deletion
                 // will find the record.
-                if !self.is_active(&ObjectKey::new(&context.namespace, &context.name), &context.uid).await? {
+                let cluster = self.read_cluster(&key, &context.uid).await?;
+                if cluster.as_ref().is_none_or(|cluster| cluster.metadata.deletion_timestamp.is_some()) {
                     self.remove(context).await?;
-                    let message = "the Cluster was deleted before its control plane was created".to_owned();
-                    return Ok(Health::Progressing { message });
+                    return Ok(deleted());
                 }
                 if tenant.home != self.tenants.home() {
                     // A replica with another store was faster.
                     return self.observe(context).await;
                 }
-                (tenant, false)
+                (tenant, false, cluster)
             }
         };
+        if let Some(cluster) = new
+            && let Some(unhealthy) = self.copy_snapshot(&cluster, &tenant).await?
+        {
+            return Ok(unhealthy);
+        }
         without_worker(self.tenants.ensure(&tenant)).await.map_err(|error| ProviderError::Runtime(Box::new(error)))?;
         if !is_marked && !self.tenants.stores_records() {
             let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
@@ -165,7 +181,7 @@ impl LogicalRuntime {
                     && let Some(secret) = self.secrets.get_opt(&listed.name_any()).await?
                     && let Some(id) = record::tenant_in(&secret, self.tenants.home())
                 {
-                    if self.tenants.is_absent(id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
+                    if self.is_absent(id).await? {
                         records::delete(&self.secrets, &secret).await?;
                         tracing::info!(%cluster, "deleted the unused control plane record of a deleted Cluster");
                     } else if self.read_cluster(&cluster, uid).await?.is_none() {
@@ -209,11 +225,35 @@ impl LogicalRuntime {
     /// Returns whether the store lacks a control plane that was served before. A crash can also leave a record without
     /// data, but then the record has no mark and the Cluster has never been healthy.
     async fn has_lost_data(&self, tenant: &Tenant, is_marked: bool) -> Result<bool, ProviderError> {
-        if !self.tenants.is_absent(&tenant.id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
+        if !self.is_absent(&tenant.id).await? {
             return Ok(false);
         }
         let live = self.read_cluster(&tenant.cluster, &tenant.cluster_uid).await?;
         Ok(is_marked || live.is_some_and(|cluster| is_provisioned(&cluster)))
+    }
+
+    async fn is_absent(&self, id: &str) -> Result<bool, ProviderError> {
+        self.tenants.is_absent(id).await.map_err(|error| ProviderError::Runtime(Box::new(error)))
+    }
+
+    /// Creates the data of a Cluster that is a copy. Returns an unhealthy state if that is impossible, because serving
+    /// the tenant would present an empty cluster.
+    async fn copy_snapshot(&self, cluster: &Cluster, tenant: &Tenant) -> Result<Option<Health>, ProviderError> {
+        let Some(id) = copied_snapshot(cluster) else { return Ok(None) };
+        let result = match self.tenants.snapshots() {
+            Some(snapshots) => without_worker(snapshots.create_copy(id, &tenant.id, &tenant.version)).await,
+            None => Err(SnapshotError::NotFound),
+        };
+        match result {
+            Ok(()) => Ok(None),
+            Err(error @ SnapshotError::Unavailable(_)) => Err(ProviderError::Runtime(Box::new(error))),
+            Err(error) => {
+                let name = cluster.annotations().get(ClusterSnapshot::COPY_OF).map_or(id, String::as_str);
+                let message =
+                    format!("cannot copy ClusterSnapshot {name}: {error}; delete the cluster and create it again");
+                Ok(Some(Health::Unhealthy { reason: ClusterConditionReason::Failed, message }))
+            }
+        }
     }
 
     /// Confirms with a live read that the Cluster exists and is not terminating.
@@ -226,7 +266,7 @@ impl LogicalRuntime {
         Ok(clusters.get_opt(&key.name).await?.filter(|cluster| has_cluster_id(cluster, uid)))
     }
 
-    async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {
+    pub(crate) async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {
         Ok(self.read_marked_record(context).await?.map(|(tenant, _)| tenant))
     }
 

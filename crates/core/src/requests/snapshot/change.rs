@@ -13,6 +13,7 @@ use allotment_api::{gardener, names};
 use super::waiting::needs_own_group;
 use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
 use crate::metadata::annotation;
+use crate::requests::copies::supports_snapshots;
 use crate::requests::expressions::Equivalences;
 use crate::requests::limits::is_operator_created;
 use crate::requests::released::asks_to_delete_released;
@@ -241,7 +242,10 @@ impl Snapshot {
             .filter(|request| request.metadata.uid.as_ref().is_some_and(|uid| !self.tenancies.contains_key(uid)));
         let next = match unbound {
             Some(request) => {
-                let alone = needs_own_group(request) || self.grants.contains_key(key) || self.rejected.contains(key);
+                let alone = needs_own_group(request)
+                    || self.grants.contains_key(key)
+                    || self.rejected.contains(key)
+                    || self.copies.unadmitted.contains(key);
                 self.waiting.insert(key, request, alone)
             }
             None => self.waiting.remove(key),
@@ -275,6 +279,12 @@ impl Snapshot {
         self.all_waiting_dirty = true;
         self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().chain(self.unused_spares.keys()).cloned());
+    }
+
+    /// Enqueues what a change of a ClusterSnapshot affects, given the Purposes that name it.
+    pub(in crate::requests) fn enqueue_copies(&mut self, purposes: &[String]) {
+        self.dirty_clusters.extend(purposes.iter().filter_map(|name| self.unused_spares.get(name)).flatten().cloned());
+        self.enqueue_waiting();
     }
 
     /// Enqueues the requests that wait for any of these Purposes, and the Purposes that want spares.
@@ -326,6 +336,7 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
             gardener_config: provider.metadata.name.clone().zip(config.map(|config| config.name.clone())),
             allowed_namespaces: restrictions.map(|restriction| restriction.allowed_namespaces.clone()).collect(),
             is_virtual,
+            supports_copies: supports_snapshots(&provider.spec.package),
             traits_without_opt_in: (!opt_in.is_empty()).then(|| &traits - &opt_in),
             traits,
             versions: SupportedVersions::of(&profile.supported_versions),

@@ -12,6 +12,7 @@ use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
 use crate::conditions::find;
 use crate::fleet;
 use crate::providers::node_pool::node_problem;
+use crate::requests::copies::copy_failure;
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
@@ -278,6 +279,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && fleet::waiting_message(old) == fleet::waiting_message(new)
         && fleet::lacks_payload(old) == fleet::lacks_payload(new)
         && node_problem(old) == node_problem(new)
+        && copy_failure(old) == copy_failure(new)
 }
 
 /// Compares the status fields that other decisions depend on. Ignores reasons and messages.

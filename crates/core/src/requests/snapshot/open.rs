@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use allotment_api::requests::Cluster;
 
 use super::{MAX_TENANT_RECORDS, Reservation, Snapshot, live_tenants, once_dedicated, running_version, set_member};
+use crate::requests::copies::copied_snapshot;
 use crate::requests::select::manual_namespace;
 use crate::requests::spares::is_spare;
 use crate::write::ObjectKey;
@@ -76,7 +77,7 @@ impl Snapshot {
         let purposes: BTreeSet<String> = spec.purposes.iter().cloned().collect();
         match spec.dedicated {
             Some(true) => spec.tenants.is_empty().then_some(Slot::Spare { purposes }),
-            Some(false) if once_dedicated(cluster) => None,
+            Some(false) if once_dedicated(cluster) || copied_snapshot(cluster).is_some() => None,
             Some(false) => {
                 let tenants = live_tenants(cluster);
                 self.has_capacity(cluster).then(|| Slot::Shared {

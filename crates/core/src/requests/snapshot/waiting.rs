@@ -14,6 +14,7 @@ use allotment_api::traits::TraitEntry;
 use serde::Serialize;
 
 use crate::metadata::annotation;
+use crate::requests::copies::named_snapshot;
 use crate::requests::limits::{is_from_operator, is_from_tenant};
 use crate::requests::local_nodes::{may_use_local_nodes, requested_nodes};
 use crate::requests::queue::QueueOrder;
@@ -171,6 +172,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         from_operator: bool,
         may_use_local_nodes: bool,
         has_nodes: bool,
+        snapshot: Option<String>,
         observed: bool,
         reason: &'a str,
         message: &'a str,
@@ -190,6 +192,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         from_operator: is_from_operator(request),
         may_use_local_nodes: may_use_local_nodes(&request.metadata),
         has_nodes: requested_nodes(&request.metadata).is_some(),
+        snapshot: named_snapshot(request).map(|key| key.to_string()),
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,

@@ -1,0 +1,176 @@
+//! Field validation for ClusterSnapshots and for the objects that name one.
+
+use allotment_api::requests::ClusterSnapshot;
+use allotment_core::write::ObjectKey;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::Value;
+use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
+
+/// A write whose author needs a permission. The names are valid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SnapshotUse {
+    /// A new ClusterSnapshot of this ClusterRequest.
+    Take(ObjectKey),
+    /// A ClusterRequest that starts to name this snapshot.
+    Request(ObjectKey),
+    /// A new spec of a Purpose that names this snapshot. Any change can offer it to more users.
+    Purpose(ObjectKey),
+    /// A new Cluster that is a copy of this snapshot.
+    Cluster(ObjectKey),
+}
+
+/// Returns the annotations of a kind that no user can change after the object is created.
+pub fn protected_annotations(kind: &str) -> &'static [&'static str] {
+    match kind {
+        "ClusterSnapshot" => &[ClusterSnapshot::SOURCE_UID, ClusterSnapshot::TAKEN, ClusterSnapshot::FAILURE],
+        "Cluster" => &[ClusterSnapshot::COPY_OF, ClusterSnapshot::COPY_OF_UID],
+        _ => &[],
+    }
+}
+
+/// Returns how a write takes or uses a snapshot. `old` is null for a create.
+///
+/// # Errors
+/// Returns the first invalid field.
+pub fn snapshot_use(kind: &str, namespace: &str, new: &Value, old: &Value) -> Result<Option<SnapshotUse>, FieldError> {
+    let (spec, is_create) = (Path::new("spec"), old.is_null());
+    let changes = |path: &[&str]| new.at(path) != old.at(path);
+    let mut protected = protected_annotations(kind).iter().copied();
+    if let Some(key) = protected.find(|key| !is_create && annotation(new, key) != annotation(old, key)) {
+        return Err(FieldError::forbidden(&annotation_path(key), "field is immutable"));
+    }
+    match kind {
+        "ClusterSnapshot" if is_create => {
+            let name = text(new, &["spec", "clusterRequestRef", "name"]).unwrap_or_default();
+            Ok(Some(SnapshotUse::Take(valid_key(namespace, name, &spec.child("clusterRequestRef"))?)))
+        }
+        "ClusterSnapshot" if changes(&["spec"]) => {
+            Err(FieldError::forbidden(&spec, "field is immutable; create another ClusterSnapshot instead"))
+        }
+        "ClusterRequest" if changes(&["spec"]) => {
+            Ok(reference(new, namespace)?.filter(|_| changes(&["spec", "snapshotRef"])).map(SnapshotUse::Request))
+        }
+        "Purpose" if changes(&["spec"]) => Ok(reference(new, "")?.map(SnapshotUse::Purpose)),
+        "Cluster" if protected_annotations(kind).iter().any(|key| annotation(new, key).is_some()) => {
+            check_dedicated(new)?;
+            let written = annotation(new, ClusterSnapshot::COPY_OF).unwrap_or_default();
+            let (namespace, name) = written.split_once('/').unwrap_or(("", written));
+            let key = valid_key(namespace, name, &annotation_path(ClusterSnapshot::COPY_OF))?;
+            Ok(is_create.then_some(SnapshotUse::Cluster(key)))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Checks that a new Cluster can be a copy of the snapshot `key`.
+///
+/// # Errors
+/// Returns the first field that prevents it.
+pub fn check_copy(cluster: &Value, key: &ObjectKey, snapshot: Option<&ClusterSnapshot>) -> Result<(), FieldError> {
+    let Some(content) = snapshot.and_then(ClusterSnapshot::usable_content) else {
+        let missing = "the snapshot does not exist; `allot get snapshots` lists those that do";
+        let detail = snapshot.map_or(missing, |snapshot| snapshot.state().1);
+        return Err(FieldError::invalid(&annotation_path(ClusterSnapshot::COPY_OF), key.to_string().as_str(), detail));
+    };
+    let fields = [
+        ("clusterProviderRef", "name", &content.cluster_provider_ref.name),
+        ("kubernetes", "version", &content.version),
+    ];
+    for (parent, field, expected) in fields {
+        let value = text(cluster, &["spec", parent, field]).unwrap_or_default();
+        if value != expected.as_str() {
+            let detail = format!("must be {expected:?}, as in the source of ClusterSnapshot {key}");
+            return Err(FieldError::invalid(&Path::new("spec").child(parent).child(field), value, detail));
+        }
+    }
+    Ok(())
+}
+
+/// Returns `spec.snapshotRef`, whose namespace defaults to `namespace`.
+fn reference(object: &Value, namespace: &str) -> Result<Option<ObjectKey>, FieldError> {
+    let Some(name) = text(object, &["spec", "snapshotRef", "name"]) else { return Ok(None) };
+    check_dedicated(object)?;
+    if object.at(&["spec", "nodes"]).is_some() {
+        let detail =
+            "a copy of a snapshot is a logical or virtual cluster, which has no nodes; remove one of the fields";
+        return Err(FieldError::forbidden(&Path::new("spec").child("nodes"), detail));
+    }
+    let namespace = text(object, &["spec", "snapshotRef", "namespace"]).unwrap_or(namespace);
+    valid_key(namespace, name, &Path::new("spec").child("snapshotRef")).map(Some)
+}
+
+fn check_dedicated(object: &Value) -> Result<(), FieldError> {
+    if object.at(&["spec", "dedicated"]).and_then(Value::as_bool) == Some(false) {
+        let detail = "a copy of a snapshot is always dedicated; remove the field";
+        return Err(FieldError::forbidden(&Path::new("spec").child("dedicated"), detail));
+    }
+    Ok(())
+}
+
+fn valid_key(namespace: &str, name: &str, path: &Path) -> Result<ObjectKey, FieldError> {
+    if namespace.is_empty() {
+        return Err(FieldError::required(path, "the namespace and the name of a ClusterSnapshot"));
+    }
+    for (value, errors) in [(namespace, dns1123_label(namespace)), (name, dns1123_subdomain(name))] {
+        if let Some(error) = errors.into_iter().next() {
+            return Err(FieldError::invalid(path, value, error.to_string()));
+        }
+    }
+    Ok(ObjectKey::new(namespace, name))
+}
+
+fn text<'a>(object: &'a Value, path: &[&str]) -> Option<&'a str> {
+    object.at(path).and_then(Value::as_str)
+}
+
+fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    text(object, &["metadata", "annotations", key])
+}
+
+fn annotation_path(key: &str) -> Path {
+    Path::new("metadata").child("annotations").key(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_machinery::json::parse;
+
+    use super::*;
+
+    #[track_caller]
+    fn check(kind: &str, new: &str, old: &str, expected: &str) {
+        let [new, old] = [new, old].map(|text| parse(text.as_bytes()).unwrap());
+        let found =
+            snapshot_use(kind, "team", &new, &old).map_or_else(|error| error.to_string(), |it| format!("{it:?}"));
+        assert!(found.contains(expected), "{found}");
+    }
+
+    #[test]
+    fn a_new_reference_and_any_change_of_a_purpose_need_permission() {
+        let plain = r#"{"spec": {"snapshotRef": {"name": "s", "namespace": "n"}}}"#;
+        let edited = r#"{"spec": {"snapshotRef": {"name": "s", "namespace": "n"}, "dedicated": true}}"#;
+        check("ClusterRequest", plain, "null", "Some(Request(");
+        check("ClusterRequest", plain, r#"{"spec": {}}"#, "Some(Request(");
+        check("ClusterRequest", edited, plain, "None");
+        check("Purpose", edited, plain, "Some(Purpose(");
+        check("Purpose", plain, plain, "None");
+    }
+
+    #[test]
+    fn rejects_invalid_references() {
+        check("Purpose", r#"{"spec": {"snapshotRef": {"name": "s"}}}"#, "null", "spec.snapshotRef: Required");
+        check("ClusterRequest", r#"{"spec": {"snapshotRef": {"name": "../s"}}}"#, "null", "spec.snapshotRef: Invalid");
+        check("ClusterRequest", r#"{"spec": {"snapshotRef": {"name": "s"}, "nodes": 1}}"#, "null", "spec.nodes");
+        check("ClusterRequest", r#"{"spec": {"snapshotRef": {"name": "s"}, "dedicated": false}}"#, "null", "always");
+        check("ClusterSnapshot", r#"{"spec": {"clusterRequestRef": {"name": "a"}}}"#, r#"{"spec": {}}"#, "immutable");
+    }
+
+    #[test]
+    fn a_cluster_names_its_snapshot_only_at_creation() {
+        let named = r#"{"metadata": {"annotations": {"allotment.dev/copy-of": "n/s"}}}"#;
+        check("Cluster", named, "null", "Some(Cluster(");
+        check("Cluster", named, named, "None");
+        check("Cluster", named, "{}", "immutable");
+        check("Cluster", r#"{"metadata": {"annotations": {"allotment.dev/copy-of-uid": "u"}}}"#, "null", "Required");
+    }
+}

@@ -1,0 +1,242 @@
+//! Takes and releases the data of ClusterSnapshots, following the plans of `allotment_core::cluster_snapshots`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_api::hosts;
+use allotment_api::names::CLUSTER_NAME;
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
+use allotment_core::cluster_snapshots::{SnapshotPlan, Stored, decide_snapshot, desired_while_deleting, take_message};
+use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
+use allotment_core::requests::{copied_snapshot, is_provisioned};
+use allotment_macros::async_impl;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::api::ListParams;
+use kube::{Api, Client, Resource as _, ResourceExt as _};
+use serde_json::json;
+
+use super::cache::{RequestsCache, State};
+use super::scheduler::SchedulingLock;
+use crate::contract::ClusterContext;
+use crate::framework::{
+    Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, Step, emit, error_chain, new_event,
+    run_steps, with_timeout,
+};
+use crate::runtimes::logical::{LogicalRuntime, SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
+
+const MANAGER: &str = "allot-snapshots";
+/// Maximum steps per reconcile. A new snapshot needs four.
+const MAX_STEPS: usize = 8;
+/// The delay before another attempt, while the source or the store is unavailable or a copy is unfinished.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time that a deletion waits for unfinished copies. They take milliseconds unless their provider is down.
+const COPY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval at which data without a ClusterSnapshot is released. Only a removed finalizer or a restore leaves any.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Registers the controller and the sweep.
+pub(super) fn register(
+    registry: &mut Registry,
+    cache: &Arc<RequestsCache>,
+    runtime: Arc<LogicalRuntime>,
+    env: Env,
+    scheduling_lock: SchedulingLock,
+) {
+    let client = registry.client.clone();
+    let executor = Arc::new(Executor::new(client.clone(), MANAGER, cache.clone()));
+    let controller = SnapshotController { client, executor, cache: cache.clone(), runtime, env, scheduling_lock };
+    registry.task(controller.clone().sweep_periodically());
+    registry.controller(cache, &cache.queues.cluster_snapshots, controller);
+}
+
+#[derive(Clone)]
+struct SnapshotController {
+    client: Client,
+    executor: Arc<Executor<State>>,
+    cache: Arc<RequestsCache>,
+    runtime: Arc<LogicalRuntime>,
+    env: Env,
+    scheduling_lock: SchedulingLock,
+}
+
+#[async_impl]
+impl Reconcile for SnapshotController {
+    fn name(&self) -> &'static str {
+        "clustersnapshots"
+    }
+
+    async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let uid = self.cache.read().cluster_snapshots.get(key).and_then(|snapshot| snapshot.uid());
+        let Some((uid, store)) = uid.zip(self.runtime.tenants().snapshots()) else { return Ok(Next::Change) };
+        let stored = store.describe(&uid).await.transpose().map_or(Stored::Absent, to_stored);
+        run_steps(MAX_STEPS, stored, |stored| self.step(store, key, &uid, stored)).await
+    }
+}
+
+impl SnapshotController {
+    async fn step(
+        &self,
+        store: &dyn Snapshots,
+        key: &ObjectKey,
+        uid: &str,
+        stored: Stored,
+    ) -> Result<Step<Stored>, ReconcileError> {
+        let cached = self.cache.read().cluster_snapshots.get(key).cloned();
+        let Some(snapshot) = cached.filter(|it| it.metadata.uid.as_deref() == Some(uid)) else {
+            return Ok(Step::AWAIT_CHANGE);
+        };
+        if snapshot.metadata.deletion_timestamp.is_some() {
+            return self.finalize(store, &snapshot, uid).await.map(Step::Done);
+        }
+        Ok(match decide_snapshot(&snapshot, &stored, self.env.now()) {
+            SnapshotPlan::Take => Step::Continue(self.take(store, &snapshot, uid).await?),
+            SnapshotPlan::Update(desired) => {
+                self.update(&snapshot, &desired).await?;
+                Step::Continue(stored)
+            }
+            SnapshotPlan::Report(desired) => {
+                self.report(&snapshot, &desired).await?;
+                Step::Done(if matches!(stored, Stored::Delayed(_)) {
+                    Next::After(RETRY_INTERVAL)
+                } else {
+                    Next::Change
+                })
+            }
+        })
+    }
+
+    async fn take(
+        &self,
+        store: &dyn Snapshots,
+        snapshot: &ClusterSnapshot,
+        uid: &str,
+    ) -> Result<Stored, ReconcileError> {
+        let namespace = snapshot.namespace().unwrap_or_default();
+        let source_uid = annotation(&snapshot.metadata, ClusterSnapshot::SOURCE_UID).unwrap_or_default();
+        let message = take_message(&namespace, source_uid);
+        if source_uid.is_empty() || !self.cache.read().has_snapshot_signature(&snapshot.metadata, &message) {
+            let cause = "the snapshot may have been written without the platform's admission webhooks; create it again";
+            return Ok(Stored::Refused(cause.to_owned()));
+        }
+        let source = self.read_source(&namespace, &snapshot.spec.cluster_request_ref.name).await?;
+        let Some(cluster) = source.filter(|cluster| cluster.metadata.uid.as_deref() == Some(source_uid)) else {
+            let cause = "the source was deleted before the snapshot was taken; take a snapshot of another cluster";
+            return Ok(Stored::Refused(cause.to_owned()));
+        };
+        let Some(tenant) = self.runtime.read_record(&ClusterContext::of(&cluster, None)).await? else {
+            return Ok(to_stored(Err(SnapshotError::SourceNotServed)));
+        };
+        // The store keeps this for `to_content`, so that the status can be rebuilt without the source.
+        let record = json!([cluster.spec.cluster_provider_ref, has_finalizer(&cluster.metadata, hosts::FINALIZER)]);
+        let request = SnapshotRequest::new(uid, &tenant.id, &namespace, &record.to_string());
+        Ok(to_stored(store.take(&request).await))
+    }
+
+    /// Reads a request's Cluster from the API server, because a stale cache must not cause a permanent failure.
+    async fn read_source(&self, namespace: &str, name: &str) -> Result<Option<Cluster>, kube::Error> {
+        let requests = Api::<ClusterRequest>::namespaced(self.client.clone(), namespace);
+        let request = with_timeout(requests.get_opt(name)).await?;
+        let bound = request.and_then(|it| ObjectKey::parse(annotation(&it.metadata, CLUSTER_NAME)?));
+        let Some(key) = bound else { return Ok(None) };
+        let clusters = Api::<Cluster>::namespaced(self.client.clone(), &key.namespace);
+        with_timeout(clusters.get_opt(&key.name)).await
+    }
+
+    async fn finalize(
+        &self,
+        store: &dyn Snapshots,
+        snapshot: &ClusterSnapshot,
+        uid: &str,
+    ) -> Result<Next, ReconcileError> {
+        let (metadata, now) = (&snapshot.metadata, self.env.now());
+        let may_wait = metadata.deletion_timestamp.as_ref().is_some_and(|since| now < since.0 + COPY_TIMEOUT);
+        if may_wait && !is_forced(metadata) && self.has_unfinished_copies(uid).await {
+            self.report(snapshot, &desired_while_deleting(snapshot, now)).await?;
+            return Ok(Next::After(RETRY_INTERVAL));
+        }
+        store.release(uid).await.map_err(ReconcileError::other)?;
+        if has_finalizer(metadata, ClusterSnapshot::FINALIZER) {
+            let mut desired = snapshot.clone();
+            desired.finalizers_mut().retain(|name| name != ClusterSnapshot::FINALIZER);
+            self.update(snapshot, &desired).await?;
+        }
+        Ok(Next::Change)
+    }
+
+    async fn has_unfinished_copies(&self, uid: &str) -> bool {
+        // The scheduler may be creating a copy that it chose before the deletion.
+        let _guard = self.scheduling_lock.lock().await;
+        let is_unfinished =
+            |cluster: &Cluster| !is_provisioned(cluster) && cluster.metadata.deletion_timestamp.is_none();
+        self.cache.read().clusters.iter().any(|(_, it)| copied_snapshot(it) == Some(uid) && is_unfinished(it))
+    }
+
+    async fn update(&self, snapshot: &ClusterSnapshot, desired: &ClusterSnapshot) -> Result<(), kube::Error> {
+        let Some(operation) = Operation::update(snapshot, desired)? else { return Ok(()) };
+        self.executor.write::<ClusterSnapshot>(&ObjectKey::of(&snapshot.metadata), &operation).await.map(drop)
+    }
+
+    /// Writes a changed status, and records it in an Event.
+    async fn report(&self, snapshot: &ClusterSnapshot, desired: &ClusterSnapshot) -> Result<(), kube::Error> {
+        let Some(operation) = Operation::update_status(snapshot, desired)? else { return Ok(()) };
+        self.executor.write::<ClusterSnapshot>(&ObjectKey::of(&snapshot.metadata), &operation).await?;
+        let is_normal = desired.usable_content().is_some() || desired.metadata.deletion_timestamp.is_some();
+        let (type_, (reason, message)) = (if is_normal { "Normal" } else { "Warning" }, desired.state());
+        let event = new_event(self.env.now(), desired.object_ref(&()), type_, reason, message);
+        with_timeout(emit(&self.client, &event)).await
+    }
+
+    async fn sweep_periodically(self) {
+        self.cache.barrier.wait().await;
+        loop {
+            if let Err(error) = self.sweep().await {
+                tracing::warn!(error = %error_chain(&error), "failed to release the data of deleted ClusterSnapshots");
+            }
+            tokio::time::sleep(SWEEP_INTERVAL).await;
+        }
+    }
+
+    /// Releases the data whose ClusterSnapshot is gone.
+    async fn sweep(&self) -> Result<(), ReconcileError> {
+        let Some(store) = self.runtime.tenants().snapshots() else { return Ok(()) };
+        let stored = store.list().await.map_err(ReconcileError::other)?;
+        let cached: BTreeSet<String> =
+            self.cache.read().cluster_snapshots.iter().filter_map(|(_, snapshot)| snapshot.uid()).collect();
+        for SnapshotInfo { id, namespace, .. } in stored {
+            if cached.contains(&id) {
+                continue;
+            }
+            // An object exists before its data, so a later list proves that it is gone.
+            let api = Api::<ClusterSnapshot>::namespaced(self.client.clone(), &namespace);
+            let live = with_timeout(api.list(&ListParams::default())).await?;
+            if live.iter().all(|snapshot| snapshot.metadata.uid.as_ref() != Some(&id)) {
+                store.release(&id).await.map_err(ReconcileError::other)?;
+                tracing::info!(%namespace, uid = %id, "released the data of a deleted ClusterSnapshot");
+            }
+        }
+        Ok(())
+    }
+}
+
+fn to_stored(result: Result<SnapshotInfo, SnapshotError>) -> Stored {
+    match result.and_then(to_content) {
+        Ok(content) => Stored::Present(content),
+        Err(error @ (SnapshotError::SourceNotServed | SnapshotError::Unavailable(_))) => {
+            Stored::Delayed(error.to_string())
+        }
+        Err(error) => Stored::Refused(error.to_string()),
+    }
+}
+
+fn to_content(info: SnapshotInfo) -> Result<SnapshotContent, SnapshotError> {
+    let mut content = SnapshotContent::default();
+    (content.cluster_provider_ref, content.is_virtual) =
+        serde_json::from_str(&info.record).map_err(|error| SnapshotError::Unreadable(error.to_string()))?;
+    [content.objects, content.secrets, content.bytes] =
+        [info.objects, info.secrets, info.bytes].map(|count| i64::try_from(count).unwrap_or(i64::MAX));
+    content.taken_at = Some(Time(whole_seconds(info.taken)));
+    content.revision = info.revision.to_string();
+    content.version = info.version;
+    Ok(content)
+}

@@ -1,0 +1,188 @@
+//! The lifecycle of a ClusterSnapshot, and the rules for its source (ADR 78).
+//!
+//! # Guarantees
+//! - A snapshot is taken only from the Cluster that admission has checked.
+//! - An annotation records the outcome before the status reports it, so a snapshot is never taken twice.
+
+use allotment_api::hosts;
+use allotment_api::names::LOCAL_FINALIZER;
+use allotment_api::reasons::{ConditionType, SnapshotReason};
+use allotment_api::requests::{Cluster, ClusterSnapshot, SnapshotContent};
+use k8s_openapi::jiff::Timestamp;
+
+use crate::access::{bound_cluster, withholding_full_access};
+use crate::conditions::DesiredCondition;
+use crate::fleet;
+use crate::metadata::{annotation, has_finalizer};
+use crate::requests::{Snapshot, is_provisioned, supports_snapshots};
+use crate::write::ObjectKey;
+
+/// What the store has answered in the current reconcile.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Stored {
+    /// The store does not hold the snapshot.
+    Absent,
+    /// The store holds the whole snapshot.
+    Present(SnapshotContent),
+    /// The operation failed for this cause, and a retry can help.
+    Delayed(String),
+    /// The operation failed for this cause, and a retry does not help.
+    Refused(String),
+}
+
+/// The next step for a ClusterSnapshot that is not terminating.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SnapshotPlan {
+    /// Write this metadata.
+    Update(ClusterSnapshot),
+    /// Take the snapshot, then decide again with the result.
+    Take,
+    /// Write this status, unless it is unchanged.
+    Report(ClusterSnapshot),
+}
+
+/// Returns the next step for a ClusterSnapshot that is not terminating.
+pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timestamp) -> SnapshotPlan {
+    if !has_finalizer(&snapshot.metadata, ClusterSnapshot::FINALIZER) {
+        let mut desired = snapshot.clone();
+        desired.metadata.finalizers.get_or_insert_default().push(ClusterSnapshot::FINALIZER.to_owned());
+        return SnapshotPlan::Update(desired);
+    }
+    let record = |key: &str, value: &str| {
+        let mut desired = snapshot.clone();
+        desired.metadata.annotations.get_or_insert_default().insert(key.to_owned(), value.to_owned());
+        SnapshotPlan::Update(desired)
+    };
+    let report = |reason, message: &str| SnapshotPlan::Report(with_status(snapshot, reason, message, None, now));
+    if let Some(cause) = annotation(&snapshot.metadata, ClusterSnapshot::FAILURE) {
+        return report(SnapshotReason::Failed, cause);
+    }
+    match (stored, annotation(&snapshot.metadata, ClusterSnapshot::TAKEN).is_some()) {
+        (Stored::Absent, false) => SnapshotPlan::Take,
+        (Stored::Present(_), false) => record(ClusterSnapshot::TAKEN, "true"),
+        (Stored::Refused(cause), false) => record(ClusterSnapshot::FAILURE, cause),
+        (Stored::Delayed(cause), false) => report(SnapshotReason::Pending, &format!("{cause}; the platform retries")),
+        (Stored::Present(content), true) => {
+            let message = "new clusters can be copied from the snapshot";
+            SnapshotPlan::Report(with_status(snapshot, SnapshotReason::Taken, message, Some(content.clone()), now))
+        }
+        (Stored::Absent, true) => report(
+            SnapshotReason::DataLost,
+            "the leader's store does not hold the snapshot, for example because it was restored from an older backup; \
+             restore a newer backup, or delete the snapshot and create it again",
+        ),
+        (Stored::Refused(cause), true) => report(SnapshotReason::DataLost, cause),
+        (Stored::Delayed(_), true) => SnapshotPlan::Report(snapshot.clone()),
+    }
+}
+
+/// Returns a terminating snapshot with the status that it has while it waits for its unfinished copies.
+pub fn desired_while_deleting(snapshot: &ClusterSnapshot, now: Timestamp) -> ClusterSnapshot {
+    with_status(snapshot, SnapshotReason::Deleting, "waiting for the copies that are being created", None, now)
+}
+
+fn with_status(
+    snapshot: &ClusterSnapshot,
+    reason: SnapshotReason,
+    message: &str,
+    content: Option<SnapshotContent>,
+    now: Timestamp,
+) -> ClusterSnapshot {
+    let mut desired = snapshot.clone();
+    let status = desired.status.get_or_insert_default();
+    let ready = DesiredCondition::new(ConditionType::Ready, content.is_some(), reason.as_str(), message);
+    status.conditions = vec![ready.to_condition(&status.conditions, snapshot.metadata.generation, now)];
+    status.content = content;
+    desired
+}
+
+/// Returns the Cluster of a ClusterRequest, if a user in `groups` who can request access to it may take a snapshot.
+///
+/// # Errors
+/// Returns the cause and the fix.
+pub fn check_source<'a>(state: &'a Snapshot, request: &ObjectKey, groups: &[String]) -> Result<&'a Cluster, String> {
+    let ObjectKey { namespace, name } = request;
+    let (_, cluster, prefix) = bound_cluster(state, request)
+        .map_err(|refused| format!("{}; `allot get clusters -n {namespace}` lists the clusters", refused.message))?;
+    if !prefix.is_empty() {
+        return Err(format!(
+            "the cluster of ClusterRequest {request} is shared, so a snapshot would hold other tenants' objects; use a \
+             dedicated cluster"
+        ));
+    }
+    let is_supported = [LOCAL_FINALIZER, hosts::FINALIZER].iter().any(|it| has_finalizer(&cluster.metadata, it))
+        || state
+            .provider(&cluster.spec.cluster_provider_ref.name)
+            .is_some_and(|it| supports_snapshots(&it.spec.package));
+    if !is_supported {
+        return Err(format!(
+            "the cluster of ClusterRequest {request} is neither logical nor virtual; to save a control plane that the \
+             platform runs, use `allot cp backup {name} DIR -n {namespace}`"
+        ));
+    }
+    if !is_provisioned(cluster) || fleet::waiting_message(cluster).is_some() {
+        return Err(format!("the cluster of ClusterRequest {request} is still being created; wait until it is ready"));
+    }
+    match withholding_full_access(state, cluster, groups) {
+        Some(purpose) => Err(format!(
+            "a snapshot needs full access to the cluster of ClusterRequest {request}, which the permission ceiling of \
+             Purpose {purpose:?} does not give you; use another Purpose, or ask an operator to raise its \
+             spec.permissionCeiling"
+        )),
+        None => Ok(cluster),
+    }
+}
+
+/// Returns the signed text that lets the objects in `namespace` take a snapshot of the Cluster with this UID.
+pub fn take_message(namespace: &str, cluster_uid: &str) -> String {
+    format!("take-snapshot/{namespace}/{cluster_uid}")
+}
+
+/// Returns the signed text that lets the requests in `namespace` copy a snapshot.
+pub fn use_message(namespace: &str, snapshot: &ObjectKey) -> String {
+    format!("use-snapshot/{namespace}/{snapshot}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Applies the plans for one answer of the store. Returns the reported reason, or `Take`.
+    fn settle(snapshot: &mut ClusterSnapshot, stored: &Stored) -> String {
+        loop {
+            match decide_snapshot(snapshot, stored, Timestamp::UNIX_EPOCH) {
+                SnapshotPlan::Update(desired) => *snapshot = desired,
+                SnapshotPlan::Take => return "Take".to_owned(),
+                SnapshotPlan::Report(desired) => {
+                    *snapshot = desired;
+                    return snapshot.state().0.to_owned();
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_taken_snapshot_is_never_taken_again() {
+        let snapshot = &mut ClusterSnapshot::of_request("golden", "base");
+        let (present, delayed) = (Stored::Present(SnapshotContent::default()), Stored::Delayed("busy".to_owned()));
+        assert_eq!(settle(snapshot, &Stored::Absent), "Take");
+        assert!(has_finalizer(&snapshot.metadata, ClusterSnapshot::FINALIZER));
+        assert_eq!(settle(snapshot, &delayed), "Pending");
+        assert_eq!(settle(snapshot, &present), "Taken");
+        assert_eq!(settle(snapshot, &delayed), "Taken");
+        snapshot.status = None;
+        assert_eq!(settle(snapshot, &Stored::Absent), "DataLost");
+        assert_eq!(snapshot.usable_content(), None);
+        assert_eq!(settle(snapshot, &present), "Taken");
+    }
+
+    #[test]
+    fn a_failure_outlasts_the_status() {
+        let snapshot = &mut ClusterSnapshot::of_request("golden", "base");
+        assert_eq!(settle(snapshot, &Stored::Refused("too large".to_owned())), "Failed");
+        snapshot.status = None;
+        settle(snapshot, &Stored::Absent);
+        assert_eq!(snapshot.state(), ("Failed", "too large"));
+    }
+}

@@ -1,0 +1,206 @@
+//! The scheduling rules for copies of ClusterSnapshots (ADR 78).
+//!
+//! # Guarantees
+//! - A copy is dedicated, and has the source's kind and Kubernetes version.
+//! - A request for a copy gets a new Cluster, or a spare that is a copy of the same snapshot.
+//! - No other request gets a copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use allotment_api::hosts;
+use allotment_api::names::LOCAL_PACKAGE;
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, CopyReason, RequestReason};
+use allotment_api::requests::{
+    Cluster, ClusterRequest, ClusterSnapshot, Extensions as _, ObjectRef, Purpose, PurposeExtensions,
+    RequestExtensions, ResolvedTrait, SnapshotContent,
+};
+use allotment_api::traits::VIRTUAL;
+
+use super::aggregate::{Aggregated, TraitRequirement};
+use super::expressions::Expression;
+use super::findings::Findings;
+use super::select::Refusal;
+use super::snapshot::Snapshot;
+use super::spares::is_spare;
+use super::versions::Version;
+use crate::conditions;
+use crate::metadata::annotation;
+use crate::write::ObjectKey;
+
+/// The requirements of a copy as findings show them. No trait has such a name.
+const LOGICAL_COPY: &str = "a logical cluster, like the snapshot's source";
+const VIRTUAL_COPY: &str = "a virtual cluster, like the snapshot's source";
+
+/// The inputs of these rules.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CopyInputs {
+    snapshots: BTreeMap<ObjectKey, Arc<ClusterSnapshot>>,
+    /// The requests whose reference to a snapshot has bypassed admission.
+    pub(super) unadmitted: BTreeSet<ObjectKey>,
+}
+
+/// A ready snapshot that a request or a Purpose names.
+pub(super) struct CopySource<'a> {
+    key: ObjectKey,
+    pub(super) uid: &'a str,
+    content: &'a SnapshotContent,
+}
+
+/// Returns the snapshot in the `spec.snapshotRef` of a folded ClusterRequest.
+#[doc(hidden)]
+pub fn named_snapshot(request: &ClusterRequest) -> Option<ObjectKey> {
+    let ObjectRef { name, namespace } = RequestExtensions::of(request).snapshot_ref?;
+    Some(ObjectKey::new(namespace.or_else(|| request.metadata.namespace.clone()).unwrap_or_default(), name))
+}
+
+fn snapshot_of_purpose(purpose: &Purpose) -> Option<ObjectKey> {
+    let ObjectRef { name, namespace } = PurposeExtensions::of(purpose).snapshot_ref?;
+    Some(ObjectKey::new(namespace.unwrap_or_default(), name))
+}
+
+/// Returns whether the Clusters of a provider package can be sources and copies.
+pub(crate) fn supports_snapshots(package: &str) -> bool {
+    package == LOCAL_PACKAGE || package == hosts::PACKAGE
+}
+
+/// Returns the UID of the snapshot that a Cluster starts from.
+#[doc(hidden)]
+pub fn copied_snapshot(cluster: &Cluster) -> Option<&str> {
+    annotation(&cluster.metadata, ClusterSnapshot::COPY_OF_UID)
+}
+
+/// Returns why the provider has failed to create a copy.
+pub(super) fn copy_failure(cluster: &Cluster) -> Option<&str> {
+    copied_snapshot(cluster)?;
+    let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
+    (health.reason == ClusterConditionReason::Failed.as_str()).then_some(health.message.as_str())
+}
+
+/// Returns whether an unused Cluster has exactly the objects of this snapshot, or of none.
+pub(super) fn starts_from(cluster: &Cluster, snapshot_uid: Option<&str>) -> bool {
+    // The owner of a manually created copy may have changed it.
+    copied_snapshot(cluster) == snapshot_uid && (snapshot_uid.is_none() || is_spare(cluster))
+}
+
+impl Snapshot {
+    /// Adds, updates or removes a ClusterSnapshot.
+    #[doc(hidden)]
+    pub fn set_cluster_snapshot(&mut self, key: ObjectKey, snapshot: Option<Arc<ClusterSnapshot>>) {
+        let users = self.purposes.iter().filter(|(_, it)| snapshot_of_purpose(it).as_ref() == Some(&key));
+        let users: Vec<String> = users.map(|(name, _)| name.clone()).collect();
+        match snapshot {
+            Some(snapshot) => self.copies.snapshots.insert(key, snapshot),
+            None => self.copies.snapshots.remove(&key),
+        };
+        self.enqueue_copies(&users);
+    }
+
+    /// Records whether a request's reference to a snapshot has passed admission. Call it before adding the request.
+    #[doc(hidden)]
+    pub fn set_copy_admitted(&mut self, request: &ObjectKey, is_admitted: bool) {
+        if is_admitted {
+            self.copies.unadmitted.remove(request);
+        } else {
+            self.copies.unadmitted.insert(request.clone());
+        }
+    }
+
+    /// Returns the snapshot that a request's Cluster must start from. A bound request no longer depends on it.
+    pub(super) fn source_of_request(&self, request: &ClusterRequest) -> Result<Option<CopySource<'_>>, Refusal> {
+        if request.metadata.uid.as_ref().is_some_and(|uid| self.tenancies.contains_key(uid)) {
+            return Ok(None);
+        }
+        let own = named_snapshot(request);
+        if own.is_some() && self.copies.unadmitted.contains(&ObjectKey::of(&request.metadata)) {
+            let message = "spec.snapshotRef may have been written without the platform's admission webhooks; delete \
+                           and re-create the request";
+            return Err(refusal(CopyReason::SnapshotNotAllowed, message.to_owned()));
+        }
+        self.copy_source(own, &request.spec.purposes)
+    }
+
+    /// Returns the UID of the snapshot of a request that [`Snapshot::resolve`] accepts.
+    pub(super) fn snapshot_uid_of(&self, request: &ClusterRequest) -> Option<&str> {
+        Some(self.source_of_request(request).ok()??.uid)
+    }
+
+    /// Returns the snapshot that `own` and the Purposes agree on.
+    pub(super) fn copy_source(
+        &self,
+        own: Option<ObjectKey>,
+        purposes: &[String],
+    ) -> Result<Option<CopySource<'_>>, Refusal> {
+        let inherited = purposes.iter().filter_map(|name| snapshot_of_purpose(self.purposes.get(name)?));
+        let mut named = own.into_iter().chain(inherited);
+        let Some(key) = named.next() else { return Ok(None) };
+        if let Some(other) = named.find(|other| *other != key) {
+            let message = format!(
+                "the request and its Purposes name both ClusterSnapshot {key} and {other}; remove spec.snapshotRef, or \
+                 request other Purposes"
+            );
+            return Err(refusal(CopyReason::ConflictingSnapshots, message));
+        }
+        let Some(snapshot) = self.copies.snapshots.get(&key) else {
+            let list = format!("`allot get snapshots -n {}`", key.namespace);
+            let message = format!("ClusterSnapshot {key} does not exist; {list} lists those that do");
+            return Err(refusal(CopyReason::SnapshotNotFound, message));
+        };
+        let Some(content) = snapshot.usable_content() else {
+            let message = format!("ClusterSnapshot {key} is not ready: {}", snapshot.state().1);
+            return Err(refusal(CopyReason::SnapshotNotReady, message));
+        };
+        Ok(Some(CopySource { key, uid: snapshot.metadata.uid.as_deref().unwrap_or_default(), content }))
+    }
+
+    /// Narrows the requirements to the clusters that can be a copy of `source`.
+    pub(super) fn require_copy(&self, requirements: &mut Aggregated, source: &CopySource<'_>) -> Result<(), Refusal> {
+        let CopySource { key, content, .. } = source;
+        let version = Version::parse(&content.version);
+        if requirements.version.as_ref().zip(version.as_ref()).is_some_and(|(wanted, taken)| !wanted.matches(taken)) {
+            let message = format!(
+                "ClusterSnapshot {key} is from Kubernetes {}, but the request asks for {}; omit the version, or take a \
+                 snapshot of a cluster with that version",
+                content.version, requirements.version_text
+            );
+            return Err(refusal(CopyReason::SnapshotVersionMismatch, message));
+        }
+        requirements.dedicated = true;
+        requirements.version = version;
+        requirements.version_text.clone_from(&content.version);
+        let origin = &content.cluster_provider_ref;
+        requirements.profiles.push(format!("{}/{}", origin.name, origin.profile));
+        let (name, negated) = (self.equivalences.canonical(VIRTUAL).to_owned(), !content.is_virtual);
+        let is_virtual = Expression::Trait(name.clone());
+        requirements.demands.push(TraitRequirement {
+            expression: if negated { Expression::Not(Box::new(is_virtual)) } else { is_virtual },
+            written: if negated { LOGICAL_COPY } else { VIRTUAL_COPY }.to_owned(),
+            optional: false,
+            weight: 1,
+            resolved: ResolvedTrait { trait_: Some(name), expression: None, optional: false, negated, weight: 1 },
+        });
+        Ok(())
+    }
+}
+
+impl Aggregated {
+    /// Returns whether [`Snapshot::require_copy`] has narrowed the requirements.
+    pub(super) fn is_copy(&self) -> bool {
+        self.demands.iter().any(|demand| matches!(demand.written.as_str(), LOGICAL_COPY | VIRTUAL_COPY))
+    }
+}
+
+impl CopySource<'_> {
+    /// Tells the provider of a new Cluster to start from the snapshot.
+    pub(super) fn mark(&self, cluster: &mut Cluster) {
+        cluster.metadata.annotations.get_or_insert_default().extend([
+            (ClusterSnapshot::COPY_OF.to_owned(), self.key.to_string()),
+            (ClusterSnapshot::COPY_OF_UID.to_owned(), self.uid.to_owned()),
+        ]);
+    }
+}
+
+/// Returns a denial. The released reason only decides the verdict; see [`Refusal::reason_code`].
+fn refusal(reason: CopyReason, message: String) -> Refusal {
+    Refusal { reason: RequestReason::NoProfileWithTrait, message, findings: Findings::of_copy(reason) }
+}

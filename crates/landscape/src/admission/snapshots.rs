@@ -1,0 +1,215 @@
+//! The admission plugins that decide who may take and use a ClusterSnapshot (ADR 78).
+//!
+//! Permissions are checked before any object is read, so that a denial does not reveal whether the object exists.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_admission::snapshots::{SnapshotUse, check_copy, protected_annotations, snapshot_use};
+use allotment_api::names::GROUP;
+use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot};
+use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_core::cluster_snapshots::{check_source, take_message, use_message};
+use allotment_core::requests::{Object, Snapshot};
+use allotment_core::write::ObjectKey;
+use allotment_macros::async_impl;
+use kube::{Api, Client, ResourceExt as _};
+use serde::de::DeserializeOwned;
+
+use super::context::{Context, caller, denial_error};
+use super::local_nodes::{annotation, set_annotation};
+use super::lookup::{LookupError, Permission, failed, is_allowed, with_timeout};
+use super::request_limits::writes_object;
+
+const SNAPSHOTS: &str = "clustersnapshots";
+
+/// Checks the writes that take or use a snapshot, and records the UID of the object that it has checked.
+#[derive(Debug)]
+pub(crate) struct SnapshotAdmission(pub(crate) Arc<Context>);
+
+/// Signs the writes that [`SnapshotAdmission`] accepts. It runs only for the callers that can get objects signed.
+#[derive(Debug)]
+pub(crate) struct SnapshotSigner(pub(crate) SnapshotAdmission);
+
+/// The result of a successful check.
+#[derive(Default)]
+struct Approval {
+    /// An annotation that the object must have.
+    mark: Option<(&'static str, String)>,
+    /// The text that must be signed on an external API server.
+    message: Option<String>,
+    warning: Option<String>,
+}
+
+#[async_impl]
+impl InProcessAdmission for SnapshotAdmission {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        group == GROUP && [SNAPSHOTS, "clusterrequests", "clusters", "purposes"].contains(&resource)
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !self.applies_to(request) {
+            return Ok(Vec::new());
+        }
+        // `kubectl replace` omits them.
+        for key in protected_annotations(request.kind).iter().chain(&[ClusterSnapshot::SIGNATURE]) {
+            if annotation(request.object, key).is_none() {
+                set_annotation(request.object, key, annotation(request.old, key).map(str::to_owned));
+            }
+        }
+        if matches!(request.resource, SNAPSHOTS | "clusters")
+            && let Some((key, value)) = self.approve(request).await?.mark
+        {
+            set_annotation(request.object, key, Some(value));
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let Approval { mark, message, warning } = self.approve(request).await?;
+        let signature = annotation(request.object, ClusterSnapshot::SIGNATURE).unwrap_or_default();
+        if mark.is_some_and(|(key, value)| annotation(request.object, key) != Some(value.as_str()))
+            || message.zip(self.0.key.get()).is_some_and(|(message, key)| !key.mac.verify(&message, signature))
+        {
+            return Err(ApiError::unavailable(
+                "the platform's mutating webhook did not record the check of the snapshot; no changes were saved, \
+                 retry the request",
+            ));
+        }
+        Ok(warning.into_iter().collect())
+    }
+}
+
+#[async_impl]
+impl InProcessAdmission for SnapshotSigner {
+    fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
+        self.0.covers(group, resource, namespace)
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let SnapshotAdmission(context) = &self.0;
+        if let Some(key) = context.key.get()
+            && let Some(message) = self.0.approve(request).await?.message
+        {
+            set_annotation(request.object, ClusterSnapshot::SIGNATURE, Some(key.mac.sign(&message)));
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, _request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        Ok(Vec::new())
+    }
+}
+
+impl SnapshotAdmission {
+    fn applies_to(&self, request: &AdmissionRequest<'_>) -> bool {
+        writes_object(request) && !self.0.config.platform_users.contains(&request.user.name)
+    }
+
+    async fn approve(&self, request: &AdmissionRequest<'_>) -> Result<Approval, ApiError> {
+        if !self.applies_to(request) {
+            return Ok(Approval::default());
+        }
+        let invalid = |error| denial_error(Denial::Invalid(vec![error]), request);
+        match snapshot_use(request.kind, request.namespace, request.object, request.old).map_err(invalid)? {
+            None => Ok(Approval::default()),
+            Some(SnapshotUse::Take(source)) => self.approve_source(request, &source).await,
+            Some(SnapshotUse::Request(key)) => {
+                self.require_use(request, "spec.snapshotRef", &key).await?;
+                Ok(Approval { message: Some(use_message(request.namespace, &key)), ..Approval::default() })
+            }
+            Some(SnapshotUse::Purpose(key)) => {
+                self.require_use(request, "spec.snapshotRef", &key).await?;
+                let warning = match self.read_snapshot(&key).await?.filter(|it| it.usable_content().is_some()) {
+                    Some(_) => format!("all who can request this Purpose get the Secrets in ClusterSnapshot {key}"),
+                    None => format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready"),
+                };
+                Ok(Approval { warning: Some(format!("spec.snapshotRef: {warning}")), ..Approval::default() })
+            }
+            Some(SnapshotUse::Cluster(key)) => {
+                self.require_use(request, &format!("metadata.annotations[{}]", ClusterSnapshot::COPY_OF), &key).await?;
+                let snapshot = self.read_snapshot(&key).await?;
+                check_copy(request.object, &key, snapshot.as_deref()).map_err(invalid)?;
+                let mark = snapshot.and_then(|it| it.uid()).map(|uid| (ClusterSnapshot::COPY_OF_UID, uid));
+                Ok(Approval { mark, ..Approval::default() })
+            }
+        }
+    }
+
+    /// Checks that the caller could get full access to the source with an AccessRequest.
+    async fn approve_source(&self, request: &AdmissionRequest<'_>, source: &ObjectKey) -> Result<Approval, ApiError> {
+        let deny = |cause: String| denial_error(Denial::Forbidden(format!("spec.clusterRequestRef: {cause}")), request);
+        let namespace = request.namespace;
+        for (verb, group, resource) in [("create", GROUP, "accessrequests"), ("get", "", "secrets")] {
+            if !self.has_permission(request, Permission { verb, group, resource, namespace, name: "" }).await? {
+                return Err(deny(format!(
+                    "a snapshot needs full access to its source, but you cannot {verb} {resource} in namespace \
+                     {namespace:?}; ask for the role edit there"
+                )));
+            }
+        }
+        let state = with_timeout(read_source(self.client()?, source)).await?;
+        let uid = check_source(&state, source, &request.user.groups).map_err(deny)?.uid().unwrap_or_default();
+        let message = Some(take_message(namespace, &uid));
+        Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, warning: None })
+    }
+
+    async fn require_use(&self, request: &AdmissionRequest<'_>, field: &str, key: &ObjectKey) -> Result<(), ApiError> {
+        let (verb, ObjectKey { namespace, name }) = (ClusterSnapshot::USE_VERB, key);
+        if self.has_permission(request, Permission { verb, group: GROUP, resource: SNAPSHOTS, namespace, name }).await?
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "{field}: copying ClusterSnapshot {key} needs the verb {verb} on it; check the name, or ask an administrator \
+             of namespace {namespace:?} for a RoleBinding to the ClusterRole allotment:snapshots-use"
+        );
+        Err(denial_error(Denial::Forbidden(message), request))
+    }
+
+    async fn has_permission(
+        &self,
+        request: &AdmissionRequest<'_>,
+        permission: Permission<'_>,
+    ) -> Result<bool, LookupError> {
+        Ok(self.0.config.is_platform(&caller(request.user))
+            || with_timeout(is_allowed(self.client()?, request.user, permission)).await?)
+    }
+
+    async fn read_snapshot(&self, key: &ObjectKey) -> Result<Option<Arc<ClusterSnapshot>>, LookupError> {
+        with_timeout(read(Api::namespaced(self.client()?.clone(), &key.namespace), &key.name)).await
+    }
+
+    fn client(&self) -> Result<&Client, LookupError> {
+        self.0.client().ok_or(LookupError::NoClient)
+    }
+}
+
+/// Reads the objects that [`check_source`] needs. A standby's cache could still lack a new cluster.
+async fn read_source(client: &Client, request: &ObjectKey) -> Result<Snapshot, LookupError> {
+    let (ObjectKey { namespace, name }, mut objects) = (request, Vec::new());
+    objects.extend(read(Api::namespaced(client.clone(), namespace), name).await?.map(Object::Request));
+    if let Some(grant) = read(Api::<ClusterRequestGrant>::namespaced(client.clone(), namespace), name).await? {
+        let bound = &grant.spec.cluster_ref;
+        if let Some(cluster) = read(Api::<Cluster>::namespaced(client.clone(), &bound.namespace), &bound.name).await? {
+            for purpose in &cluster.spec.purposes {
+                objects.extend(read(Api::all(client.clone()), purpose).await?.map(Object::Purpose));
+            }
+            let provider = &cluster.spec.cluster_provider_ref.name;
+            objects.extend(read(Api::all(client.clone()), provider).await?.map(Object::Provider));
+            objects.push(Object::Cluster(cluster));
+        }
+        objects.push(Object::Grant(grant));
+    }
+    let mut state = Snapshot::new();
+    for object in objects {
+        state.apply(object);
+    }
+    Ok(state)
+}
+
+async fn read<K: Clone + Debug + DeserializeOwned>(api: Api<K>, name: &str) -> Result<Option<Arc<K>>, LookupError> {
+    Ok(api.get_opt(name).await.map_err(failed(name))?.map(Arc::new))
+}
