@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{EVENT_COST, Entry, Resource, Tenant, Usage};
+use crate::{EVENT_COST, Entry, Resource, Revision, Tenant, Usage};
 
 /// The API groups whose objects an API server also keeps in parsed form.
 const PARSED_GROUPS: [&str; 3] = ["rbac.authorization.k8s.io", "apiextensions.k8s.io", "admissionregistration.k8s.io"];
@@ -13,7 +13,7 @@ const PARSED_FACTOR: u64 = 8;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Part<'a> {
-    /// The objects of all tenants, less `template` bytes for each tenant. Tenants share their template's memory.
+    /// The objects of all tenants, less `template` bytes for each tenant that shares the memory of a template.
     All {
         template: u64,
     },
@@ -37,21 +37,49 @@ impl Usage {
 #[derive(Debug, Default)]
 pub(crate) struct Footprints {
     total: u64,
+    /// The number of tenants that are neither copies nor hidden.
+    with_template: u64,
     tenants: BTreeMap<Tenant, TenantFootprint>,
 }
 
 #[derive(Debug, Default)]
 struct TenantFootprint {
     total: u64,
+    /// In a copy, the revision of the base's last object.
+    base: Option<Revision>,
     by_prefix: BTreeMap<Box<str>, u64>,
     /// Empty for logical clusters.
     by_namespace: BTreeMap<Box<str>, u64>,
 }
 
+impl TenantFootprint {
+    fn of(&self, entry: &Entry) -> u64 {
+        match self.base.is_some_and(|base| entry.revision <= base) {
+            true => entry.inherited_footprint(),
+            false => entry.usage().footprint(&entry.resource),
+        }
+    }
+}
+
+impl Entry {
+    /// Returns the footprint of a base's object in each copy. A copy shares the object and its parsed form, but has its
+    /// own indexes, which hold the subjects of bindings.
+    #[doc(hidden)]
+    pub fn inherited_footprint(&self) -> u64 {
+        let is_binding = self.resource.as_str().ends_with("bindings.rbac.authorization.k8s.io");
+        EVENT_COST as u64 + if is_binding { self.usage().bytes } else { 0 }
+    }
+}
+
 impl Footprints {
+    /// Records that an empty tenant is a copy of a base whose last object has this revision.
+    pub(crate) fn add_copy(&mut self, tenant: &Tenant, base: Revision) {
+        self.tenants.insert(tenant.clone(), TenantFootprint { base: Some(base), ..TenantFootprint::default() });
+    }
+
     pub(crate) fn of(&self, part: Part<'_>) -> u64 {
         let found = match part {
-            Part::All { template } => Some(self.total.saturating_sub(template * self.tenants.len() as u64)),
+            Part::All { template } => Some(self.total.saturating_sub(template * self.with_template)),
             Part::Tenant(tenant) => self.tenants.get(tenant).map(|tenant| tenant.total),
             Part::Prefix(tenant, prefix) => self.tenants.get(tenant).and_then(|it| it.by_prefix.get(prefix).copied()),
             Part::PlatformNamespace(name) => {
@@ -69,14 +97,17 @@ impl Footprints {
     /// Records that `new` has replaced `old`. Both have the same key, and either may be missing.
     pub(crate) fn replace(&mut self, tenant: &Tenant, old: Option<&Entry>, new: Option<&Entry>) {
         let Some(entry) = new.or(old) else { return };
-        let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| entry.usage().footprint(&entry.resource)));
+        let own = self.tenants.entry(tenant.clone()).or_insert_with(|| {
+            self.with_template += u64::from(!tenant.is_hidden());
+            TenantFootprint::default()
+        });
+        let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| own.of(entry)));
         let adjust = |sizes: &mut BTreeMap<Box<str>, u64>, key: &str| match sizes.get_mut(key) {
             Some(size) if *size + added > freed => *size = *size + added - freed,
             Some(_) => drop(sizes.remove(key)),
             None => drop(sizes.insert(key.into(), added)),
         };
         self.total = self.total + added - freed;
-        let own = self.tenants.entry(tenant.clone()).or_default();
         own.total = own.total + added - freed;
         if let Some(prefix) = crate::usage::prefix(&entry.namespace, &entry.name) {
             adjust(&mut own.by_prefix, prefix);
@@ -87,6 +118,8 @@ impl Footprints {
     }
 
     pub(crate) fn drop_tenant(&mut self, tenant: &Tenant) {
-        self.total -= self.tenants.remove(tenant).map_or(0, |tenant| tenant.total);
+        let Some(dropped) = self.tenants.remove(tenant) else { return };
+        self.total -= dropped.total;
+        self.with_template -= u64::from(!tenant.is_hidden() && dropped.base.is_none());
     }
 }

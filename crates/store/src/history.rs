@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::body::Content;
 use crate::objects::Objects;
-use crate::{Entry, Event, EventKind, Resource, Revision, Template, Tenant};
+use crate::{Entry, Event, EventKind, Resource, Revision, Template, Tenant, Usage};
 
 /// Limits on the event history. Exceeding either one triggers compaction.
 #[derive(Clone, Copy, Debug)]
@@ -73,6 +73,9 @@ pub(crate) struct SharedTemplate {
     pub(crate) entries: Vec<Arc<Entry>>,
     /// The entries grouped into copy-on-write collections.
     pub(crate) collections: BTreeMap<Resource, Objects>,
+    /// The highest revision of an entry.
+    pub(crate) revision: Revision,
+    pub(crate) usage: Usage,
 }
 
 impl Change {
@@ -112,7 +115,9 @@ impl SharedTemplate {
         for entry in &entries {
             collections.entry(entry.resource.clone()).or_default().put(entry.clone());
         }
-        SharedTemplate { id, entries, collections }
+        let revision = entries.iter().map(|entry| entry.revision).max().unwrap_or_default();
+        let usage = entries.iter().fold(Usage::default(), |sum, entry| sum + entry.usage());
+        SharedTemplate { id, entries, collections, revision, usage }
     }
 
     pub(crate) fn objects(&self, resource: &Resource) -> Option<&Objects> {

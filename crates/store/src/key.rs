@@ -8,6 +8,9 @@ use std::sync::Arc;
 /// writes, and a `u64` allows billions of bumps.
 pub(crate) const REVISION_BUMP: u64 = 1_000_000_000;
 
+/// The start of a base's name. It sorts before letters and digits, so every backend loads a base before its copies.
+pub(crate) const BASE_PREFIX: &str = ".base.";
+
 /// The position of a write in the global order. It becomes the object's `resourceVersion`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
@@ -42,6 +45,36 @@ impl Tenant {
     pub fn is_platform(&self) -> bool {
         &*self.0 == "platform"
     }
+
+    /// Returns the base `id`, whose storage is charged to `owner`. The owner's name must not contain a dot.
+    #[doc(hidden)]
+    pub fn base(owner: &str, id: &str) -> Self {
+        Tenant::logical(&format!("{BASE_PREFIX}{owner}.{id}"))
+    }
+
+    /// Returns the owner and the ID if this is a base.
+    #[doc(hidden)]
+    pub fn as_base(&self) -> Option<(&str, &str)> {
+        self.as_str().strip_prefix(BASE_PREFIX)?.split_once('.')
+    }
+
+    /// Returns whether this is a base.
+    #[doc(hidden)]
+    pub fn is_base(&self) -> bool {
+        is_base(self.as_str())
+    }
+
+    /// Returns whether no API server ever serves this tenant. Its name starts with a dot if backups include it, and
+    /// with an underscore if they do not.
+    #[doc(hidden)]
+    pub fn is_hidden(&self) -> bool {
+        self.as_str().starts_with(['.', '_'])
+    }
+}
+
+/// Returns whether a tenant's name or a template's ID refers to a base.
+pub(crate) fn is_base(name: &str) -> bool {
+    name.starts_with(BASE_PREFIX)
 }
 
 /// A group-qualified resource name without a version, such as `configmaps` or `roles.rbac.authorization.k8s.io`.

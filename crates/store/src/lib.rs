@@ -4,6 +4,7 @@
 //! Every write increments a global revision, which becomes the object's `resourceVersion`. Reads and watches observe
 //! writes in revision order. Objects are opaque bytes in the encoding of [`allotment_machinery::object`].
 
+mod base;
 mod body;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
@@ -51,7 +52,7 @@ pub use key::{Key, Resource, Revision, Scope, Tenant};
 pub use lock::{LockGuard, LockMode};
 pub use memory::{Faults, Memory, ObservedWrite, Observer};
 pub use model::{
-    Entry, Event, EventKind, Expect, ListQuery, Outcome, Page, Template, TemplateEntry, WatchScope, Write,
+    Entry, Event, EventKind, Expect, ListQuery, Origin, Outcome, Page, Template, TemplateEntry, WatchScope, Write,
 };
 pub use store::{Store, StoreError, Watch};
 pub use usage::{DiskSpace, Usage};

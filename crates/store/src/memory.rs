@@ -241,6 +241,18 @@ impl Store for Memory {
         self.shared.read().footprints.namespaces()
     }
 
+    fn origin(&self, tenant: &Tenant) -> Option<crate::Origin> {
+        self.shared.read().origin(tenant)
+    }
+
+    fn bases(&self) -> Vec<Tenant> {
+        self.shared.read().bases()
+    }
+
+    async fn list_tenant(&self, tenant: &Tenant) -> Result<Page, StoreError> {
+        self.read_with_faults(|shared| shared.list_tenant(tenant)).await
+    }
+
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.shared.prefix_usage(tenant, prefix)
     }

@@ -8,7 +8,10 @@ use allotment_machinery::object::Encoded;
 use bytes::Bytes;
 
 use crate::body::{Body, Content};
-use crate::{Key, Resource, Revision, Scope, Tenant};
+use crate::{Key, Resource, Revision, Scope, Tenant, Usage};
+
+/// The ID of the template for tenants that share no objects.
+pub(crate) const EMPTY_TEMPLATE: &str = "empty";
 
 /// An immutable version of an object.
 ///
@@ -52,6 +55,12 @@ impl Entry {
     /// Returns the stored JSON with its `resourceVersion` set to `revision`.
     pub fn body_at(&self, revision: Revision) -> Bytes {
         self.body.json_at(self.revision, revision)
+    }
+
+    /// Returns the object as the body of a write, or `None` if it is damaged.
+    #[doc(hidden)]
+    pub fn encoded(&self) -> Option<Encoded> {
+        self.body.encoded(self.revision)
     }
 
     /// Returns the length of the stored JSON without decompressing it.
@@ -163,6 +172,31 @@ pub struct Template {
     /// Identifies the content. Templates with the same ID must have the same entries.
     pub id: String,
     pub entries: Vec<TemplateEntry>,
+}
+
+impl Template {
+    /// Returns the template without objects.
+    #[doc(hidden)]
+    pub fn empty() -> Self {
+        Template { id: EMPTY_TEMPLATE.to_owned(), entries: Vec::new() }
+    }
+
+    /// Returns the template that creates a copy of `base`. The copy's name must start with a letter or a digit.
+    #[doc(hidden)]
+    pub fn of_base(base: &Tenant) -> Self {
+        Template { id: base.as_str().to_owned(), entries: Vec::new() }
+    }
+}
+
+/// What a tenant was created from.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Origin {
+    /// A template of this size.
+    Template(Usage),
+    /// A base, and the revision of its last object. The copy's objects up to that revision are the base's.
+    Base(Tenant, Revision),
 }
 
 /// One object of a template.

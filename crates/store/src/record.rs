@@ -36,6 +36,8 @@ pub(crate) const EVENT: u8 = 21;
 pub(crate) const GAP: u8 = 22;
 /// Snapshot record: a tenant's key space. Precedes its collections.
 pub(crate) const SPACE: u8 = 24;
+/// Snapshot record: the key space of a copy, and its base. Replaces [`SPACE`]. Added in format 4.
+pub(crate) const COPY: u8 = 25;
 /// Snapshot record: the trailer, with the object count.
 pub(crate) const END: u8 = 23;
 

@@ -87,6 +87,16 @@ impl Shared {
         Ok(view.page(query))
     }
 
+    pub(crate) fn list_tenant(&self, tenant: &Tenant) -> Result<Page, StoreError> {
+        let state = self.read();
+        let space = state.spaces.get(tenant).ok_or_else(|| StoreError::NoTenant { tenant: tenant.clone() })?;
+        let collections: Vec<_> = space.collections.values().map(|all| all.objects.clone()).collect();
+        let revision = Revision(state.revision);
+        drop(state);
+        let entries = collections.iter().flat_map(|objects| objects.iter_from(0)).cloned().collect();
+        Ok(Page { revision, entries, remaining: 0 })
+    }
+
     pub(crate) fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
         self.read().spaces.get(tenant).map(|space| space.usage.except(except)).unwrap_or_default()
     }
@@ -109,6 +119,7 @@ impl Shared {
     /// Checks the precondition against the state and `pending`, and computes the change for `revision`.
     pub(crate) fn prepare(&self, pending: &Pending, proposal: Proposal, revision: u64) -> Result<Prepared, StoreError> {
         debug_assert!(pending.is_empty() || !proposal.is_tenant_wide());
+        self.read().check_bases(&proposal)?;
         match proposal {
             Proposal::Put { key, expect, body } => {
                 let (key, current) = self.current(pending, key)?;
@@ -129,7 +140,7 @@ impl Shared {
             }
             Proposal::Instantiate { tenant, template } => {
                 let state = self.read();
-                let shared = (!state.has_tenant(&tenant)).then(|| state.templates.get(&template.id).cloned());
+                let shared = (!state.has_tenant(&tenant)).then(|| state.template(&template.id));
                 drop(state);
                 let shared =
                     shared.map(|known| known.unwrap_or_else(|| Arc::new(SharedTemplate::new(&template, revision))));

@@ -3,12 +3,13 @@
 //! Its only side effect is notifying watchers. The backends decide when to apply changes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::cursor::EventBatch;
 use crate::footprint::Footprints;
 use crate::historical_list::View;
 use crate::history::{Change, History, HistoryLimits, ScopeHistory, SharedTemplate, cost};
+use crate::key::is_base;
 use crate::notifier::{Notifier, Notifiers};
 use crate::objects::{Objects, name_of};
 use crate::usage::UsageIndex;
@@ -28,12 +29,29 @@ pub(crate) struct KeySpace {
     history: ScopeHistory,
     /// The revision and template of the tenant's creation, until that revision is compacted.
     template: Option<(u64, Arc<SharedTemplate>)>,
-    /// Total [`cost`] of the objects. Template objects count toward every tenant that shares them.
+    /// The template or base that the tenant was created from, if it is known.
+    pub(crate) origin: Option<Arc<SharedTemplate>>,
+    /// The objects of a base, once a copy has needed them.
+    pub(crate) as_template: OnceLock<Arc<SharedTemplate>>,
+    /// The number of a base's copies.
+    pub(crate) copies: usize,
+    /// Total [`cost`] of the objects. A template's objects count toward every tenant that shares them, and a base's
+    /// only toward the base.
     bytes: usize,
     pub(crate) usage: UsageIndex,
 }
 
 impl KeySpace {
+    /// Returns the objects of the tenant's base, if it is a copy.
+    pub(crate) fn base(&self) -> Option<&Arc<SharedTemplate>> {
+        self.origin.as_ref().filter(|origin| is_base(&origin.id))
+    }
+
+    /// Returns what an object adds to `bytes`.
+    fn cost(&self, entry: &Entry) -> usize {
+        if self.base().is_some_and(|base| entry.revision <= base.revision) { 0 } else { cost(entry) }
+    }
+
     /// Advances the compact revision of the tenant and all its collections.
     fn mark_compacted(&mut self, compact_revision: u64) {
         let histories = self.collections.values_mut().map(|collection| &mut collection.history);
@@ -218,6 +236,9 @@ impl State {
                 collections: BTreeMap::new(),
                 history,
                 template: None,
+                origin: None,
+                as_template: OnceLock::new(),
+                copies: 0,
                 bytes: 0,
                 usage: UsageIndex::default(),
             };
@@ -226,54 +247,54 @@ impl State {
         self.spaces.get_mut(tenant).expect("inserted above")
     }
 
-    fn collection_mut(
-        &mut self,
-        tenant: &Tenant,
-        resource: &Resource,
-    ) -> (&mut Collection, &mut usize, &mut UsageIndex) {
+    fn collection_mut(&mut self, tenant: &Tenant, resource: &Resource) -> &mut Collection {
         let compact_revision = self.default_compact_revision(tenant);
         let space = self.space(tenant);
         if !space.collections.contains_key(resource) {
             let collection = Collection { objects: Objects::default(), history: ScopeHistory::new(compact_revision) };
             space.collections.insert(resource.clone(), collection);
         }
-        let collection = space.collections.get_mut(resource).expect("inserted above");
-        (collection, &mut space.bytes, &mut space.usage)
+        space.collections.get_mut(resource).expect("inserted above")
     }
 
     /// Inserts or replaces an object without recording an event.
     pub(crate) fn insert(&mut self, tenant: &Tenant, entry: Arc<Entry>) {
-        let added = cost(&entry);
-        let (collection, bytes, usage) = self.collection_mut(tenant, &entry.resource.clone());
-        usage.insert(&entry);
-        let previous = collection.objects.put(entry.clone()).inspect(|previous| usage.remove(previous));
-        let freed = previous.as_deref().map_or(0, cost);
-        *bytes = *bytes + added - freed;
-        self.footprints.replace(tenant, previous.as_deref(), Some(&entry));
-        self.live_bytes = self.live_bytes + added - freed;
+        let previous = self.collection_mut(tenant, &entry.resource).objects.put(entry.clone());
+        self.account(tenant, previous.as_deref(), Some(&entry));
     }
 
     /// Fills an empty collection with `objects` without recording events.
     pub(crate) fn insert_all(&mut self, tenant: &Tenant, resource: &Resource, objects: &Objects) {
-        let added = objects.iter_from(0).map(|entry| cost(entry)).sum::<usize>();
-        let (collection, bytes, usage) = self.collection_mut(tenant, resource);
+        let collection = self.collection_mut(tenant, resource);
         debug_assert!(collection.objects.is_empty());
         collection.objects = objects.clone();
-        objects.iter_from(0).for_each(|entry| usage.insert(entry));
-        *bytes += added;
-        self.live_bytes += added;
-        objects.iter_from(0).for_each(|entry| self.footprints.replace(tenant, None, Some(entry)));
+        objects.iter_from(0).for_each(|entry| self.account(tenant, None, Some(entry)));
+    }
+
+    /// Creates a tenant from a template without recording events.
+    pub(crate) fn populate(&mut self, tenant: &Tenant, template: &Arc<SharedTemplate>) {
+        self.set_origin(tenant, template);
+        for (resource, objects) in &template.collections {
+            self.insert_all(tenant, resource, objects);
+        }
     }
 
     /// Removes the object that has the name of `entry`, without recording an event.
     pub(crate) fn remove(&mut self, tenant: &Tenant, entry: &Entry) {
-        let (collection, bytes, usage) = self.collection_mut(tenant, &entry.resource);
-        if let Some(previous) = collection.objects.remove(name_of(entry)) {
-            usage.remove(&previous);
-            *bytes -= cost(&previous);
-            self.live_bytes -= cost(&previous);
-            self.footprints.replace(tenant, Some(&previous), None);
-        }
+        let previous = self.collection_mut(tenant, &entry.resource).objects.remove(name_of(entry));
+        self.account(tenant, previous.as_deref(), None);
+    }
+
+    /// Updates what is derived from a tenant's objects, after `new` has replaced `old`.
+    fn account(&mut self, tenant: &Tenant, old: Option<&Entry>, new: Option<&Entry>) {
+        let Some(space) = self.spaces.get_mut(tenant) else { return };
+        let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| space.cost(entry)));
+        new.into_iter().for_each(|entry| space.usage.insert(entry));
+        old.into_iter().for_each(|entry| space.usage.remove(entry));
+        space.as_template.take();
+        space.bytes = space.bytes + added - freed;
+        self.live_bytes = self.live_bytes + added - freed;
+        self.footprints.replace(tenant, old, new);
     }
 
     fn apply_event(&mut self, event: &Arc<Event>) {
@@ -286,21 +307,24 @@ impl State {
 
     /// Appends an event to the histories of its collection and tenant.
     fn record_event(&mut self, event: &Arc<Event>) {
-        self.collection_mut(&event.tenant, &event.entry.resource).0.history.push(event.clone());
+        self.collection_mut(&event.tenant, &event.entry.resource).history.push(event.clone());
         self.space(&event.tenant).history.push(event.clone());
     }
 
     fn apply_instantiate(&mut self, revision: u64, tenant: &Tenant, template: &Arc<SharedTemplate>) {
-        self.templates.entry(template.id.clone()).or_insert_with(|| template.clone());
-        for (resource, objects) in &template.collections {
-            self.insert_all(tenant, resource, objects);
+        if !is_base(&template.id) {
+            self.templates.entry(template.id.clone()).or_insert_with(|| template.clone());
         }
+        self.populate(tenant, template);
         self.space(tenant).template = Some((revision, template.clone()));
     }
 
     fn apply_drop(&mut self, revision: u64, tenant: &Tenant) {
         if let Some(space) = self.spaces.remove(tenant) {
             self.live_bytes -= space.bytes;
+            if let Some(base) = space.base().and_then(|base| self.spaces.get_mut(base.id.as_str())) {
+                base.copies -= 1;
+            }
             self.footprints.drop_tenant(tenant);
             space.history.since(0).for_each(|event| self.history.clear_slot(event.revision.0));
             space.template.iter().for_each(|(revision, _)| self.history.clear_slot(*revision));

@@ -170,6 +170,25 @@ pub trait Store: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns what a tenant was created from, or `None` if that was empty or is unknown.
+    #[doc(hidden)]
+    fn origin(&self, _tenant: &Tenant) -> Option<crate::Origin> {
+        None
+    }
+
+    /// Returns the bases that this server has seen, sorted by name.
+    #[doc(hidden)]
+    fn bases(&self) -> Vec<Tenant> {
+        Vec::new()
+    }
+
+    /// Returns all objects of a tenant at the latest revision, sorted by resource, namespace and name.
+    #[doc(hidden)]
+    async fn list_tenant(&self, tenant: &Tenant) -> Result<Page, StoreError> {
+        let export = self.export().await?;
+        Ok(Page { revision: export.revision(), entries: export.objects(tenant), remaining: 0 })
+    }
+
     /// Returns the remaining disk space, if it is known.
     fn disk_space(&self) -> Option<DiskSpace> {
         None

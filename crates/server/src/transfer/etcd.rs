@@ -97,7 +97,8 @@ impl EtcdLocation {
     }
 
     async fn replace_data(&self, data: PlatformData) -> anyhow::Result<()> {
-        for tenant in self.store.tenants().await?.into_iter().filter(|tenant| tenant.as_str() != TENANT) {
+        // A base sorts before its copies, and can be dropped only after them.
+        for tenant in self.store.tenants().await?.into_iter().rev().filter(|tenant| tenant.as_str() != TENANT) {
             self.store.commit(Write::DropTenant { tenant }).await?;
         }
         data.objects.import_into(&self.store).await?;

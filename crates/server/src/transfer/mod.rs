@@ -86,12 +86,12 @@ impl PlatformData {
     ) -> anyhow::Result<(Self, Summary)> {
         let (key, mut identity) = (shared_identity::key(), None);
         let records = Records::from_archive(file.try_clone()?, keyring.clone());
-        let mut sort = |tenant: &Tenant, entry: &Arc<Entry>| match is_internal(tenant) {
+        let mut sort = |tenant: &Tenant, entry: &Arc<Entry>| match tenant.is_hidden() {
             true if entry.key(tenant) == key => identity = Some(entry.clone()),
             true => {}
             false => visit(tenant, entry),
         };
-        let summary = records.scan(|tenant| !is_internal(tenant), &mut sort).await?;
+        let summary = records.scan(|tenant| !tenant.is_hidden(), &mut sort).await?;
         let identity = SharedIdentity::decode(identity.as_deref().context("the platform's keys are missing")?)?;
         file.rewind()?;
         let objects = Records::from_archive(file, keyring).without_tenants(is_internal);
@@ -127,7 +127,7 @@ impl PlatformData {
     }
 }
 
-/// Returns whether `tenant` is neither the platform nor a logical cluster.
+/// Returns whether `tenant` holds only state that a transfer leaves out.
 fn is_internal(tenant: &Tenant) -> bool {
     tenant.as_str().starts_with('_')
 }

@@ -54,6 +54,9 @@ const FORMAT_PREFIX: &str = "allotment-store ";
 pub(crate) const FORMAT_VERSION: u32 = 2;
 /// Format 2 with encrypted frames. Only a directory that is opened with a keyring gets this version.
 const ENCRYPTED_FORMAT_VERSION: u32 = 3;
+/// Formats 2 and 3 with bases. A directory gets one of them with its first base, and keeps it.
+const BASES_FORMAT_VERSION: u32 = 4;
+const ENCRYPTED_BASES_FORMAT_VERSION: u32 = 5;
 const LOCK: &str = "lock";
 const SNAPSHOT_TMP: &str = "snapshot.tmp";
 const LOG_TMP: &str = "log.tmp";
@@ -62,8 +65,13 @@ const LOG_TMP: &str = "log.tmp";
 const QUEUE_CAPACITY: usize = 1024;
 
 /// Returns the format in which the store writes to `files`.
-fn format_version(files: &dyn Files) -> u32 {
-    if files.keyring().is_some() { ENCRYPTED_FORMAT_VERSION } else { FORMAT_VERSION }
+fn format_version(files: &dyn Files, allows_bases: bool) -> u32 {
+    match (allows_bases, files.keyring().is_some()) {
+        (false, false) => FORMAT_VERSION,
+        (false, true) => ENCRYPTED_FORMAT_VERSION,
+        (true, false) => BASES_FORMAT_VERSION,
+        (true, true) => ENCRYPTED_BASES_FORMAT_VERSION,
+    }
 }
 
 fn log_name(first: u64) -> String {
@@ -479,6 +487,18 @@ impl Store for Embedded {
 
     fn namespace_footprints(&self) -> Vec<(String, u64)> {
         self.shared.read().footprints.namespaces()
+    }
+
+    fn origin(&self, tenant: &Tenant) -> Option<crate::Origin> {
+        self.shared.read().origin(tenant)
+    }
+
+    fn bases(&self) -> Vec<Tenant> {
+        self.shared.read().bases()
+    }
+
+    async fn list_tenant(&self, tenant: &Tenant) -> Result<Page, StoreError> {
+        self.shared.list_tenant(tenant)
     }
 
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {

@@ -13,7 +13,7 @@ use super::frame::{self, Header};
 use super::recover::{self, Damage, Losses, Recovered};
 use super::snapshot::StoreSnapshot;
 use super::writer::{empty_frame, write_format};
-use super::{FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
+use super::{BASES_FORMAT_VERSION, FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
 use crate::history::HistoryLimits;
 use crate::key::REVISION_BUMP;
 use crate::record::{BUMP, put_number};
@@ -54,8 +54,11 @@ pub(super) async fn apply(files: &Arc<dyn Files>, restored: bool) -> Result<Repa
     lock(&**files).await?;
     let (repair, recovered, damage) = inspect(&**files, restored).await?;
     let Some(target) = repair.jumps_to else { return Ok(repair) };
-    let result = quarantine_and_bump(&**files, &recovered, damage.as_ref(), target).await;
-    result.map_err(|source| OpenError::Io { action: "repair", path: files.path(""), source })?;
+    let failed = |source| OpenError::Io { action: "repair", path: files.path(""), source };
+    // The repair writes in the current format.
+    let allows_bases = recover::detect_format(&**files).await? >= Some(BASES_FORMAT_VERSION);
+    write_format(&**files, allows_bases).await.map_err(failed)?;
+    quarantine_and_bump(&**files, &recovered, damage.as_ref(), target).await.map_err(failed)?;
     Ok(repair)
 }
 
@@ -100,8 +103,6 @@ async fn quarantine_and_bump(
     damage: Option<&Damage>,
     target: u64,
 ) -> io::Result<()> {
-    // The writes below use the current format.
-    write_format(files).await?;
     let lost = damage.map_or(&[][..], |damage| &damage.lost);
     let snapshot = damage.and_then(|damage| damage.snapshot.as_ref()).map(|(name, _)| name);
     for name in lost.iter().map(|(name, _)| name).chain(snapshot) {

@@ -132,6 +132,13 @@ impl Salvage {
                 let tenant = self.state.tenant(input.text()?);
                 self.state.space(&tenant);
             }
+            COPY => {
+                let tenant = self.state.tenant(input.text()?);
+                self.state.space(&tenant);
+                if let Some(base) = self.state.template(input.text()?) {
+                    self.state.set_origin(&tenant, &base);
+                }
+            }
             COLLECTION => self.load_collection(input)?,
             OBJECT => {
                 let revision = input.number()?;
@@ -158,7 +165,7 @@ impl Salvage {
     fn load_collection(&mut self, input: &mut Input<'_>) -> Option<()> {
         let (tenant, resource, template_id) = (input.text()?, input.text()?, input.text()?);
         let (tenant, resource) = (self.state.tenant(tenant), self.state.resource(tenant, resource));
-        let template = self.state.templates.get(template_id).cloned();
+        let template = self.state.template(template_id);
         match template.as_ref().and_then(|template| template.objects(&resource)) {
             Some(objects) => {
                 self.objects += objects.len() as u64;

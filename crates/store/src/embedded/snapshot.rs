@@ -3,7 +3,7 @@
 //! An entry that is shared between tenants, or between objects and events, is written once and referenced by index. It
 //! is therefore still shared after loading.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,6 +26,8 @@ pub(super) struct StoreSnapshot {
     compact_revision: u64,
     templates: Vec<Arc<SharedTemplate>>,
     spaces: Vec<(Tenant, Vec<(Resource, Objects)>)>,
+    /// The base of each copy.
+    bases: BTreeMap<Tenant, Arc<SharedTemplate>>,
     history: Vec<Option<Change>>,
 }
 
@@ -41,6 +43,7 @@ impl StoreSnapshot {
             compact_revision: state.history.compact_revision(),
             templates: state.templates.values().cloned().collect(),
             spaces: spaces.collect(),
+            bases: state.bases_of_copies(),
             history: state.history.since(0).map(|(_, change)| change.cloned()).collect(),
         }
     }
@@ -72,20 +75,24 @@ impl StoreSnapshot {
                 indexes.get_or_assign(entry);
             }
         }
+        let bases: BTreeMap<_, _> = self.bases.values().map(|base| (&base.id, &base.entries)).collect();
+        for entries in bases.into_values() {
+            for entry in entries {
+                out.share(&mut indexes, entry).await?;
+            }
+        }
         for event in self.history.iter().flatten().filter_map(Change::event) {
             for entry in [Some(&event.entry), event.previous.as_ref()].into_iter().flatten() {
-                if indexes.get_or_assign(entry).1 {
-                    out.frame.push(SHARED);
-                    put_bytes(&mut out.frame, entry.resource.as_str().as_bytes());
-                    put_number(&mut out.frame, entry.revision.0);
-                    put_entry(&mut out.frame, entry);
-                    out.end_record().await?;
-                }
+                out.share(&mut indexes, entry).await?;
             }
         }
         for (tenant, collections) in &self.spaces {
-            out.frame.push(SPACE);
+            let base = self.bases.get(tenant);
+            out.frame.push(if base.is_some() { COPY } else { SPACE });
             put_bytes(&mut out.frame, tenant.as_str().as_bytes());
+            if let Some(base) = base {
+                put_bytes(&mut out.frame, base.id.as_bytes());
+            }
             out.end_record().await?;
             for (resource, objects) in collections {
                 if stop.load(Ordering::Relaxed) {
@@ -116,6 +123,7 @@ impl StoreSnapshot {
         let template = self
             .templates
             .iter()
+            .chain(self.bases.get(tenant))
             .find(|template| template.objects(resource).is_some_and(|shared| shared.ptr_eq(objects)));
         put_collection(&mut out.frame, tenant, resource, template.map_or("", |template| &template.id));
         out.end_record().await?;
@@ -199,6 +207,18 @@ struct FrameWriter<'a> {
 }
 
 impl FrameWriter<'_> {
+    /// Writes an entry that later records reference, unless it has an index.
+    async fn share(&mut self, indexes: &mut EntryIndexes, entry: &Arc<Entry>) -> io::Result<()> {
+        if !indexes.get_or_assign(entry).1 {
+            return Ok(());
+        }
+        self.frame.push(SHARED);
+        put_bytes(&mut self.frame, entry.resource.as_str().as_bytes());
+        put_number(&mut self.frame, entry.revision.0);
+        put_entry(&mut self.frame, entry);
+        self.end_record().await
+    }
+
     async fn end_record(&mut self) -> io::Result<()> {
         self.records += 1;
         if self.frame.len() < HEADER_LEN + FRAME_BYTES { Ok(()) } else { self.flush().await }
@@ -255,6 +275,7 @@ impl Loader {
     /// Returns the state, or `None` if the snapshot is incomplete.
     pub(super) fn finish(mut self) -> Option<State> {
         self.state.revision = self.revision;
+        self.state.infer_origins();
         self.state.evict(0);
         (self.ended && self.next == self.revision + 1).then_some(self.state)
     }
@@ -288,6 +309,10 @@ impl Loader {
                 let tenant = self.state.tenant(input.text()?);
                 self.state.space(&tenant);
             }
+            COPY => {
+                let (tenant, base) = (self.state.tenant(input.text()?), self.state.template(input.text()?)?);
+                self.state.set_origin(&tenant, &base);
+            }
             COLLECTION => self.load_collection(input)?,
             OBJECT => {
                 let (tenant, resource) = self.collection.clone()?;
@@ -317,7 +342,7 @@ impl Loader {
         let (tenant, resource) = (self.state.tenant(tenant), self.state.resource(tenant, resource));
         let template_id = input.text()?;
         if !template_id.is_empty() {
-            let template = self.state.templates.get(template_id)?.clone();
+            let template = self.state.template(template_id)?;
             let objects = template.objects(&resource)?;
             self.objects += objects.len() as u64;
             self.state.insert_all(&tenant, &resource, objects);
@@ -350,7 +375,7 @@ impl Loader {
             }
             INSTANTIATE => {
                 let tenant = self.state.tenant(input.text()?);
-                Some(Change::Instantiated(tenant, self.state.templates.get(input.text()?)?.clone()))
+                Some(Change::Instantiated(tenant, self.state.template(input.text()?)?))
             }
             DROP => Some(Change::Dropped(self.state.tenant(input.text()?))),
             _ => return None,

@@ -14,8 +14,10 @@ use super::files::{FileWriter, Files};
 use super::frame::{self, Frames, HEADER_LEN};
 use super::{FORMAT, OpenError, Options, log_name, open_existing, recover, snapshot_name, snapshot_revision, writer};
 use crate::body::MAX_RESIDENT_BYTES;
-use crate::export::{EMPTY_TEMPLATE, Record, Records, TransferError, template_of};
+use crate::export::{Record, Records, TransferError, template_of};
 use crate::history::{Change, HistoryLimits, SharedTemplate};
+use crate::key::is_base;
+use crate::model::EMPTY_TEMPLATE;
 use crate::record::{FramePosition, Input, put_change, put_template};
 use crate::{Entry, Event, EventKind, Export, Keyring, Revision, Tenant};
 
@@ -42,6 +44,7 @@ pub(crate) async fn read(files: Arc<dyn Files>, max_resident_bytes: u64) -> Resu
         let record = match records.next() {
             None => return Ok(None),
             Some(Record::Object(tenant, entry)) => Record::Object(tenant, bodies.resolve(entry).await?),
+            Some(Record::Deleted(tenant, entry)) => Record::Deleted(tenant, bodies.resolve(entry).await?),
             Some(record) => record,
         };
         Ok(Some((record, (records, bodies))))
@@ -98,6 +101,9 @@ pub async fn write_directory(
     let (frame, templates) = (frame::new_buffer(), BTreeMap::new());
     let mut log = LogWriter { files: &*files, file, frame, first, next: first, templates };
     while let Some(record) = records.stream.try_next().await? {
+        if matches!(&record, Record::Tenant(tenant, _) if tenant.is_base()) {
+            writer::write_format(&*files, true).await.map_err(failed)?;
+        }
         log.add(record)?;
         if log.frame.len() >= HEADER_LEN + FRAME_BYTES {
             log.flush().await.map_err(failed)?;
@@ -122,6 +128,7 @@ struct LogWriter<'a> {
 impl LogWriter<'_> {
     fn add(&mut self, record: Record) -> Result<(), TransferError> {
         let change = match record {
+            Record::Tenant(tenant, Some(base)) if is_base(&base.id) => Change::Instantiated(tenant, base),
             Record::Tenant(tenant, source) => {
                 let id = source.as_ref().map_or(EMPTY_TEMPLATE, |source| &source.id);
                 if !self.templates.contains_key(id) {

@@ -23,10 +23,11 @@ use super::frame;
 use super::recover::{self, Recovered};
 use super::snapshot::StoreSnapshot;
 use super::{
-    FORMAT, FORMAT_PREFIX, FORMAT_TMP, OpenError, Options, Report, SNAPSHOT_TMP, format_version, lock, log_name,
-    snapshot_name, spawn,
+    BASES_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP, OpenError, Options, Report, SNAPSHOT_TMP, format_version,
+    lock, log_name, snapshot_name, spawn,
 };
 use crate::history::Change;
+use crate::key::is_base;
 use crate::record::{put_change, put_template};
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
@@ -58,6 +59,7 @@ pub(super) struct Opened {
     len: u64,
     snapshot_len: u64,
     templates: BTreeSet<String>,
+    allows_bases: bool,
 }
 
 /// Loads the directory and cleans up after a crash. Initializes the directory if it is new.
@@ -75,13 +77,14 @@ pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Ope
     let path = files.path(&recovered.log);
     let prepared = prepare_log(&*files, &recovered, new).await;
     let (log, len) = prepared.map_err(|source| OpenError::Io { action: "recover", path, source })?;
-    if format.is_some_and(|format| format < format_version(&*files)) {
-        let upgraded = write_format(&*files).await;
+    let allows_bases = format >= Some(BASES_FORMAT_VERSION);
+    if format.is_some_and(|format| format < format_version(&*files, allows_bases)) {
+        let upgraded = write_format(&*files, allows_bases).await;
         upgraded.map_err(|source| OpenError::Io { action: "write", path: files.path(FORMAT), source })?;
     }
     let Recovered { state, log: name, snapshot_len, is_stale, report, .. } = recovered;
     let templates = state.templates.keys().cloned().collect();
-    let mut opened = Opened { files, options, log, name, len, snapshot_len, templates };
+    let mut opened = Opened { files, options, log, name, len, snapshot_len, templates, allows_bases };
     if is_stale {
         opened.encrypt(&state).await?;
     }
@@ -90,13 +93,13 @@ pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Ope
 
 async fn initialize(files: &dyn Files) -> io::Result<()> {
     create_segment(files, 1).await?;
-    write_format(files).await
+    write_format(files, false).await
 }
 
 /// Atomically sets `FORMAT` to the current version, which is a superset of the older ones.
-pub(super) async fn write_format(files: &dyn Files) -> io::Result<()> {
+pub(super) async fn write_format(files: &dyn Files, allows_bases: bool) -> io::Result<()> {
     let mut format = files.create(FORMAT_TMP).await?;
-    format.write(format!("{FORMAT_PREFIX}{}\n", format_version(files)).as_bytes()).await?;
+    format.write(format!("{FORMAT_PREFIX}{}\n", format_version(files, allows_bases)).as_bytes()).await?;
     format.sync().await?;
     files.rename(FORMAT_TMP, FORMAT).await?;
     files.sync_folder().await
@@ -176,6 +179,8 @@ pub(super) struct Writer {
     needs_seal: bool,
     /// IDs of the templates that are already on disk.
     templates: BTreeSet<String>,
+    /// Whether the format on disk allows bases.
+    allows_bases: bool,
     /// Reusable frame buffer.
     buffer: Vec<u8>,
     /// Log size in bytes that triggers the next snapshot.
@@ -195,7 +200,7 @@ impl Writer {
         read_only_reason: Arc<OnceLock<Arc<str>>>,
         space: Arc<SpaceGauge>,
     ) -> Self {
-        let Opened { files, options, log, name, len, snapshot_len, templates } = opened;
+        let Opened { files, options, log, name, len, snapshot_len, templates, allows_bases } = opened;
         Writer {
             files,
             shared,
@@ -206,6 +211,7 @@ impl Writer {
             reserved: len,
             needs_seal: true,
             templates,
+            allows_bases,
             buffer: Vec::new(),
             snapshot_at: options.snapshot_after_bytes.max(snapshot_len),
             options,
@@ -319,6 +325,7 @@ impl Writer {
 
     fn add(&self, batch: &mut Batch, change: Change) {
         if let Change::Instantiated(_, template) = &change
+            && !is_base(&template.id)
             && !self.templates.contains(&template.id)
         {
             put_template(&mut batch.frame, template);
@@ -392,6 +399,14 @@ impl Writer {
     async fn append(&mut self, batch: &mut Batch) -> Result<(), StoreError> {
         if let Some(reason) = self.read_only_reason.get() {
             return Err(StoreError::ReadOnly { reason: reason.clone() });
+        }
+        if !self.allows_bases && matches!(&batch.changes[..], [Change::Instantiated(tenant, _)] if tenant.is_base()) {
+            let upgraded = write_format(&*self.files, true).await;
+            upgraded.map_err(|error| match error.kind() {
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => StoreError::disk_full(),
+                _ => StoreError::ReadOnly { reason: self.fail("upgrading the format", &error) },
+            })?;
+            self.allows_bases = true;
         }
         frame::finalize_for(&*self.files, &mut batch.frame, batch.first, batch.changes.len() as u32);
         let end = self.len + batch.frame.len() as u64;

@@ -9,6 +9,7 @@ use super::layout::{TOMBSTONE, range};
 use super::mirror::Mirror;
 use super::proto::{Compare, RequestOp, TxnRequest, TxnResponse};
 use crate::history::Change;
+use crate::key::is_base;
 use crate::shared::Proposal;
 use crate::{Entry, Expect, Key, Outcome, Revision, StoreError, Template, Tenant};
 
@@ -108,6 +109,37 @@ impl Engine {
 
     /// Checks a write against the mirror. Returns `None` for a no-op.
     fn plan(&self, proposal: &Proposal) -> Result<Option<Plan>, StoreError> {
+        let (compare, success) = self.guard_bases(proposal)?;
+        let mut plan = self.plan_write(proposal)?;
+        if let Some(Plan { transaction, .. }) = &mut plan {
+            transaction.compare.extend(compare);
+            transaction.success.extend(success);
+        }
+        Ok(plan)
+    }
+
+    /// Checks the rules of bases against the mirror. Returns what a transaction needs so that they hold in etcd too.
+    fn guard_bases(&self, proposal: &Proposal) -> Result<(Option<Compare>, Option<RequestOp>), StoreError> {
+        let mirror = self.mirror();
+        self.shared.read().check_bases(proposal)?;
+        Ok(match proposal {
+            Proposal::Put { key: Key { tenant, .. }, .. } | Proposal::DropTenant { tenant } if tenant.is_base() => {
+                let copied_at = mirror.tenants.get(tenant).map_or(0, |base| base.copied_at);
+                (Some(Compare::modified_at(self.layout.copied(tenant), copied_at)), None)
+            }
+            Proposal::Instantiate { template, .. } if is_base(&template.id) => {
+                let base = Tenant::logical(&template.id);
+                (Some(Compare::exists(self.layout.tenant(&base))), Some(RequestOp::put(self.layout.copied(&base), "")))
+            }
+            Proposal::Instantiate { tenant, .. } if tenant.is_base() && !mirror.allows_bases => {
+                let upgrade = RequestOp::put(self.layout.meta(), mirror.meta.encode_upgraded());
+                (Some(Compare::modified_at(self.layout.meta(), mirror.meta.written_at)), Some(upgrade))
+            }
+            _ => (None, None),
+        })
+    }
+
+    fn plan_write(&self, proposal: &Proposal) -> Result<Option<Plan>, StoreError> {
         let tenant_wide = |transaction| Plan { transaction, previous: None };
         match proposal {
             Proposal::Put { key, expect, body } => {
@@ -165,7 +197,7 @@ impl Engine {
     fn create(&self, mirror: &Mirror, tenant: &Tenant, template: &Template) -> TxnRequest {
         let (tenant, key) = (self.layout.tenant(tenant), self.layout.template(&template.id));
         let mut transaction = TxnRequest::new(vec![Compare::absent(tenant.clone())], Vec::new());
-        if !mirror.templates.contains_key(&template.id) {
+        if !is_base(&template.id) && !mirror.templates.contains_key(&template.id) {
             transaction.compare.push(Compare::absent(key.clone()));
             transaction.success.push(RequestOp::put(key.clone(), self.layout.encode_template(&key, template)));
         }

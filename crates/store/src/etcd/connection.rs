@@ -139,7 +139,7 @@ impl Engine {
             };
             let revision = response.header.revision;
             if meta.revision(revision) < floor || (meta == known && !self.has_last_write(&member).await?) {
-                self.raise_revisions(&member, meta, floor, revision).await?;
+                self.raise_revisions(&member, meta, &response.kvs[0], floor, revision).await?;
                 continue;
             }
             let resumes = meta == known && self.mirror().resumable;
@@ -198,14 +198,15 @@ impl Engine {
         &self,
         member: &Member<'_>,
         meta: Meta,
+        stored: &KeyValue,
         floor: Revision,
         etcd_revision: i64,
     ) -> Result<(), EtcdError> {
         tracing::warn!(%floor, "etcd lacks revisions that clients have seen, as after a restore; raising all revisions");
         let base = floor.max(meta.revision(etcd_revision)).0 + etcd_revision.unsigned_abs() + RESTORE_STEP;
         let key = self.layout.meta();
-        let put = RequestOp::put(key.clone(), Meta::encode(meta.id, base));
-        member.call(TxnRequest::new(vec![Compare::modified_at(key, meta.written_at)], vec![put])).await.map(drop)
+        let put = RequestOp::put(key.clone(), meta.encode_rebased(stored, base));
+        member.call(TxnRequest::new(vec![Compare::modified_at(key, stored.mod_revision)], vec![put])).await.map(drop)
     }
 
     /// Replaces the mirror with the keys at `revision`, which ends all watches. Returns the values to encrypt again.

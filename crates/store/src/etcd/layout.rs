@@ -15,6 +15,8 @@ use crate::{Entry, Key, Keyring, Resource, Revision, Template, Tenant};
 
 /// The version of this layout.
 const FORMAT: u32 = 1;
+/// The version that a store gets with its first base.
+const BASES_FORMAT: u32 = 2;
 
 /// The value that hides an object of the tenant's template.
 pub(super) const TOMBSTONE: Bytes = Bytes::from_static(b"deleted");
@@ -34,6 +36,8 @@ pub(super) enum Record<'a> {
     Template(Cow<'a, str>),
     /// A tenant. The value is the ID of its template.
     Tenant(Cow<'a, str>),
+    /// A key of a base that is written with each copy, so that a concurrent drop of the base fails.
+    Copied(Cow<'a, str>),
     /// An object's tenant, resource, namespace and name.
     Object([Cow<'a, str>; 4]),
     /// A place in the queue of the named lock.
@@ -45,7 +49,7 @@ pub(super) enum Record<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Meta {
     pub(super) id: u64,
-    /// The etcd revision that wrote this record.
+    /// The etcd revision that defined the mapping.
     pub(super) written_at: i64,
     /// The store's revision at that time.
     base: u64,
@@ -53,7 +57,23 @@ pub(super) struct Meta {
 
 impl Meta {
     pub(super) fn encode(id: u64, base: u64) -> Vec<u8> {
-        MetaValue { format: FORMAT, id, base }.encode_to_vec()
+        MetaValue { format: FORMAT, id, base, written_at: None }.encode_to_vec()
+    }
+
+    /// Encodes a new mapping for the store whose record is `stored`, and keeps its format.
+    pub(super) fn encode_rebased(&self, stored: &KeyValue, base: u64) -> Vec<u8> {
+        let format = if Meta::allows_bases(stored) { BASES_FORMAT } else { FORMAT };
+        MetaValue { format, id: self.id, base, written_at: None }.encode_to_vec()
+    }
+
+    /// Encodes the same mapping in the format that allows bases.
+    pub(super) fn encode_upgraded(&self) -> Vec<u8> {
+        MetaValue { format: BASES_FORMAT, id: self.id, base: self.base, written_at: Some(self.written_at) }
+            .encode_to_vec()
+    }
+
+    pub(super) fn allows_bases(stored: &KeyValue) -> bool {
+        MetaValue::decode(&stored.value[..]).is_ok_and(|value| value.format == BASES_FORMAT)
     }
 
     /// Converts an etcd revision.
@@ -74,6 +94,9 @@ struct MetaValue {
     id: u64,
     #[prost(uint64, tag = "3")]
     base: u64,
+    /// Defaults to the revision of the key.
+    #[prost(int64, optional, tag = "4")]
+    written_at: Option<i64>,
 }
 
 #[derive(Message)]
@@ -138,6 +161,10 @@ impl Layout {
         self.key(&["tenants", tenant.as_str(), ""])
     }
 
+    pub(super) fn copied(&self, base: &Tenant) -> Bytes {
+        self.key(&["tenants", base.as_str(), "copied"])
+    }
+
     pub(super) fn object(&self, key: &Key) -> Bytes {
         self.key(&["tenants", key.tenant.as_str(), key.resource.as_str(), &key.namespace, &key.name])
     }
@@ -163,6 +190,7 @@ impl Layout {
             ["final"] => Record::FinalState,
             ["templates", id] => Record::Template(unescape(id)),
             ["tenants", tenant, ""] => Record::Tenant(unescape(tenant)),
+            ["tenants", base, "copied"] => Record::Copied(unescape(base)),
             ["tenants", tenant, resource, namespace, name] => {
                 Record::Object([tenant, resource, namespace, name].map(unescape))
             }
@@ -208,8 +236,10 @@ impl Layout {
     pub(super) fn decode_meta(&self, kv: &KeyValue) -> Result<Meta, EtcdError> {
         let prefix = self.prefix.clone();
         match MetaValue::decode(&kv.value[..]) {
-            Ok(MetaValue { format: FORMAT, id, base }) => Ok(Meta { id, written_at: kv.mod_revision, base }),
-            Ok(MetaValue { format, .. }) if format > FORMAT => Err(EtcdError::NewerFormat { prefix, format }),
+            Ok(MetaValue { format: FORMAT | BASES_FORMAT, id, base, written_at }) => {
+                Ok(Meta { id, written_at: written_at.unwrap_or(kv.mod_revision), base })
+            }
+            Ok(MetaValue { format, .. }) if format > BASES_FORMAT => Err(EtcdError::NewerFormat { prefix, format }),
             _ => Err(EtcdError::Foreign { prefix }),
         }
     }

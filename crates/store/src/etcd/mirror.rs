@@ -12,6 +12,7 @@ use super::locks::Queues;
 use super::proto::{KeyValue, WatchEvent};
 use crate::body::{Body, Content, MAX_RESIDENT_BYTES};
 use crate::history::{Change, SharedTemplate};
+use crate::key::is_base;
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{Entry, Expect, Key, Tenant};
@@ -20,6 +21,8 @@ use crate::{Entry, Expect, Key, Tenant};
 #[derive(Default)]
 pub(super) struct Mirror {
     pub(super) meta: Meta,
+    /// Whether the stored format allows bases.
+    pub(super) allows_bases: bool,
     /// The etcd revision that the copy reflects.
     pub(super) applied: i64,
     /// Whether watch events can continue the copy. Otherwise it must be loaded.
@@ -37,6 +40,8 @@ pub(super) struct Mirror {
 pub(super) struct TenantRecord {
     /// The etcd revision that created the tenant.
     pub(super) created_at: i64,
+    /// The etcd revision that created the latest copy of a base, or 0.
+    pub(super) copied_at: i64,
     pub(super) template: Arc<SharedTemplate>,
 }
 
@@ -88,26 +93,26 @@ impl Mirror {
             Record::KeyCheck => drop(layout.open(kv)?),
             Record::Template(id) => self.add_template(layout, &id, kv)?,
             Record::Tenant(name) => {
-                let (tenant, template) = self.add_tenant(&name, kv)?;
-                state.space(&tenant);
-                template
-                    .collections
-                    .iter()
-                    .for_each(|(resource, objects)| state.insert_all(&tenant, resource, objects));
+                let (tenant, template) = self.add_tenant(state, &name, kv)?;
+                state.populate(&tenant, &template);
             }
+            Record::Copied(base) => self.mark_copied(&base, kv),
             Record::Object(path) => {
                 let key = object_key(state, &path);
                 if kv.value == TOMBSTONE {
                     state.get(&key).cloned().iter().for_each(|hidden| state.remove(&key.tenant, hidden));
                 } else if state.has_tenant(&key.tenant) {
-                    let revision = self.meta.revision(kv.mod_revision);
+                    // Servers must agree on the revisions in a copy, so re-encryption does not change those of a base.
+                    let revision =
+                        self.meta.revision(if key.tenant.is_base() { kv.create_revision } else { kv.mod_revision });
                     let body = self.decode_object(layout, &path[0], kv)?.at(revision);
                     let Key { tenant, resource, namespace, name } = key;
                     state.insert(&tenant, Arc::new(Entry { resource, namespace, name, revision, body }));
                 }
             }
             Record::Ticket(name) => self.queues.insert(&name, kv),
-            Record::Meta | Record::FinalState | Record::Other => (),
+            Record::Meta => self.allows_bases = Meta::allows_bases(kv),
+            Record::FinalState | Record::Other => (),
         }
         Ok(())
     }
@@ -148,12 +153,18 @@ impl Mirror {
         let (mut change, mut final_state) = (None, None);
         for WatchEvent { deleted, kv } in events {
             let decoded = match (layout.parse(&kv.key), *deleted) {
+                (Record::Meta, false) if layout.decode_meta(kv).is_ok_and(|meta| meta == self.meta) => {
+                    self.allows_bases = Meta::allows_bases(kv);
+                    None
+                }
                 (Record::Meta, _) => return Err(ApplyError::MetaChanged),
                 (Record::Tenant(name), false) => {
-                    let (tenant, template) = self.add_tenant(&name, kv)?;
+                    let (tenant, template) = self.add_tenant(&shared.read(), &name, kv)?;
                     Some(Change::Instantiated(tenant, template))
                 }
                 (Record::Tenant(name), true) => self.tenants.remove_entry(&*name).map(|(key, _)| Change::Dropped(key)),
+                // Only re-encryption rewrites an object of a base.
+                (Record::Object(path), false) if is_base(&path[0]) && kv.create_revision < kv.mod_revision => None,
                 // The deletion of a tenant precedes those of its objects, which therefore produce no changes.
                 (Record::Object(path), _) if self.tenants.contains_key(&*path[0]) => {
                     let is_removal = *deleted || kv.value == TOMBSTONE;
@@ -164,6 +175,7 @@ impl Mirror {
                     match (record, deleted) {
                         (Record::FinalState, false) => final_state = Some(layout.decode_object(kv)?),
                         (Record::Template(id), false) => self.add_template(layout, &id, kv)?,
+                        (Record::Copied(base), false) => self.mark_copied(&base, kv),
                         (Record::Ticket(name), false) => self.queues.insert(&name, kv),
                         (Record::Ticket(name), true) => self.queues.remove(&name, &kv.key),
                         _ => (),
@@ -178,10 +190,10 @@ impl Mirror {
         Ok(change)
     }
 
-    /// Returns an object's content, or a reference if a transfer has no room for it.
+    /// Returns an object's content, or a reference if a transfer has no room for it. Copies need that of a base.
     fn decode_object(&mut self, layout: &Layout, tenant: &str, kv: &KeyValue) -> Result<Content, EtcdError> {
         let content = layout.decode_object(kv)?;
-        if self.resident_tenants.is_none_or(|is_resident| is_resident(&Tenant::logical(tenant))) {
+        if is_base(tenant) || self.resident_tenants.is_none_or(|is_resident| is_resident(&Tenant::logical(tenant))) {
             return Ok(content);
         }
         self.decoded_bytes += kv.value.len() as u64;
@@ -195,11 +207,27 @@ impl Mirror {
         Ok(())
     }
 
-    fn add_tenant(&mut self, name: &str, kv: &KeyValue) -> Result<(Tenant, Arc<SharedTemplate>), EtcdError> {
-        let template = std::str::from_utf8(&kv.value).ok().and_then(|id| self.templates.get(id));
-        let template = template.filter(|_| !self.tenants.contains_key(name)).ok_or_else(|| damaged(kv))?.clone();
+    fn mark_copied(&mut self, base: &str, kv: &KeyValue) {
+        if let Some(record) = self.tenants.get_mut(base) {
+            record.copied_at = kv.mod_revision;
+        }
+    }
+
+    fn add_tenant(
+        &mut self,
+        state: &State,
+        name: &str,
+        kv: &KeyValue,
+    ) -> Result<(Tenant, Arc<SharedTemplate>), EtcdError> {
+        let template = std::str::from_utf8(&kv.value)
+            .ok()
+            .and_then(|id| self.templates.get(id).cloned().or_else(|| state.template(id)));
+        let template = template.filter(|_| !self.tenants.contains_key(name)).ok_or_else(|| damaged(kv))?;
         let tenant = Tenant::logical(name);
-        self.tenants.insert(tenant.clone(), TenantRecord { created_at: kv.mod_revision, template: template.clone() });
+        self.tenants.insert(
+            tenant.clone(),
+            TenantRecord { created_at: kv.mod_revision, copied_at: 0, template: template.clone() },
+        );
         Ok((tenant, template))
     }
 }

@@ -136,6 +136,19 @@ impl Store for Etcd {
         self.engine.shared.read().footprints.namespaces()
     }
 
+    fn origin(&self, tenant: &Tenant) -> Option<crate::Origin> {
+        self.engine.shared.read().origin(tenant)
+    }
+
+    fn bases(&self) -> Vec<Tenant> {
+        self.engine.shared.read().bases()
+    }
+
+    async fn list_tenant(&self, tenant: &Tenant) -> Result<Page, StoreError> {
+        self.engine.read_barrier().await?;
+        self.engine.shared.list_tenant(tenant)
+    }
+
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.engine.shared.prefix_usage(tenant, prefix)
     }

@@ -13,11 +13,14 @@ use bytes::Bytes;
 
 use super::{Collections, Export, Record};
 use crate::history::SharedTemplate;
+use crate::key::is_base;
 use crate::objects::name_of;
 use crate::record::{Input, TEMPLATE, put_bytes, put_entry, put_number, put_template};
-use crate::{DecryptError, Keyring, Resource, Revision, Tenant};
+use crate::{DecryptError, Entry, Keyring, Resource, Revision, Tenant};
 
 const HEADER: &[u8] = b"allotment-backup 1\n";
+/// The header of a file that holds bases.
+const BASES_HEADER: &[u8] = b"allotment-backup 2\n";
 /// The part of the header that is the same in every version.
 const MAGIC: &[u8] = b"allotment-backup ";
 
@@ -86,11 +89,15 @@ impl Export {
     /// # Errors
     /// Fails if the file is incomplete or damaged, or its key is missing.
     pub fn from_archive(file: impl Read, keyring: Option<&Keyring>) -> Result<Self, ArchiveError> {
-        let mut export = Export { revision: Revision(0), templates: Vec::new(), tenants: BTreeMap::new() };
+        let mut export =
+            Export { revision: Revision(0), templates: Vec::new(), tenants: BTreeMap::new(), bases: BTreeMap::new() };
         for record in ArchiveReader::new(file, keyring.cloned()) {
             match record? {
                 Record::Template(template) => export.templates.push(template),
                 Record::Tenant(tenant, template) => {
+                    if let Some(base) = template.as_ref().filter(|template| is_base(&template.id)) {
+                        export.bases.insert(tenant.clone(), base.clone());
+                    }
                     export.tenants.insert(tenant, template.map(|base| base.collections.clone()).unwrap_or_default());
                 }
                 Record::Object(tenant, entry) => {
@@ -114,6 +121,7 @@ fn encryption_context(index: u64) -> Vec<u8> {
 
 /// An encoder of a backup file.
 pub(super) struct ArchiveWriter {
+    header: &'static [u8],
     keyring: Option<Keyring>,
     checksum: digest::Context,
     /// The index and the payload of the next chunk.
@@ -126,7 +134,15 @@ pub(super) struct ArchiveWriter {
 impl ArchiveWriter {
     pub(super) fn new(keyring: Option<Keyring>) -> Self {
         let checksum = digest::Context::new(&SHA256);
-        ArchiveWriter { keyring, checksum, index: 0, payload: Vec::new(), revision: Revision(0), objects: 0 }
+        ArchiveWriter {
+            header: HEADER,
+            keyring,
+            checksum,
+            index: 0,
+            payload: Vec::new(),
+            revision: Revision(0),
+            objects: 0,
+        }
     }
 
     /// Adds a record, and returns the next piece of the file if a chunk is full.
@@ -135,6 +151,9 @@ impl ArchiveWriter {
         match record {
             Record::Template(template) => put_template(out, template),
             Record::Tenant(tenant, template) => {
+                if tenant.is_base() {
+                    self.header = BASES_HEADER;
+                }
                 out.push(TENANT);
                 put_bytes(out, tenant.as_str().as_bytes());
                 put_bytes(out, template.as_ref().map_or("", |template| &template.id).as_bytes());
@@ -173,7 +192,7 @@ impl ArchiveWriter {
         if let Some(keyring) = &self.keyring {
             payload = keyring.seal(&encryption_context(self.index), &payload);
         }
-        let header = if self.index == 0 { HEADER } else { &[] };
+        let header = if self.index == 0 { self.header } else { &[] };
         let chunk = [header, &(payload.len() as u32).to_le_bytes(), &payload].concat();
         self.checksum.update(&chunk);
         self.index += 1;
@@ -198,8 +217,10 @@ impl<R: Read> Chunks<R> {
     fn next(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
         if self.count == 0 {
             match self.read(HEADER.len())?.as_slice() {
-                HEADER => self.checksum.update(HEADER),
-                start if HEADER.starts_with(start) => return Err(ArchiveError::Truncated),
+                header @ (HEADER | BASES_HEADER) => self.checksum.update(header),
+                start if HEADER.starts_with(start) || BASES_HEADER.starts_with(start) => {
+                    return Err(ArchiveError::Truncated);
+                }
                 other if other.starts_with(MAGIC) => return Err(ArchiveError::Newer),
                 _ => return Err(ArchiveError::Foreign),
             }
@@ -295,6 +316,9 @@ struct Decoder {
     /// The records that have not been returned yet.
     decoded: VecDeque<Record>,
     templates: Vec<Arc<SharedTemplate>>,
+    /// The latest complete base, and the objects of the one that is being read.
+    base: Option<Arc<SharedTemplate>>,
+    base_entries: Vec<Arc<Entry>>,
     /// The tenant of the objects that follow, and the objects of its template that no record has replaced or deleted.
     tenant: Option<(Tenant, Collections)>,
     objects: u64,
@@ -316,7 +340,7 @@ impl Decoder {
                 let tenant = Tenant::logical(input.text()?);
                 let template = match input.text()? {
                     "" => None,
-                    id => Some(self.templates.iter().find(|template| template.id == id)?.clone()),
+                    id => Some(self.templates.iter().chain(&self.base).find(|template| template.id == id)?.clone()),
                 };
                 let inherited = template.as_ref().map(|template| template.collections.clone()).unwrap_or_default();
                 self.tenant = Some((tenant.clone(), inherited));
@@ -328,6 +352,9 @@ impl Decoder {
                 let (tenant, inherited) = self.tenant.as_mut()?;
                 if let Some(objects) = inherited.get_mut(&entry.resource) {
                     objects.remove(name_of(&entry));
+                }
+                if tenant.is_base() {
+                    self.base_entries.push(entry.clone());
                 }
                 self.objects += 1;
                 Record::Object(tenant.clone(), entry)
@@ -351,6 +378,10 @@ impl Decoder {
 
     fn end_tenant(&mut self) {
         let Some((tenant, inherited)) = self.tenant.take() else { return };
+        if tenant.is_base() {
+            let entries = std::mem::take(&mut self.base_entries);
+            self.base = Some(Arc::new(SharedTemplate::from_entries(tenant.as_str().to_owned(), entries)));
+        }
         for entry in inherited.values().flat_map(|objects| objects.iter_from(0)) {
             self.objects += 1;
             self.decoded.push_back(Record::Inherited(tenant.clone(), entry.clone()));

@@ -8,15 +8,13 @@ use futures::stream::{FuturesUnordered, TryStreamExt as _};
 
 use super::{Export, Record, Records, TransferError};
 use crate::history::SharedTemplate;
+use crate::key::is_base;
 use crate::{Entry, Expect, Store, StoreError, Template, TemplateEntry, Tenant, Write};
 
 /// Maximum number of writes in flight. It fills a group commit.
 const MAX_CONCURRENCY: usize = 64;
 /// Size of the objects in flight at which the next write waits.
 const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
-
-/// The ID of the template for tenants that share no objects.
-pub(crate) const EMPTY_TEMPLATE: &str = "empty";
 
 impl Export {
     /// Creates all tenants and objects in `store`, which must have none of these tenants. The objects keep their
@@ -96,7 +94,10 @@ async fn delete(store: &dyn Store, (tenant, entry): (Tenant, Arc<Entry>)) -> Res
 
 /// Returns the template with which to create a tenant.
 pub(crate) fn template_of(shared: Option<&SharedTemplate>) -> Result<Template, StoreError> {
-    let Some(shared) = shared else { return Ok(Template { id: EMPTY_TEMPLATE.to_owned(), entries: Vec::new() }) };
+    let Some(shared) = shared else { return Ok(Template::empty()) };
+    if is_base(&shared.id) {
+        return Ok(Template::of_base(&Tenant::logical(&shared.id)));
+    }
     let entries = shared.entries.iter().map(|entry| {
         let (resource, namespace, name) = (entry.resource.clone(), entry.namespace.clone(), entry.name.clone());
         encoded(entry).map(|body| TemplateEntry { resource, namespace, name, body })
@@ -105,7 +106,7 @@ pub(crate) fn template_of(shared: Option<&SharedTemplate>) -> Result<Template, S
 }
 
 fn encoded(entry: &Entry) -> Result<Encoded, StoreError> {
-    entry.body.encoded(entry.revision).ok_or_else(|| {
+    entry.encoded().ok_or_else(|| {
         let object = format!("{} {}/{}", entry.resource.as_str(), entry.namespace, entry.name);
         StoreError::Unavailable { reason: format!("{object} has an invalid resourceVersion").into() }
     })

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use allotment_machinery::object::Encoded;
 
 pub use archive::{ArchiveError, verify_archive};
-pub(crate) use import::{EMPTY_TEMPLATE, template_of};
+pub(crate) use import::template_of;
 pub(crate) use records::Record;
 pub use records::{Records, Summary, TransferError};
 
@@ -31,6 +31,8 @@ pub struct Export {
     revision: Revision,
     templates: Vec<Arc<SharedTemplate>>,
     tenants: BTreeMap<Tenant, Collections>,
+    /// The base of each copy.
+    bases: BTreeMap<Tenant, Arc<SharedTemplate>>,
 }
 
 impl Export {
@@ -49,6 +51,7 @@ impl Export {
             revision: Revision(state.revision),
             templates: templates.cloned().collect(),
             tenants: tenants.collect(),
+            bases: state.bases_of_copies(),
         }
     }
 
@@ -98,30 +101,46 @@ impl Export {
 
     /// Adds or replaces an object, and adds its tenant if necessary.
     pub fn put(&mut self, key: Key, body: Encoded) {
+        self.detach_copies(&key.tenant);
         let objects = self.tenants.entry(key.tenant.clone()).or_default().entry(key.resource.clone()).or_default();
         objects.put(Arc::new(Entry::of(key, self.revision, body)));
     }
 
     /// Removes a tenant and its objects.
     pub fn remove_tenant(&mut self, tenant: &Tenant) {
+        self.detach_copies(tenant);
         self.tenants.remove(tenant);
+    }
+
+    /// Makes the copies of a tenant independent of it.
+    fn detach_copies(&mut self, tenant: &Tenant) {
+        self.bases.retain(|_, base| base.id != tenant.as_str());
     }
 
     /// Returns the content in order. Each tenant is released once it has been read.
     pub(crate) fn records(self) -> impl Iterator<Item = Record> + Send + 'static {
-        let Export { revision, templates, tenants } = self;
-        let head = [Record::Revision(revision)].into_iter().chain(templates.clone().into_iter().map(Record::Template));
-        head.chain(tenants.into_iter().flat_map(move |(tenant, all)| tenant_records(&templates, tenant, &all)))
+        let Export { revision, templates, tenants, bases } = self;
+        let (mut related, others): (Vec<_>, Vec<_>) =
+            tenants.into_iter().partition(|(tenant, _)| tenant.is_base() || bases.contains_key(tenant));
+        // The sort is stable, so a base stays ahead of its copies.
+        related.sort_by_cached_key(|(tenant, _)| bases.get(tenant).map_or(tenant.as_str(), |base| &base.id).to_owned());
+        let related =
+            related.into_iter().flat_map(move |(tenant, all)| tenant_records(bases.get(&tenant), tenant, &all));
+        let definitions = templates.clone().into_iter().map(Record::Template);
+        let others = others.into_iter().flat_map(move |(tenant, all)| {
+            let template = templates.iter().find(|template| template.entries.iter().any(|entry| shares(&all, entry)));
+            tenant_records(template, tenant, &all)
+        });
+        [Record::Revision(revision)].into_iter().chain(related).chain(definitions).chain(others)
     }
 }
 
 /// Returns a tenant as its differences from a template, so that the objects that tenants share are not copied for each.
 fn tenant_records(
-    templates: &[Arc<SharedTemplate>],
+    template: Option<&Arc<SharedTemplate>>,
     tenant: Tenant,
     collections: &Collections,
 ) -> impl Iterator<Item = Record> + Send + use<> {
-    let template = templates.iter().find(|template| template.entries.iter().any(|entry| shares(collections, entry)));
     let mut head = vec![Record::Tenant(tenant.clone(), template.cloned())];
     for entry in template.into_iter().flat_map(|template| &template.entries) {
         match find(collections, entry) {

@@ -13,12 +13,13 @@ use crate::history::SharedTemplate;
 use crate::{Entry, Key, Keyring, OpenError, Revision, StoreError, Tenant};
 
 /// A part of a store's content. A template precedes its tenants, and each tenant is directly followed by its objects.
+/// Bases come first, each followed by its copies.
 pub(crate) enum Record {
     Template(Arc<SharedTemplate>),
     Tenant(Tenant, Option<Arc<SharedTemplate>>),
     /// An object that the tenant does not share with its template.
     Object(Tenant, Arc<Entry>),
-    /// An object that the tenant shares with its template.
+    /// An object that the tenant shares with its template. In a copy that is read from a directory, it may lack its body.
     Inherited(Tenant, Arc<Entry>),
     /// An object of the template that the tenant lacks.
     Deleted(Tenant, Arc<Entry>),

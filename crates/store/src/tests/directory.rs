@@ -68,7 +68,8 @@ async fn rejects_locked_directory() {
 
 #[tokio::test]
 async fn rejects_foreign_directory_without_modifying_it() {
-    for (name, content) in [("notes.txt", "mine"), ("FORMAT", "allotment-store 4\n"), ("FORMAT", "x"), ("FORMAT", "")] {
+    for (name, content) in [("notes.txt", "mine"), ("FORMAT", "allotment-store 999\n"), ("FORMAT", "x"), ("FORMAT", "")]
+    {
         let scratch = private_temp_dir();
         std::fs::write(scratch.path().join(name), content).expect("writes");
         std::fs::set_permissions(scratch.path().join(name), PermissionsExt::from_mode(0o600)).expect("sets its mode");
@@ -76,7 +77,7 @@ async fn rejects_foreign_directory_without_modifying_it() {
         let error = open(scratch.path()).await.expect_err("is rejected");
         match (name, content) {
             ("notes.txt", _) => assert!(matches!(error, OpenError::Foreign { .. }), "{error}"),
-            (_, "allotment-store 4\n") => assert!(matches!(error, OpenError::Newer { found: 4, .. }), "{error}"),
+            (_, "allotment-store 999\n") => assert!(matches!(error, OpenError::Newer { found: 999, .. }), "{error}"),
             _ => assert!(matches!(error, OpenError::Format { .. }), "{error}"),
         }
         assert_eq!(listing(scratch.path()), before, "files must be unchanged");

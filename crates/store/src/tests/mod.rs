@@ -1,5 +1,6 @@
 //! Backend tests: conformance, model-based testing, crash consistency and format compatibility.
 
+pub(crate) mod bases;
 mod directory;
 mod durability;
 mod encryption;
