@@ -172,7 +172,7 @@ pub(crate) async fn decide(server: &ApiServer, tenant: &TenantState, user: &User
         return Decision::Allow { reason: String::new() };
     }
     let decision =
-        tenant.access.rbac.with_policy(server.store(), &tenant.tenant, |policy| policy.try_decide(user, action)).await;
+        tenant.access.rbac.with_policy(server.store(), tenant, |policy| policy.try_decide(user, action)).await;
     // An earlier process may have exited after writing roles but before aggregating them.
     if tenant.access.rbac.take_fresh() {
         server.aggregation().enqueue(&tenant.tenant);
@@ -200,8 +200,7 @@ async fn decide_metered(
         let work = async {
             cx.meter.spend_all().await;
             let (rbac, store) = (&cx.tenant.access.rbac, cx.server.store());
-            let grants =
-                rbac.with_policy(store, &cx.tenant.tenant, |policy| policy.grants(&cx.user, &request.namespace));
+            let grants = rbac.with_policy(store, &cx.tenant, |policy| policy.grants(&cx.user, &request.namespace));
             let grants = grants.await.map_err(|error| error.to_string())?;
             Ok(grants.decide(&cx.user, &Action::from_request(&request, &verb)))
         };

@@ -124,6 +124,7 @@ async fn list_and_watch(
             }
             event = source.next() => {
                 let event = match event {
+                    Ok(event) if event.tenant.is_hidden() => continue,
                     Ok(event) => event,
                     Err(error) => {
                         drain(&mut workers, queue).await;
@@ -181,7 +182,8 @@ async fn scan(
     runner: &mut Runner,
 ) -> Result<Revision, StoreError> {
     let revision = server.store().revision().await?;
-    let tenants: BTreeSet<_> = server.store().tenants().await?.into_iter().collect();
+    let tenants: BTreeSet<_> =
+        server.store().tenants().await?.into_iter().filter(|tenant| !tenant.is_hidden()).collect();
     // Items from the previous watch may belong to tenants that were deleted since.
     queue.retain(|item| tenants.contains(&item.tenant));
     runner.retain_tenants(|tenant| tenants.contains(tenant));

@@ -137,6 +137,8 @@ impl ApiServer {
             };
             if is_cached(&event.entry.resource)
                 && let Some(tenant) = self.known_tenant(&event.tenant)
+                // A copy lists these objects when it starts.
+                && !tenant.inherited.contains(&event.entry)
             {
                 tenant.apply(&event, self);
                 if event.entry.resource.as_str() == CLUSTER_ROLES {

@@ -78,8 +78,12 @@ impl TenantState {
                 if state.lock().ignore_poison().has(entry) {
                     continue;
                 }
-                cx.meter.spend(entry.body_len() * STEPS_PER_BYTE).await;
-                let kind = self.kind_of(entry, server);
+                if self.inherited.get::<Kind>(entry).is_none() {
+                    cx.meter.spend(entry.body_len() * STEPS_PER_BYTE).await;
+                }
+                // Another copy may have built the kind during the wait.
+                let shared = self.inherited.get(entry);
+                let kind = shared.or_else(|| Some(self.inherited.share(entry, self.kind_of(entry, server)?)));
                 let mut state = state.lock().ignore_poison();
                 if !state.has(entry) {
                     state.crds.insert(Arc::clone(&entry.name), (entry.revision, kind));
@@ -108,6 +112,12 @@ impl TenantState {
             self.publish_kinds(&state);
         };
         if entry.body_len() * STEPS_PER_BYTE < INLINE_STEPS { apply() } else { run_blocking(apply) }
+    }
+
+    /// Returns the kind that was built from this version of a CRD.
+    pub(super) fn compiled_kind(&self, entry: &Entry) -> Option<Arc<Kind>> {
+        let state = self.custom_kinds.state.lock().ignore_poison();
+        state.crds.get(&entry.name).filter(|(revision, _)| *revision == entry.revision)?.1.clone()
     }
 
     /// Replaces the built-in kinds and keeps the custom ones.

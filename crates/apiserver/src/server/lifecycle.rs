@@ -76,8 +76,7 @@ impl ApiServer {
     /// deleted.
     pub async fn expect_stored_tenants(&self) -> Result<(), StoreError> {
         let deadline = Instant::now() + STARTUP_TIMEOUT;
-        // Storage tenants whose name starts with an underscore hold internal records, and are never served.
-        let is_expected = |tenant: &Tenant| !tenant.as_str().starts_with('_') && self.tenant(tenant).is_none();
+        let is_expected = |tenant: &Tenant| !tenant.is_hidden() && self.tenant(tenant).is_none();
         let stored = self.store().tenants().await?.into_iter().filter(is_expected);
         let starting = stored.map(|tenant| (tenant, deadline)).collect();
         self.shared.lifecycle.lock().starting = starting;

@@ -2,12 +2,14 @@
 
 mod admission;
 mod backup;
+mod bases;
 mod cache_sync;
 mod context;
 mod cpu;
 mod custom_kinds;
 mod flow_control;
 mod hooks;
+mod inherited;
 mod lifecycle;
 mod options;
 mod pod_host;
@@ -41,6 +43,7 @@ pub use context::Context;
 pub(crate) use cpu::{INLINE_STEPS, Meter};
 use flow_control::FlowControl;
 pub(crate) use flow_control::Seat;
+pub(crate) use inherited::Inherited;
 pub use options::{Component, ServerOptions};
 pub use pod_host::{ApiServiceAddresses, PodHost};
 pub use pod_streams::{ByteStream, PodError, PodId, PodStream, RelayBody, RelayRequest};
@@ -135,6 +138,7 @@ struct Shared {
     synced: cache_sync::SyncedRevision,
     /// Deduplicates CRD schemas across tenants.
     interner: Arc<Interner>,
+    bases: inherited::Bases,
     metrics: Metrics,
     hooks: hooks::Hooks,
     cpu: cpu::Cpu,
@@ -184,6 +188,7 @@ impl ApiServer {
                 failed_task: OnceLock::new(),
                 synced: cache_sync::SyncedRevision::default(),
                 interner: Arc::default(),
+                bases: inherited::Bases::default(),
                 metrics: Metrics::default(),
                 hooks: hooks::Hooks::default(),
                 cpu: cpu::Cpu::default(),
@@ -396,6 +401,10 @@ impl ApiServer {
         namespaces.map_err(|error| ApiError::internal(error.to_string()))?;
         state.set_ready();
         self.shared.lifecycle.resume(&state.tenant);
+        if state.inherited.is_copy() {
+            // The controllers saw its objects before it was served, and are backing off.
+            self.shared.lifecycle.request_resync(&state.tenant);
+        }
         Ok(state)
     }
 

@@ -2,8 +2,8 @@
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_machinery::object::Encoded;
-use allotment_store::{Expect, Key, Resource, StoreError, Template, TemplateEntry, Write};
+use allotment_machinery::object::{Encoded, metadata_mut};
+use allotment_store::{Entry, Expect, Key, Resource, StoreError, Template, TemplateEntry, Write};
 use futures::future::try_join_all;
 use jiff::Timestamp;
 
@@ -53,7 +53,7 @@ fn service_cidr(range: ServiceRange, created: Timestamp) -> Option<TemplateEntry
 }
 
 /// Creates any missing system namespaces. They are not in the template, because tools identify a cluster by the UID of
-/// `kube-system`.
+/// `kube-system`. For the same reason, that namespace gets a new UID in a copy.
 pub(super) async fn ensure_namespaces(server: &ApiServer, tenant: &TenantState) -> Result<(), StoreError> {
     try_join_all(NAMESPACES.map(|name| ensure_namespace(server, tenant, name))).await.map(drop)
 }
@@ -62,11 +62,15 @@ async fn ensure_namespace(server: &ApiServer, tenant: &TenantState, name: &str) 
     let resource = Resource::new("namespaces", "");
     let key = Key { tenant: tenant.tenant.clone(), resource, namespace: "".into(), name: name.into() };
     for _ in 0..MAX_ATTEMPTS {
-        if server.store().get(&key).await?.is_some() {
-            return Ok(());
-        }
-        let Some(body) = namespace(name, server.entropy().uid(), server.clock().now()) else { return Ok(()) };
-        match server.store().commit(Write::Put { key: key.clone(), expect: Expect::Absent, body }).await {
+        let (expect, body) = match server.store().get(&key).await? {
+            None => (Expect::Absent, namespace(name, server.entropy().uid(), server.clock().now())),
+            Some(entry) if name == "kube-system" && tenant.inherited.contains(&entry) => {
+                (Expect::Revision(entry.revision), with_uid(&entry, server.entropy().uid()))
+            }
+            Some(_) => return Ok(()),
+        };
+        let Some(body) = body else { return Ok(()) };
+        match server.store().commit(Write::Put { key: key.clone(), expect, body }).await {
             Ok(_) => return Ok(()),
             // A concurrent write created it, or the response was lost. Read it again.
             Err(StoreError::Conflict { .. } | StoreError::Unknown { .. }) => {}
@@ -74,6 +78,12 @@ async fn ensure_namespace(server: &ApiServer, tenant: &TenantState, name: &str) 
         }
     }
     Err(StoreError::Unavailable { reason: format!("failed to create namespace {name}").into() })
+}
+
+fn with_uid(entry: &Entry, uid: String) -> Option<Encoded> {
+    let Ok(Value::Object(mut object)) = json::parse(&entry.body()) else { return None };
+    metadata_mut(&mut object)?.insert("uid", uid);
+    Encoded::of(&object)
 }
 
 fn namespace(name: &str, uid: String, created: Timestamp) -> Option<Encoded> {

@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::ApiServer;
 use super::cpu::Ledger;
 use super::custom_kinds::CustomKinds;
+use super::inherited::Inherited;
 use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
@@ -80,6 +81,7 @@ pub struct TenantState {
     /// Deduplicates CRD schemas across tenants.
     pub(super) interner: Arc<Interner>,
     pub(super) custom_kinds: CustomKinds,
+    pub(crate) inherited: Inherited,
     pub(super) cpu: Ledger,
     /// Keeps the accounts for the use of a host between two uses.
     pub(crate) host_holder: CachedHolder,
@@ -103,6 +105,7 @@ impl TenantState {
     pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, cel_dialect: Dialect, server: &ApiServer) -> Self {
         let published = Published { version: config.version.as_str().into(), root_ca_pem: config.root_ca_pem.clone() };
         TenantState {
+            inherited: server.shared.bases.of_tenant(server.store().as_ref(), &config.tenant),
             tenant: config.tenant,
             version: config.version,
             server_url: config.server_url,
@@ -158,7 +161,8 @@ impl TenantState {
     }
 
     /// Returns the version that `/version` reports.
-    pub(crate) fn current_version(&self) -> Arc<str> {
+    #[doc(hidden)]
+    pub fn current_version(&self) -> Arc<str> {
         self.published.read().ignore_poison().version.clone()
     }
 

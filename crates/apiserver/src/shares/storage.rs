@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Key, Part, Template, Tenant, Usage};
+use allotment_store::{Entry, Key, Origin, Part, Template, Tenant, Usage};
 use tokio::time::Instant;
 
 use super::ledger::owner_limit;
@@ -98,6 +98,40 @@ impl ApiServer {
                 error
             },
         )
+    }
+
+    /// Checks that the share of a namespace has room for a base with the footprint `growth`.
+    pub(crate) fn check_base_share(&self, namespace: &str, growth: u64) -> Result<(), String> {
+        let Some((used, free)) = self.scarce_storage(growth, 0) else { return Ok(()) };
+        let owner = PlatformScope::namespace_owner(namespace);
+        let held = self.owner_usage(&owner, used).total;
+        let limit = owner_limit(held, free);
+        if held + growth <= limit {
+            return Ok(());
+        }
+        self.storage().rejections.fetch_add(1, Relaxed);
+        Err(format!(
+            "exceeded share: {owner} stores {held} of its limit of {limit} bytes, and the snapshot adds {growth}; delete \
+             clusters or snapshots, or ask an operator to raise {MEMORY_SETTING}"
+        ))
+    }
+
+    /// Checks that a new cluster's share has room for a copy of a base with these objects.
+    ///
+    /// # Errors
+    /// A message that names the limit and the fix.
+    #[doc(hidden)]
+    pub fn check_copy_storage(&self, entries: &[Arc<Entry>]) -> Result<(), String> {
+        let growth = entries.iter().map(|entry| entry.inherited_footprint()).sum();
+        let limit = self.scarce_storage(growth, 0).map_or(u64::MAX, |(_, free)| free / 2);
+        if growth <= limit {
+            return Ok(());
+        }
+        self.storage().rejections.fetch_add(1, Relaxed);
+        Err(format!(
+            "exceeded share: a new cluster can store {limit} bytes, and the copy needs {growth}; delete clusters, or ask \
+             an operator to raise {MEMORY_SETTING}"
+        ))
     }
 
     /// Returns the storage limit that covers an object of the platform, if any.
@@ -190,7 +224,9 @@ impl ApiServer {
             return of_prefix(prefix);
         }
         let others: u64 = owners.iter().map(|part| of_prefix(&part.prefix)).sum();
-        self.store().footprint(Part::Tenant(cluster)).saturating_sub(others + self.storage().template.load(Relaxed))
+        let is_copy = matches!(self.store().origin(cluster), Some(Origin::Base(..)));
+        let template = if is_copy { 0 } else { self.storage().template.load(Relaxed) };
+        self.store().footprint(Part::Tenant(cluster)).saturating_sub(others + template)
     }
 
     /// Returns the footprint of an owner's clusters, and of the platform namespace that is `owner`, if it is one.
@@ -210,10 +246,15 @@ impl ApiServer {
         census.by_owner.get(owner).copied().unwrap_or_default()
     }
 
-    /// Returns the footprint of each owner's logical clusters and tenants.
+    /// Returns the footprint of each owner's logical clusters, tenants and snapshots.
     pub(super) fn count_owners(&self) -> BTreeMap<String, OwnerFootprint> {
         let mut by_owner = BTreeMap::<_, OwnerFootprint>::new();
         let Some(policy) = self.storage().policy.get() else { return by_owner };
+        for base in self.store().bases() {
+            let Some((namespace, _)) = base.as_base() else { continue };
+            let footprint = by_owner.entry(PlatformScope::namespace_owner(namespace)).or_default();
+            footprint.total += self.store().footprint(Part::Tenant(&base));
+        }
         for state in self.tenants() {
             let owners = policy.owners(&state.tenant);
             for part in &owners {

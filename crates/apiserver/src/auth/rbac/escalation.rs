@@ -81,7 +81,7 @@ async fn is_authorized(cx: &Context, verb: &str, resource: &str, name: &str) -> 
 }
 
 async fn with_policy<T>(cx: &Context, query: impl FnOnce(&Policy) -> T + Send) -> Result<T, ApiError> {
-    let result = cx.tenant.access.rbac.with_policy(cx.server.store(), &cx.tenant.tenant, query).await;
+    let result = cx.tenant.access.rbac.with_policy(cx.server.store(), &cx.tenant, query).await;
     result.map_err(|error| ApiError::internal(error.to_string()))
 }
 

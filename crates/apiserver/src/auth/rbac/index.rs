@@ -8,11 +8,12 @@ use std::sync::{Arc, RwLock};
 
 use allotment_machinery::json;
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Scope, Store, StoreError, Tenant};
+use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Scope, Store, StoreError};
 
 use super::RBAC_GROUP;
 use super::binding::Binding;
-use super::policy::Policy;
+use super::policy::{Policy, Role};
+use crate::server::{Inherited, TenantState};
 
 /// The indexed RBAC resources.
 const COLLECTIONS: [&str; 4] = ["roles", "clusterroles", "rolebindings", "clusterrolebindings"];
@@ -53,7 +54,7 @@ impl RbacIndex {
     pub(crate) async fn with_policy<T>(
         &self,
         store: &Arc<dyn Store>,
-        tenant: &Tenant,
+        tenant: &TenantState,
         query: impl FnOnce(&Policy) -> T + Send,
     ) -> Result<T, StoreError> {
         if !self.is_loaded() {
@@ -96,7 +97,7 @@ impl RbacIndex {
         self.fresh.swap(false, Ordering::Relaxed)
     }
 
-    async fn load(&self, store: &Arc<dyn Store>, tenant: &Tenant) -> Result<(), StoreError> {
+    async fn load(&self, store: &Arc<dyn Store>, tenant: &TenantState) -> Result<(), StoreError> {
         let _guard = self.loading.lock().await;
         while !self.is_loaded() {
             *self.state.write().ignore_poison() = State::Loading(Vec::new());
@@ -114,14 +115,15 @@ impl RbacIndex {
     }
 }
 
-async fn read(store: &Arc<dyn Store>, tenant: &Tenant) -> Result<Box<Policy>, StoreError> {
+async fn read(store: &Arc<dyn Store>, tenant: &TenantState) -> Result<Box<Policy>, StoreError> {
     let mut policy = Box::<Policy>::default();
     for (collection, plural) in COLLECTIONS.into_iter().enumerate() {
-        let scope = Scope { tenant: tenant.clone(), resource: Resource::new(plural, RBAC_GROUP), namespace: None };
+        let scope =
+            Scope { tenant: tenant.tenant.clone(), resource: Resource::new(plural, RBAC_GROUP), namespace: None };
         let page = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await?;
         policy.read_at[collection] = page.revision;
         for entry in page.entries {
-            put(&mut policy, collection, entry, false);
+            put(&mut policy, collection, &entry, false, &tenant.inherited);
         }
     }
     Ok(policy)
@@ -130,20 +132,19 @@ async fn read(store: &Arc<dyn Store>, tenant: &Tenant) -> Result<Box<Policy>, St
 /// Applies a change unless the list already included it. Replaying an older event could restore a deleted object.
 fn apply_change(policy: &mut Policy, change: Change) {
     if change.revision > policy.read_at[change.collection] {
-        put(policy, change.collection, change.entry, change.deleted);
+        put(policy, change.collection, &change.entry, change.deleted, &Inherited::default());
     }
 }
 
-fn put(policy: &mut Policy, collection: usize, entry: Arc<Entry>, deleted: bool) {
+fn put(policy: &mut Policy, collection: usize, entry: &Arc<Entry>, deleted: bool, inherited: &Inherited) {
     let name = (Arc::clone(&entry.namespace), Arc::clone(&entry.name));
     let is_role = matches!(COLLECTIONS[collection], "roles" | "clusterroles");
     match (is_role, deleted) {
-        (true, false) => policy.put_role(name, entry),
+        (true, false) => policy.put_role(name, inherited.get_or_parse(entry, || Role::new(Arc::clone(entry)))),
         (true, true) => policy.remove_role(&name),
         (false, false) => {
-            let object = json::parse(&entry.body()).unwrap_or_default();
-            let binding = Binding::parse(&object, &name.0);
-            policy.put_binding(name, binding);
+            let parse = || Binding::parse(&json::parse(&entry.body()).unwrap_or_default(), &entry.namespace);
+            policy.put_binding(name, inherited.get_or_parse(entry, parse));
         }
         (false, true) => policy.remove_binding(&name),
     }

@@ -42,20 +42,20 @@ pub(crate) struct Role {
 }
 
 impl Policy {
-    pub(super) fn put_role(&mut self, name: Name, entry: Arc<Entry>) {
-        self.roles.insert(name, Arc::new(Role { entry, rules: OnceLock::new() }));
+    pub(super) fn put_role(&mut self, name: Name, role: Arc<Role>) {
+        self.roles.insert(name, role);
     }
 
     pub(super) fn remove_role(&mut self, name: &Name) {
         self.roles.remove(name);
     }
 
-    pub(super) fn put_binding(&mut self, name: Name, binding: Binding) {
+    pub(super) fn put_binding(&mut self, name: Name, binding: Arc<Binding>) {
         self.remove_binding(&name);
         for subject in &binding.subjects {
             self.by_subject.entry(subject.key(&name.0)).or_default().insert(Arc::clone(&name.1));
         }
-        self.bindings.insert(name, Arc::new(binding));
+        self.bindings.insert(name, binding);
     }
 
     pub(super) fn remove_binding(&mut self, name: &Name) {
@@ -187,6 +187,10 @@ impl Grant {
 }
 
 impl Role {
+    pub(super) fn new(entry: Arc<Entry>) -> Self {
+        Role { entry, rules: OnceLock::new() }
+    }
+
     /// Returns the size of the stored role.
     pub(crate) fn bytes(&self) -> usize {
         self.entry.body_len()

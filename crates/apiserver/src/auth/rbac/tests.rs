@@ -27,9 +27,9 @@ fn add(policy: &mut Policy, plural: &str, object: &Value) {
     let entry = entry(plural, object);
     let name = (Arc::clone(&entry.namespace), Arc::clone(&entry.name));
     if plural.ends_with("bindings") {
-        policy.put_binding(name.clone(), Binding::parse(object, &name.0));
+        policy.put_binding(name.clone(), Arc::new(Binding::parse(object, &name.0)));
     } else {
-        policy.put_role(name, entry);
+        policy.put_role(name, Arc::new(super::policy::Role::new(entry)));
     }
 }
 

@@ -25,7 +25,7 @@ impl Connect for SelfSubjectRulesReview {
             .tenant
             .access
             .rbac
-            .with_policy(cx.server.store(), &cx.tenant.tenant, |policy| policy.grants(&cx.user, namespace));
+            .with_policy(cx.server.store(), &cx.tenant, |policy| policy.grants(&cx.user, namespace));
         let grants = lookup.await.map_err(|error| ApiError::internal(error.to_string()))?;
         cx.meter.spend(2 * grants.bytes()).await;
         let (rules, errors) = grants.rules();

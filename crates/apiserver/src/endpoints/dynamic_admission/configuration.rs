@@ -137,7 +137,7 @@ impl Policies {
 }
 
 /// Lists a resource and compiles the objects that have changed since `previous`.
-async fn load<T>(
+async fn load<T: Send + Sync + 'static>(
     cx: &Context,
     plural: &str,
     previous: &Compiled<T>,
@@ -147,14 +147,15 @@ async fn load<T>(
     let page = cx.server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await;
     let mut compiled = Compiled::new();
     for entry in page.map_err(|error| api_error(&error))?.entries {
-        let value = match previous.get(&entry.name).filter(|(revision, _)| *revision == entry.revision) {
-            Some((_, unchanged)) => Arc::clone(unchanged),
+        let unchanged = previous.get(&entry.name).filter(|(revision, _)| *revision == entry.revision);
+        let value = match unchanged.map(|(_, value)| Arc::clone(value)).or_else(|| cx.tenant.inherited.get(&entry)) {
+            Some(known) => known,
             None => {
                 cx.meter.spend(entry.body_len()).await;
                 let Ok(Value::Object(object)) = json::parse(&entry.body()) else {
                     return Err(ApiError::internal(format!("failed to decode {plural} {:?}", entry.name)));
                 };
-                Arc::new(cx.compute(|| compile(&object)).await)
+                cx.tenant.inherited.share(&entry, Arc::new(cx.compute(|| compile(&object)).await))
             }
         };
         compiled.insert(Arc::clone(&entry.name), (entry.revision, value));

@@ -1,0 +1,61 @@
+//! What the server contributes to writing and dropping a base, the hidden tenant that holds a snapshot (ADR 77).
+
+use std::sync::Arc;
+
+use allotment_store::{Entry, StoreError, Tenant, Usage, Write};
+
+use super::{ApiServer, TenantState};
+
+impl ApiServer {
+    /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases.
+    ///
+    /// # Errors
+    /// A message that names the limit and the fix.
+    #[doc(hidden)]
+    pub fn check_base_storage(&self, namespace: &str, limit: Usage, entries: &[Arc<Entry>]) -> Result<(), String> {
+        let store = self.store();
+        let added = entries.iter().fold(Usage::default(), |sum, entry| sum + entry.usage());
+        let own = store.bases().into_iter().filter(|base| base.as_base().is_some_and(|(owner, _)| owner == namespace));
+        let held = own.fold(Usage::default(), |sum, base| sum + store.usage(&base, &[]));
+        for (unit, held, added, limit) in
+            [("bytes", held.bytes, added.bytes, limit.bytes), ("objects", held.objects, added.objects, limit.objects)]
+        {
+            if held + added > limit {
+                return Err(format!(
+                    "exceeded quota: the snapshots of namespace {namespace} use {held} of their limit of {limit} {unit}, \
+                     and this one adds {added}; delete snapshots and their copies, or ask an operator to raise \
+                     --tenant-max-{unit}"
+                ));
+            }
+        }
+        // An object takes space in the log and in the store's next snapshot file.
+        if store.disk_space().is_some_and(|space| space.available < space.reserved + 2 * added.bytes) {
+            return Err("the server's disk has no room for the snapshot; ask an operator to free space".to_owned());
+        }
+        self.check_base_share(namespace, entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum())
+    }
+
+    /// Gives the copies of a new base the kinds that `source` has compiled. Each pair is an object of the source and
+    /// its counterpart in the base.
+    #[doc(hidden)]
+    pub fn share_kinds(&self, source: &TenantState, base: &Tenant, pairs: &[(Arc<Entry>, Arc<Entry>)]) {
+        let last = pairs.iter().map(|(_, stored)| stored.revision).max().unwrap_or_default();
+        let inherited = self.shared.bases.of_base(self.store().as_ref(), base.clone(), last);
+        for (original, stored) in pairs {
+            if let Some(kind) = source.compiled_kind(original) {
+                inherited.share(stored, kind);
+            }
+        }
+    }
+
+    /// Drops a base and its parsed objects.
+    ///
+    /// # Errors
+    /// [`StoreError::Conflict`] if the base has copies.
+    #[doc(hidden)]
+    pub async fn drop_base(&self, base: &Tenant) -> Result<(), StoreError> {
+        self.store().commit(Write::DropTenant { tenant: base.clone() }).await?;
+        self.shared.bases.prune(self.store().as_ref());
+        Ok(())
+    }
+}
