@@ -24,6 +24,7 @@ mod owners;
 mod prefixes;
 mod quotas;
 mod readiness;
+mod snapshots;
 mod tenants;
 pub mod webhook;
 mod workloads;

@@ -145,7 +145,7 @@ impl LogicalClusters {
         virtual_clusters.set_server(&server);
         server.set_managed_accounts(ACCESS_NAMESPACE, OBJECT_PREFIX);
         let template = Arc::new(bootstrap_template(created));
-        let quotas = Arc::new(Quotas::new(index.clone(), &template));
+        let quotas = Arc::new(Quotas::new(index.clone(), server.store().clone(), &template));
         server.set_quota_policy(quotas.clone());
         server.set_share_policy(Arc::new(Owners::new(quotas.clone())));
         let metrics = Arc::<ControllerMetrics>::default();
@@ -305,6 +305,7 @@ impl LogicalClusters {
             }
             None => self.set_controllers(&controllers),
         }
+        tasks.spawn(self.tenants.snapshots.clone().run());
         self.metrics.started(controllers.clone(), tasks.stopping());
         controllers
     }

@@ -9,7 +9,7 @@ use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
 use allotment_core::requests::Snapshot;
 use allotment_core::write::ObjectKey;
-use allotment_store::{Store, StoreError, Template, Tenant as StorageTenant, Usage};
+use allotment_store::{Origin, Store, StoreError, Template, Tenant as StorageTenant, Usage};
 
 use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::controllers::CurrentControllers;
@@ -24,7 +24,8 @@ const NESTED_SETTING: &str = "--tenant-max-objects or the NestedEtcd's spec.reso
 #[derive(Debug)]
 pub(crate) struct Quotas {
     index: Arc<ClusterIndex>,
-    /// The size of the default roles and bindings. All clusters share one copy, so it does not count.
+    store: Arc<dyn Store>,
+    /// The size of the built-in template of new clusters.
     bootstrap: Usage,
     controllers: CurrentControllers,
     /// The stopped controllers. No prefix is assigned until their successors have synced, so their cache still applies.
@@ -33,13 +34,12 @@ pub(crate) struct Quotas {
 }
 
 impl Quotas {
-    pub(crate) fn new(index: Arc<ClusterIndex>, template: &Template) -> Self {
-        // Clusters from earlier releases lack the platform's own marker, so only Kubernetes' default objects are exempt.
-        let defaults = || template.entries.iter().filter(|entry| entry.resource.as_str().ends_with(".k8s.io"));
-        let bytes = defaults().map(|entry| entry.body.bytes.len() as u64).sum();
-        let bootstrap = Usage { objects: defaults().count() as u64, bytes };
+    pub(crate) fn new(index: Arc<ClusterIndex>, store: Arc<dyn Store>, template: &Template) -> Self {
+        let bytes = template.entries.iter().map(|entry| entry.body.bytes.len() as u64).sum();
+        let bootstrap = Usage { objects: template.entries.len() as u64, bytes };
         Quotas {
             index,
+            store,
             bootstrap,
             controllers: CurrentControllers::default(),
             previous: CurrentControllers::default(),
@@ -63,6 +63,23 @@ impl Quotas {
             self.previous.clear();
         }
         Some(current)
+    }
+
+    /// Returns the size of a cluster's built-in template, which does not count. It differs between releases.
+    fn exempt(&self, tenant: &StorageTenant) -> Usage {
+        match self.store.origin(tenant) {
+            Some(Origin::Template(usage)) => usage,
+            // A copy has the built-in objects too, but the other objects of its snapshot count.
+            _ => self.bootstrap,
+        }
+    }
+
+    /// Returns the limit on all snapshots of a namespace that adds one of `source`. A full source alone fits.
+    pub(crate) fn snapshot_limit(&self, source: &StorageTenant) -> Usage {
+        let defaults = self.limits(None);
+        let own = self.with_cluster(source.as_str(), |_, limits| limits).unwrap_or(defaults);
+        let (objects, bytes) = (own.max_objects.max(defaults.max_objects), own.max_bytes.max(defaults.max_bytes));
+        Usage { objects, bytes } + self.exempt(source)
     }
 
     /// Returns the default limits, with an optional override of the size.
@@ -118,12 +135,17 @@ impl Quotas {
         let id = storage.as_str();
         if let Some(nested) = self.index.nested(id) {
             let (limits, _) = self.nested_limits(&nested);
-            return Some(vec![row(&nested.key.to_string(), None, store.usage(storage, &[]) - self.bootstrap, limits)]);
+            return Some(vec![row(
+                &nested.key.to_string(),
+                None,
+                store.usage(storage, &[]) - self.exempt(storage),
+                limits,
+            )]);
         }
         let name = self.index.get(id)?.0.to_string();
         let (cluster, limits) = self.with_cluster(id, |cluster, limits| (cluster.clone(), limits))?;
         let owner = cluster.spec.tenants.iter().find(|tenant| tenant.prefix.is_empty() && !tenant.released);
-        let rest = row(&name, owner, store.usage(storage, &prefixes(&cluster)) - self.bootstrap, limits);
+        let rest = row(&name, owner, store.usage(storage, &prefixes(&cluster)) - self.exempt(storage), limits);
         let tenants = tenants_with_quota(&cluster)
             .map(|tenant| row(&name, Some(tenant), store.prefix_usage(storage, &tenant.prefix), limits));
         Some(tenants.chain([rest]).collect())
@@ -149,7 +171,7 @@ impl QuotaPolicy for Quotas {
             None if self.index.get(tenant.as_str()).is_some() => None,
             None => Some((everything, self.limits(None), PURPOSE_SETTING)),
         })?;
-        let exempt = if matches!(scope, QuotaScope::Prefix(_)) { Usage::default() } else { self.bootstrap };
+        let exempt = if matches!(scope, QuotaScope::Prefix(_)) { Usage::default() } else { self.exempt(tenant) };
         Some(Quota { scope, exempt, limit: Usage { objects: limits.max_objects, bytes: limits.max_bytes }, setting })
     }
 

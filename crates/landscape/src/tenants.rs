@@ -11,7 +11,7 @@ use allotment_apiserver::server::{ApiServer, TenantConfig};
 use allotment_apiserver::tls::ServingCertificates;
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::Endpoint;
-use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
+use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Snapshots, Tenant, TenantError, Tenants};
 use allotment_core::quota::QuotaUsage;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
@@ -24,6 +24,7 @@ use kube::Client;
 use crate::client::client_of;
 use crate::cluster_index::{ClusterIndex, NestedOwner};
 use crate::quotas::Quotas;
+use crate::snapshots::StoredSnapshots;
 pub use record::SYSTEM_TENANT;
 pub(crate) use shared::SharedTenants;
 
@@ -44,6 +45,7 @@ pub(crate) struct LogicalTenants {
     root_ca_pem: Arc<str>,
     index: Arc<ClusterIndex>,
     quotas: Arc<Quotas>,
+    pub(crate) snapshots: Arc<StoredSnapshots>,
     /// Unset if the server has no TLS listener.
     pub(crate) certificates: OnceLock<Arc<ServingCertificates>>,
 }
@@ -65,7 +67,18 @@ impl LogicalTenants {
         index: Arc<ClusterIndex>,
         quotas: Arc<Quotas>,
     ) -> Self {
-        LogicalTenants { server, template, base_url, home, root_ca_pem, index, quotas, certificates: OnceLock::new() }
+        let snapshots = Arc::new(StoredSnapshots::new(server.clone(), quotas.clone()));
+        LogicalTenants {
+            server,
+            template,
+            base_url,
+            home,
+            root_ca_pem,
+            index,
+            quotas,
+            snapshots,
+            certificates: OnceLock::new(),
+        }
     }
 
     fn config(&self, id: &str, version: String, access: AccessConfig) -> TenantConfig {
@@ -139,6 +152,7 @@ impl Tenants for LogicalTenants {
     async fn remove(&self, id: &str) -> Result<(), TenantError> {
         self.server.remove_tenant(&StorageTenant::logical(id)).await.map_err(failed)?;
         self.forget(id);
+        self.snapshots.request_sweep();
         Ok(())
     }
 
@@ -165,6 +179,10 @@ impl Tenants for LogicalTenants {
 
     fn mark_orphaned(&self, id: &str) {
         self.server.mark_orphaned(&StorageTenant::logical(id));
+    }
+
+    fn snapshots(&self) -> Option<&dyn Snapshots> {
+        Some(self.snapshots.as_ref())
     }
 
     fn admin(&self, id: &str) -> Client {
@@ -217,7 +235,7 @@ impl NestedTenants for LogicalTenants {
         }
         let (store, target) = (self.server.store().as_ref(), StorageTenant::logical(target));
         // These writes also wait for any write that the source had submitted before it stopped.
-        let template = Arc::new(Template { id: "empty".to_owned(), entries: Vec::new() });
+        let template = Arc::new(Template::empty());
         store.commit(Write::DropTenant { tenant: target.clone() }).await.map_err(failed)?;
         store.commit(Write::Instantiate { tenant: target.clone(), template }).await.map_err(failed)?;
         let source = StorageTenant::logical(source);

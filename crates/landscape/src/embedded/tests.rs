@@ -39,7 +39,7 @@ impl Entropy for FakeEnv {
 }
 
 /// Returns a function that configures replicas of one landscape on `store`.
-pub(super) fn replicas_on(store: Memory) -> impl Fn() -> Config {
+pub(crate) fn replicas_on(store: Memory) -> impl Fn() -> Config {
     let env = Arc::<FakeEnv>::default();
     let key = || RandomKeys.generate().expect("a key");
     let authority = CertificateAuthority::new("test", key(), NOW, 10 * 365 * 24 * 3600).expect("an authority");

@@ -14,7 +14,7 @@ use std::time::Duration;
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
 use allotment_controllers::framework::{ObjectKey, Term};
 use allotment_controllers::providers::Endpoint;
-use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
+use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Snapshots, Tenant, TenantError, Tenants};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use allotment_pki::{CertificatePair, PublicKey};
@@ -253,6 +253,10 @@ impl Tenants for SharedTenants {
 
     fn mark_orphaned(&self, id: &str) {
         self.stage(id, |patch| patch.orphaned = true);
+    }
+
+    fn snapshots(&self) -> Option<&dyn Snapshots> {
+        self.local.snapshots()
     }
 
     fn admin(&self, id: &str) -> Client {

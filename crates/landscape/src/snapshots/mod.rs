@@ -1,0 +1,254 @@
+//! Stores the snapshots of logical and virtual clusters (ADR 77).
+//!
+//! A snapshot is a base in the store and a marker. Taking it writes the marker last, and releasing it deletes the
+//! marker. A base without a marker is thus unfinished or released, and is dropped once it has no copies.
+
+mod content;
+mod marker;
+#[cfg(test)]
+mod tests;
+mod workloads;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use allotment_apiserver::server::{ApiServer, TenantState};
+use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
+use allotment_macros::async_impl;
+use allotment_store::{Entry, Expect, LockGuard, LockMode, Store, StoreError, Template, Tenant, Write};
+use allotment_syncer::is_virtual;
+use futures::stream::{FuturesUnordered, TryStreamExt as _};
+use tokio::sync::{Mutex, MutexGuard, Notify};
+use tokio::task::yield_now;
+
+use crate::quotas::Quotas;
+use content::Filter;
+use marker::Marker;
+
+/// How often the leader retries dropping the bases without a marker.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// The limits of a batch of objects. Other requests get the thread and the store's writer between two batches.
+const MAX_BATCH_OBJECTS: usize = 128;
+const MAX_BATCH_BYTES: usize = 2 << 20;
+
+/// The snapshots in the store of an API server.
+#[derive(Debug)]
+pub(crate) struct StoredSnapshots {
+    server: ApiServer,
+    quotas: Arc<Quotas>,
+    /// Held while a base is written or dropped, so that limits hold and a sweep spares a snapshot in progress.
+    writing: Mutex<()>,
+    sweep_requested: Notify,
+}
+
+impl StoredSnapshots {
+    pub(crate) fn new(server: ApiServer, quotas: Arc<Quotas>) -> Self {
+        StoredSnapshots { server, quotas, writing: Mutex::default(), sweep_requested: Notify::new() }
+    }
+
+    /// Erases unfinished and released snapshots. The leader runs it until its term ends.
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            let sweep = async {
+                if self.unmarked().await?.is_empty() {
+                    return Ok(());
+                }
+                let _locks = self.lock().await?;
+                self.sweep().await
+            };
+            if let Err(error) = sweep.await {
+                tracing::warn!(%error, "failed to erase unused snapshots, retrying");
+            }
+            // Both a request and the timeout start the next sweep.
+            let _ = tokio::time::timeout(SWEEP_INTERVAL, self.sweep_requested.notified()).await;
+        }
+    }
+
+    /// Reports that a snapshot may have lost its last copy.
+    pub(crate) fn request_sweep(&self) {
+        self.sweep_requested.notify_one();
+    }
+
+    fn store(&self) -> &dyn Store {
+        self.server.store().as_ref()
+    }
+
+    /// The store's lock fences off a former leader.
+    async fn lock(&self) -> Result<(LockGuard, MutexGuard<'_, ()>), StoreError> {
+        let local = self.writing.lock().await;
+        Ok((self.store().lock("snapshots", LockMode::Exclusive).await?, local))
+    }
+
+    async fn unmarked(&self) -> Result<Vec<Tenant>, StoreError> {
+        let mut bases = self.store().bases();
+        if !bases.is_empty() {
+            let markers = self.store().list(marker::all()).await?.entries;
+            let is_unmarked = |id: &str| markers.binary_search_by(|marker| (*marker.name).cmp(id)).is_err();
+            bases.retain(|base| base.as_base().is_some_and(|(_, id)| is_unmarked(id)));
+        }
+        Ok(bases)
+    }
+
+    /// Drops the bases that have neither a marker nor copies. The caller must hold the locks.
+    async fn sweep(&self) -> Result<(), StoreError> {
+        for base in self.unmarked().await? {
+            match self.server.drop_base(&base).await {
+                Ok(()) | Err(StoreError::Conflict { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the marker of a snapshot that has all of its objects.
+    async fn read(&self, id: &str) -> Result<Option<Marker>, SnapshotError> {
+        let key = marker::key(id);
+        let Some(entry) = self.store().get(&key).await.map_err(unavailable)? else { return Ok(None) };
+        let marker = Marker::decode(&entry)?;
+        let (found, expected) = (self.store().usage(&marker.base(), &[]).objects, marker.objects);
+        if found == expected {
+            return Ok(Some(marker));
+        }
+        // It may have been erased after the first read.
+        if self.store().get(&key).await.map_err(unavailable)?.is_none() {
+            return Ok(None);
+        }
+        Err(SnapshotError::Unreadable(format!(
+            "the store holds {found} of its {expected} objects, for example after a repair; take a new snapshot"
+        )))
+    }
+
+    /// Writes the objects of a snapshot, and returns its marker. The caller must hold the locks.
+    async fn write_base(&self, request: &SnapshotRequest, source: &TenantState) -> Result<Marker, SnapshotError> {
+        let page = self.store().list_tenant(&source.tenant).await.map_err(unavailable)?;
+        let (taken, version) = (self.server.clock().now().as_second(), source.current_version().to_string());
+        let (mut filter, mut kept) = (Filter::new(is_virtual(&source.tenant)), Vec::new());
+        for batch in batches(&page.entries) {
+            kept.extend(batch.iter().filter(|entry| filter.observe(entry)).cloned());
+            yield_now().await;
+        }
+        let limit = self.quotas.snapshot_limit(&source.tenant);
+        self.server.check_base_storage(&request.namespace, limit, &kept).map_err(SnapshotError::LimitExceeded)?;
+
+        let base = Tenant::base(&request.namespace, &request.id);
+        for tenant in [base.clone(), marker::tenant()] {
+            let template = Arc::new(Template::empty());
+            self.store().commit(Write::Instantiate { tenant, template }).await.map_err(unavailable)?;
+        }
+        let mut pairs = Vec::with_capacity(kept.len());
+        for batch in batches(&kept) {
+            let mut writes: FuturesUnordered<_> = batch.iter().map(|entry| self.put(&base, &filter, entry)).collect();
+            while let Some(pair) = writes.try_next().await? {
+                pairs.extend(pair);
+            }
+        }
+        self.server.share_kinds(source, &base, &pairs);
+        Ok(Marker {
+            id: request.id.clone(),
+            namespace: request.namespace.clone(),
+            record: request.record.clone(),
+            revision: page.revision.0,
+            taken,
+            version,
+            objects: kept.len() as u64,
+            secrets: kept.iter().filter(|entry| entry.resource.as_str() == "secrets").count() as u64,
+            bytes: self.store().usage(&base, &[]).bytes,
+        })
+    }
+
+    /// Stores one object, and returns it with its counterpart in the base.
+    async fn put(
+        &self,
+        base: &Tenant,
+        filter: &Filter,
+        entry: &Arc<Entry>,
+    ) -> Result<Option<(Arc<Entry>, Arc<Entry>)>, SnapshotError> {
+        let body = filter.render(entry).ok_or_else(|| {
+            let (resource, Entry { namespace, name, .. }) = (entry.resource.as_str(), &**entry);
+            SnapshotError::Unreadable(format!("{resource} {namespace}/{name} of the source is damaged; delete it"))
+        })?;
+        let write = Write::Put { key: entry.key(base), expect: Expect::Absent, body };
+        Ok(self.store().commit(write).await.map_err(unavailable)?.entry.map(|stored| (entry.clone(), stored)))
+    }
+}
+
+#[async_impl]
+impl Snapshots for StoredSnapshots {
+    async fn take(&self, request: &SnapshotRequest) -> Result<SnapshotInfo, SnapshotError> {
+        let _locks = self.lock().await.map_err(unavailable)?;
+        if let Some(marker) = self.read(&request.id).await? {
+            return Ok(marker.into_info());
+        }
+        let source = self.server.tenant(&Tenant::logical(&request.source));
+        let source = source.filter(|source| !source.tenant.is_platform()).ok_or(SnapshotError::SourceNotServed)?;
+        // This also removes an earlier attempt.
+        self.sweep().await.map_err(unavailable)?;
+        let marker = self.write_base(request, &source).await.inspect_err(|_| self.request_sweep())?;
+        let body = marker.encode().ok_or_else(|| unavailable("failed to encode the snapshot's marker"))?;
+        let write = Write::Put { key: marker::key(&request.id), expect: Expect::Absent, body };
+        self.store().commit(write).await.map_err(unavailable)?;
+        Ok(marker.into_info())
+    }
+
+    async fn describe(&self, id: &str) -> Result<Option<SnapshotInfo>, SnapshotError> {
+        Ok(self.read(id).await?.map(Marker::into_info))
+    }
+
+    async fn list(&self) -> Result<Vec<SnapshotInfo>, SnapshotError> {
+        let markers = self.store().list(marker::all()).await.map_err(unavailable)?.entries;
+        // `describe` reports an unreadable marker. It must not hide the others.
+        Ok(markers.iter().filter_map(|entry| Marker::decode(entry).ok()).map(Marker::into_info).collect())
+    }
+
+    async fn release(&self, id: &str) -> Result<(), SnapshotError> {
+        let key = marker::key(id);
+        if let Some(entry) = self.store().get(&key).await.map_err(unavailable)? {
+            match self.store().commit(Write::Delete { key, expect: entry.revision, last: None }).await {
+                Ok(_) | Err(StoreError::Conflict { current: None }) => {}
+                Err(error) => return Err(unavailable(error)),
+            }
+        }
+        self.request_sweep();
+        Ok(())
+    }
+
+    async fn create_copy(&self, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError> {
+        let tenant = Tenant::logical(tenant);
+        if !self.store().resources(&tenant).await.map_err(unavailable)?.is_empty() {
+            return Ok(());
+        }
+        let marker = self.read(id).await?.ok_or(SnapshotError::NotFound)?;
+        if marker.version != version {
+            return Err(SnapshotError::VersionMismatch { snapshot: marker.version, requested: version.to_owned() });
+        }
+        let entries = self.store().list_tenant(&marker.base()).await.map_err(unavailable)?.entries;
+        self.server.check_copy_storage(&entries).map_err(SnapshotError::LimitExceeded)?;
+        match self
+            .store()
+            .commit(Write::Instantiate { tenant, template: Arc::new(Template::of_base(&marker.base())) })
+            .await
+        {
+            Err(StoreError::NoTenant { .. }) => Err(SnapshotError::NotFound),
+            result => result.map(drop).map_err(unavailable),
+        }
+    }
+}
+
+fn batches(mut entries: &[Arc<Entry>]) -> Vec<&[Arc<Entry>]> {
+    let mut batches = Vec::new();
+    while !entries.is_empty() {
+        let mut bytes = 0;
+        let fitting = entries.iter().take(MAX_BATCH_OBJECTS).take_while(|entry| {
+            bytes += entry.body_len();
+            bytes <= MAX_BATCH_BYTES
+        });
+        let (batch, rest) = entries.split_at(fitting.count().max(1));
+        batches.push(batch);
+        entries = rest;
+    }
+    batches
+}
+
+fn unavailable(error: impl std::fmt::Display) -> SnapshotError {
+    SnapshotError::Unavailable(error.to_string())
+}

@@ -1,0 +1,90 @@
+//! Removes what a host has given to the objects of a virtual cluster, so that a copy starts its workloads again.
+
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::Fields as _;
+
+/// Resets an object. Returns `false` if a copy must not have it.
+type Rule = fn(&mut Value) -> bool;
+
+/// Returns the rule for a resource, if it has one.
+pub(super) fn rule(resource: &str) -> Option<Rule> {
+    Some(match resource {
+        "nodes" | "persistentvolumes" | "storageclasses.storage.k8s.io" | "ingressclasses.networking.k8s.io" => {
+            |_| false
+        }
+        "endpoints" | "endpointslices.discovery.k8s.io" => |endpoints| !lists_pods(endpoints),
+        "pods" => reset_pod,
+        "services" => reset_service,
+        "persistentvolumeclaims" => reset_claim,
+        "ingresses.networking.k8s.io" => reset_load_balancer,
+        "deployments.apps"
+        | "replicasets.apps"
+        | "statefulsets.apps"
+        | "daemonsets.apps"
+        | "replicationcontrollers" => reset_readiness,
+        _ => return None,
+    })
+}
+
+/// Returns whether Endpoints or an EndpointSlice hold addresses of the source's Pods.
+fn lists_pods(object: &Value) -> bool {
+    let subsets = object.list("subsets").iter();
+    let addresses = subsets.flat_map(|subset| [subset.list("addresses"), subset.list("notReadyAddresses")]).flatten();
+    addresses.chain(object.list("endpoints")).any(|address| address.text("targetRef.kind") == "Pod")
+}
+
+/// A finished Pod keeps its result, so that its Job does not run again.
+fn reset_pod(pod: &mut Value) -> bool {
+    remove(pod, &["spec.nodeName", "status.hostIP", "status.hostIPs", "status.podIP", "status.podIPs"]);
+    if !matches!(pod.text("status.phase"), "Succeeded" | "Failed") {
+        let class = pod.take("status.qosClass");
+        remove(pod, &["spec.ephemeralContainers", "status"]);
+        pod.set("status.phase", "Pending");
+        pod.set("status.qosClass", class);
+    }
+    !pod.has("metadata.deletionTimestamp")
+}
+
+/// The syncer gets new addresses from the host. It also creates the DNS Service, whose address cannot change.
+fn reset_service(service: &mut Value) -> bool {
+    if service.text("spec.clusterIP") != "None" {
+        remove(service, &["spec.clusterIP", "spec.clusterIPs", "spec.healthCheckNodePort"]);
+    }
+    for port in service.field_mut("spec").get_mut("ports").and_then(Value::as_array_mut).into_iter().flatten() {
+        port.take("nodePort");
+    }
+    reset_load_balancer(service)
+        && (service.text("metadata.namespace"), service.text("metadata.name")) != ("kube-system", "kube-dns")
+}
+
+fn reset_claim(claim: &mut Value) -> bool {
+    claim.take("spec.volumeName");
+    claim.set("status", json!({"phase": "Pending"}));
+    if let Some(annotations) = claim.field_mut("metadata").get_mut("annotations").and_then(Value::as_object_mut) {
+        annotations.retain(|key, _| !key.starts_with("pv.kubernetes.io/"));
+    }
+    true
+}
+
+fn reset_load_balancer(object: &mut Value) -> bool {
+    object.set("status", json!({"loadBalancer": {}}));
+    true
+}
+
+/// The rest of the status stays, because it holds the state of a rollout.
+fn reset_readiness(workload: &mut Value) -> bool {
+    remove(workload, &["status.observedGeneration", "status.conditions", "status.readyReplicas"]);
+    for path in ["status.availableReplicas", "status.numberAvailable", "status.numberReady"] {
+        if workload.has(path) {
+            workload.set(path, 0_i64);
+        }
+    }
+    true
+}
+
+fn remove(object: &mut Value, paths: &[&str]) {
+    for path in paths {
+        object.take(path);
+    }
+}
