@@ -41,6 +41,12 @@ pub const MODIFY_WHITELIST: &str = "modify-spec-tolerations-whitelist";
 pub const ADMIN_ROLE: &str = "allotment:project-admin";
 /// ClusterRole that viewers have in their namespace.
 pub const VIEWER_ROLE: &str = "allotment:project-viewer";
+/// ClusterRole with which a Project's owners and admins request clusters in their namespace.
+pub const REQUESTER_ROLE: &str = "allotment:project-requester";
+/// ClusterRole with which a Project's viewers read the requests in their namespace.
+pub const REQUEST_VIEWER_ROLE: &str = "allotment:project-request-viewer";
+/// The key in the ConfigMap `allot-system/landscape-made` that gives members those two roles, if it is `true`.
+pub const PROJECT_REQUESTS: &str = "projectRequests";
 /// ClusterRole for operators, with all custom verbs.
 pub const OPERATOR_ROLE: &str = "allotment:garden-operator";
 

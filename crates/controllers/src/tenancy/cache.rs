@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::Seed;
+use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{RbacObject, Resource, Snapshot, TeamKind};
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 use kube::api::ObjectMeta;
 use serde::Serialize;
 
 use crate::admission_check::Trust;
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::strict_defaults::INITIALIZED_MARKER;
 
 /// Delay before a status that summarizes many objects is updated, so that one write covers a burst of changes.
 const STATUS_DELAY: Duration = Duration::from_millis(200);
@@ -28,6 +30,7 @@ pub(super) struct State {
     seeds: ObjectCache<Seed>,
     shoots: ObjectCache<ShootLocation>,
     namespaces: ObjectCache<Namespace>,
+    config_maps: ObjectCache<ConfigMap>,
     cluster_roles: ObjectCache<ClusterRole>,
     cluster_role_bindings: ObjectCache<ClusterRoleBinding>,
     role_bindings: ObjectCache<RoleBinding>,
@@ -153,6 +156,19 @@ impl Cached<State> for Namespace {
 
     fn index(state: &mut State, change: &Change<Self>) {
         state.snapshot.set_namespace(&change.key.name, change.after.clone());
+    }
+}
+
+impl Cached<State> for ConfigMap {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.config_maps
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        if change.key.name == INITIALIZED_MARKER {
+            let value = change.after.as_ref().and_then(|marker| marker.data.as_ref()?.get(PROJECT_REQUESTS));
+            state.snapshot.set_project_requests(value.is_some_and(|value| value == "true"));
+        }
     }
 }
 

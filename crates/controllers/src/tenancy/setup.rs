@@ -3,11 +3,12 @@
 use std::convert::identity;
 
 use allotment_api::catalog::{Shoot, Stored};
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::MEMBER_RBAC;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{decide_binding, decide_group, decide_project, decide_taints};
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 
 use super::cache::{ShootLocation, State};
@@ -27,6 +28,7 @@ pub(crate) fn register(registry: &mut Registry, trust: Trust) {
     registry.watch::<SeedBinding, _>(&cache);
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Namespace, _>(&cache);
+    registry.watch_with(&cache, WatchOptions::<ConfigMap>::default().namespace(SYSTEM_NAMESPACE), identity);
     let shoots = WatchOptions::<Stored<Shoot>>::default().page_size(SHOOT_PAGE_SIZE);
     registry.watch_with(&cache, shoots, ShootLocation::from);
     registry.watch_with(&cache, WatchOptions::<ClusterRole>::default().labels(MEMBER_RBAC), identity);

@@ -11,7 +11,8 @@ use serde_json::json;
 
 use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::{
-    decide_roles, render_expiring_role, render_namespace_roles, render_object_roles, without_new_subjects,
+    decide_roles, render_expiring_role, render_namespace_roles, render_object_roles, render_request_roles,
+    without_new_subjects,
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
@@ -77,6 +78,9 @@ impl<'a> Lifecycle<'a> {
             }
         }
         let mut roles = if self.has_namespace() { render_namespace_roles(team) } else { Vec::new() };
+        if self.has_namespace() && self.snapshot.project_requests {
+            roles.extend(render_request_roles(team));
+        }
         roles.extend(render_object_roles(team));
         if self.snapshot.unadmitted.contains(&team.key) {
             roles = without_new_subjects(self.snapshot, &team.key, roles);

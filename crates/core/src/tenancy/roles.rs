@@ -177,13 +177,26 @@ fn render_role(team: &Team<'_>, metadata: ObjectMeta, verbs: &[&str], subjects: 
 
 /// Returns the RoleBindings that give access to the team's namespace.
 pub(super) fn render_namespace_roles(team: &Team<'_>) -> Vec<RbacObject> {
+    render_bindings(team, "", names::ADMIN_ROLE, names::VIEWER_ROLE)
+}
+
+/// Returns the RoleBindings with which members request clusters. A group gets none, because any user can create one.
+pub(super) fn render_request_roles(team: &Team<'_>) -> Vec<RbacObject> {
+    match team.key.kind {
+        TeamKind::Project => render_bindings(team, "-requests", names::REQUESTER_ROLE, names::REQUEST_VIEWER_ROLE),
+        TeamKind::Group => Vec::new(),
+    }
+}
+
+fn render_bindings(team: &Team<'_>, suffix: &str, admin_role: &str, viewer_role: &str) -> Vec<RbacObject> {
     let bind = |roles: &[Role], cluster_role: &str| {
         let subjects = Some(subjects(team, roles)?);
-        let metadata = ObjectMeta { namespace: Some(team.namespace.clone()), ..metadata(team, roles[0]) };
+        let name = Some(format!("{}{suffix}", object_name(&team.key, roles[0])));
+        let metadata = ObjectMeta { name, namespace: Some(team.namespace.clone()), ..metadata(team, roles[0]) };
         Some(RbacObject::RoleBinding(Arc::new(RoleBinding { metadata, role_ref: role_ref(cluster_role), subjects })))
     };
-    let admins = bind(&[Role::Admin, Role::Owner], names::ADMIN_ROLE);
-    admins.into_iter().chain(bind(&[Role::Viewer], names::VIEWER_ROLE)).collect()
+    let admins = bind(&[Role::Admin, Role::Owner], admin_role);
+    admins.into_iter().chain(bind(&[Role::Viewer], viewer_role)).collect()
 }
 
 /// Returns the subjects as the API server stores them, or `None` if there are none.

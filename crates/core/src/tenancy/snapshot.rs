@@ -31,6 +31,8 @@ pub struct Snapshot {
     pub(super) unadmitted: BTreeSet<TeamKey>,
     /// The SeedBindings that were written without admission.
     pub(super) unadmitted_bindings: BTreeSet<ObjectKey>,
+    /// Whether the members of Projects can request clusters.
+    pub(super) project_requests: bool,
     /// The Seed of each Shoot.
     shoots: BTreeMap<ObjectKey, Option<String>>,
     shoots_by_seed: Index<ObjectKey>,
@@ -120,6 +122,14 @@ impl Snapshot {
             if is_admitted { self.unadmitted.remove(&team) } else { self.unadmitted.insert(team.clone()) };
         if has_changed {
             self.touch_team(team);
+        }
+    }
+
+    /// Records whether the members of Projects can request clusters.
+    #[doc(hidden)]
+    pub fn set_project_requests(&mut self, is_enabled: bool) {
+        if std::mem::replace(&mut self.project_requests, is_enabled) != is_enabled {
+            self.affected.teams.extend(self.projects.keys().map(|name| TeamKind::Project.named(name)));
         }
     }
 

@@ -1,6 +1,7 @@
 //! The tenancy area: Projects, ProjectGroups, SeedBindings and Seeds. It requires the catalog, which defines Shoot.
 
 use allotment_api::catalog::GROUP;
+use allotment_api::names::GROUP as REQUESTS_GROUP;
 use allotment_api::placement::GARDEN_NAMESPACE;
 use allotment_api::tenancy::names;
 use k8s_openapi::api::rbac::v1::ClusterRole;
@@ -24,6 +25,10 @@ const READ: &[&str] = &["get", "list", "watch"];
 /// The ordinary verbs. A wildcard would include the custom verbs too.
 const MANAGE: &[&str] = &["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
 const PROJECT_RESOURCES: &[&str] = &["shoots", "privatecloudprofiles", "seedbindings"];
+/// The kinds that a requester writes.
+const REQUESTS: &[&str] = &["accesspolicies", "accessrequests", "clusterrequests", "clustersnapshots"];
+/// The kinds that only the scheduler writes for a requester.
+const OUTCOMES: &[&str] = &["clusterrequestgrants", "clusters"];
 
 pub(crate) const AREA: Area = Area {
     name: "tenancy",
@@ -84,6 +89,8 @@ fn roles() -> Roles {
         cluster_roles: vec![
             role(names::ADMIN_ROLE, &[admin, events, kubeconfigs].concat()),
             role(names::VIEWER_ROLE, &[viewer, events].concat()),
+            role(names::REQUESTER_ROLE, &[(REQUESTS_GROUP, REQUESTS, MANAGE), (REQUESTS_GROUP, OUTCOMES, READ)]),
+            role(names::REQUEST_VIEWER_ROLE, &[(REQUESTS_GROUP, REQUESTS, READ), (REQUESTS_GROUP, OUTCOMES, READ)]),
             role(names::OPERATOR_ROLE, &[operator, events].concat()),
             cluster_role(CREATE_GROUPS, None, GROUP, &["projectgroups"], &["create"]),
             cluster_role(VIEW_SEEDS, None, GROUP, &["seeds"], READ),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
+use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure, watch_object};
 use allotment_controllers::strict_defaults::{INITIALIZED_MARKER, STRICT_DEFAULTS};
 use futures::TryStreamExt;
@@ -100,7 +101,8 @@ impl<'a> Installer<'a> {
         }
         try_join_all(objects()?.into_iter().map(|manifest| self.create(manifest))).await?;
         let metadata = ObjectMeta { name: Some(marker.to_owned()), ..ObjectMeta::default() };
-        let data = (marker == INITIALIZED_MARKER).then(|| [(STRICT_DEFAULTS.to_owned(), "true".to_owned())].into());
+        let settings = [STRICT_DEFAULTS, PROJECT_REQUESTS].map(|key| (key.to_owned(), "true".to_owned()));
+        let data = (marker == INITIALIZED_MARKER).then(|| settings.into());
         let created =
             self.markers().create(&self.params(), &ConfigMap { metadata, data, ..ConfigMap::default() }).await;
         ignore_conflict(created, || format!("create ConfigMap {marker}"))
