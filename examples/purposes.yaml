@@ -8,6 +8,7 @@ metadata:
     allotment.dev/deny-node-ports: "true"
     allotment.dev/operator-created-clusters: "true"
 spec:
+  description: For the platform's own services
   dedicated: false
   maxClusters: 1
   traits:
@@ -40,6 +41,7 @@ metadata:
     allotment.dev/deny-node-ports: "true"
     allotment.dev/operator-created-clusters: "true"
 spec:
+  description: For the APIs through which teams sign up
   dedicated: false
   maxClusters: 1
   traits:
@@ -71,6 +73,7 @@ metadata:
     allotment.dev/max-requests-per-namespace: "20"
     allotment.dev/deny-node-ports: "true"
 spec:
+  description: For applications
   dedicated: false
   maxTenants: 20
   traits:
@@ -93,6 +96,7 @@ metadata:
   annotations:
     allotment.dev/max-requests-per-namespace: "20"
 spec:
+  description: A cluster of your own
   dedicated: true
   traits:
   - trait: cluster.openmcp.cloud/workerless

@@ -131,6 +131,8 @@ pub struct KnownTrait {
 /// The trait of logical clusters whose workloads report ready.
 pub const SIMULATED_ROLLOUTS: &str = "cluster.openmcp.cloud/simulated-rollouts";
 
+/// The trait of clusters that have no nodes.
+pub const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 /// The trait of clusters that run Pods.
 pub const COMPUTE: &str = "kubernetes.io/apis/compute";
 /// The trait of every cluster of the provider `kind`.
@@ -146,10 +148,7 @@ pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
 
 /// The well-known traits. `docs/reference/traits.md` is generated from this list.
 pub const KNOWN_TRAITS: &[KnownTrait] = &[
-    KnownTrait {
-        name: "cluster.openmcp.cloud/workerless",
-        meaning: "The cluster has no nodes: it serves the API and runs no Pods.",
-    },
+    KnownTrait { name: WORKERLESS, meaning: "The cluster has no nodes: it serves the API and runs no Pods." },
     KnownTrait { name: SIMULATED_ROLLOUTS, meaning: "Workloads report ready, although the cluster runs no Pods." },
     KnownTrait { name: COMPUTE, meaning: "The cluster runs Pods." },
     KnownTrait {

@@ -15,6 +15,7 @@ pub mod hosts;
 pub mod listing;
 pub mod local_nodes;
 pub mod nodes;
+pub mod offers;
 pub mod orphans;
 pub mod overview;
 pub mod placement;

@@ -5,10 +5,12 @@
 pub mod catalog;
 pub mod comparison;
 pub mod control_plane;
+pub mod denial;
 pub mod fleet;
 pub mod format;
 pub mod host;
 pub mod node;
+pub mod offer;
 pub mod overview;
 pub mod placement;
 pub mod preview;

@@ -4,6 +4,7 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ClusterRequestStatus, Finding};
 use serde_json::{Value, json};
 
+use crate::denial::Denial;
 use crate::rejection::Rejections;
 
 /// Describes the request for messages.
@@ -61,6 +62,11 @@ impl Preview {
 
     pub fn rejections(&self) -> Rejections {
         Rejections::new(self.verdict, self.reason.as_deref().unwrap_or_default(), &self.findings, self.omitted)
+    }
+
+    /// Returns the short answer, unless the request would be granted.
+    pub fn denial(&self) -> Option<Denial> {
+        Denial::new(self.verdict, self.reason.as_deref()?, self.message.as_deref()?, &self.rejections())
     }
 
     /// Replaces the findings of a stored status with those of this preview, if both have the same reason.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::traits::{MAX_DEPTH, MAX_ENTRIES, MAX_LEAVES, MAX_TRAIT_BYTES, TraitEntry, is_known};
 use allotment_core::requests::{Constancy, Equivalences, Expression, Snapshot};
+use allotment_core::spelling::{intended_trait, suggest};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 
 use super::report::Report;
@@ -144,7 +145,8 @@ fn check_structure(entry: &TraitEntry, at: &Path, outermost: bool, snapshot: Opt
             check_name(key, &at.child("trait"), report);
         }
         Some(key) if snapshot.is_some_and(|snapshot| !is_known(key) && !snapshot.publishes(key)) => {
-            report.warnings.push(format!("{at}.trait: UnknownTrait: no profile publishes {key:?}"));
+            let suggestion = suggest(intended_trait(key, Vec::new()));
+            report.warnings.push(format!("{at}.trait: UnknownTrait: no profile publishes {key:?}{suggestion}"));
         }
         Some(_) => {}
         None if entry.is_negated() => {

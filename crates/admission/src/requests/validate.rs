@@ -10,7 +10,7 @@ use allotment_api::requests::{
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::{
-    DELETE_RELEASED, Forecast, Snapshot, Version, forecast, forecast_with_all_findings, is_well_formed,
+    DELETE_RELEASED, Forecast, Snapshot, Version, forecast, forecast_with_all_findings, is_well_formed, nearest_prefix,
 };
 use allotment_machinery::duration::Duration;
 use allotment_machinery::field::{FieldError, Path};
@@ -248,7 +248,8 @@ fn cluster_request(
     let text = requested.kubernetes.as_ref().and_then(|requested| requested.version.as_deref());
     let parsed = version(text, &spec().child("kubernetes").child("version"), report);
     if let Some(prefix) = requested.prefix.as_deref().filter(|prefix| !prefix.is_empty() && !is_well_formed(prefix)) {
-        let detail = "must be a lowercase letter, then at most 18 lowercase letters and digits, then one hyphen";
+        let rule = "must be a lowercase letter, then at most 18 lowercase letters and digits, then one hyphen";
+        let detail = format!("{rule}, such as {:?}", nearest_prefix(prefix));
         report.errors.push(FieldError::invalid(&spec().child("prefix"), prefix, detail));
     }
     if request.old_object["status"]["status"] == "Granted" && !only_scales(request, requested) {

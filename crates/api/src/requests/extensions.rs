@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AccessRequest, AccessRequestSpec, AccessRequestStatus, ClusterRequest, ClusterRequestSpec, ClusterRequestStatus,
-    ObjectRef, Purpose, PurposeSpec, PurposeStatus,
+    GrantedCluster, ObjectRef, Offer, Purpose, PurposeSpec, PurposeStatus,
 };
 
 // These are not valid annotation keys. No stored object can have them, and an API server rejects a folded object.
@@ -70,6 +70,9 @@ pub struct RequestStatusExtensions {
     /// Time at which `spec.lifetime` ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
+    /// Version and traits of the granted Cluster, which the requester may not be able to read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub granted: Option<GrantedCluster>,
 }
 
 /// The complete spec of a ClusterRequest.
@@ -148,7 +151,12 @@ pub struct PurposeExtensions {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
-pub struct PurposeStatusExtensions {}
+pub struct PurposeStatusExtensions {
+    /// Types of cluster that tenants can get in every allowed namespace, starting with the preferred one.
+    /// `allot get purposes` also shows those that are limited to some namespaces or users.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub offers: Vec<Offer>,
+}
 
 /// The complete spec of a Purpose.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -15,6 +15,7 @@ mod fleet;
 mod grant;
 mod kind_config;
 mod local_config;
+mod offer;
 mod purpose;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -53,6 +54,7 @@ pub use grant::{
 };
 pub use kind_config::{KindConfig, KindConfigSpec, KindVersion};
 pub use local_config::{ProviderConfig, ProviderConfigSpec};
+pub use offer::{GrantedCluster, OFFERS_ANNOTATION, Offer, OfferReview};
 pub use purpose::{CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy};
 
 /// Returns the CRDs of this area, in installation order.

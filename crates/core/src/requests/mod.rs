@@ -53,7 +53,7 @@ pub use limits::NamespaceUsage;
 pub(crate) use local_nodes::may_use_local_nodes;
 pub use local_nodes::{LOCAL_NODES_DENIAL, has_local_nodes, requested_nodes};
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
-pub use prefixes::{is_canonical, is_well_formed, owns};
+pub use prefixes::{is_canonical, is_well_formed, nearest_prefix, owns};
 pub use queue::{QueueOrder, Rank};
 pub use released::{DELETE_RELEASED, asks_to_delete_released};
 pub use request::{decide_request, tenant_of};

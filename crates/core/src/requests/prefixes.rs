@@ -42,6 +42,15 @@ pub fn is_canonical(prefix: &str) -> bool {
     is_well_formed(prefix) && prefix.len() >= 4
 }
 
+/// Returns an assignable prefix that resembles `text`.
+#[doc(hidden)]
+pub fn nearest_prefix(text: &str) -> String {
+    let characters = text.chars().filter(char::is_ascii_alphanumeric).skip_while(char::is_ascii_digit);
+    let name = characters.take(19).collect::<String>().to_ascii_lowercase();
+    let prefix = format!("{name}{}-", "abc".get(name.len()..).unwrap_or_default());
+    if is_reserved(&prefix) { format!("my{prefix}") } else { prefix }
+}
+
 /// Returns why the prefix cannot be assigned on a Cluster with these tenants, or `None` if it can.
 pub(crate) fn rejection_reason<'a>(
     proposed: &str,

@@ -2,6 +2,7 @@
 
 mod explain;
 mod mismatch;
+mod offers;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,7 +118,7 @@ impl Snapshot {
         let named = || request.spec.purposes.iter().map(|name| (name.as_str(), self.purpose(name)));
         let unknown: Vec<&str> = named().filter(|(_, purpose)| purpose.is_none()).map(|(name, _)| name).collect();
         if !unknown.is_empty() {
-            let message = format!("unknown Purpose {}{}", quoted(&unknown), self.known_purposes());
+            let message = format!("unknown Purpose {}{}", quoted(&unknown), self.known_purposes(&unknown, namespace));
             return Err(Refusal::of_purposes(
                 FindingReason::UnknownPurpose,
                 RequestReason::UnknownPurpose,
@@ -140,7 +141,12 @@ impl Snapshot {
             let reason = RequestReason::NamespaceNotAllowed;
             return Err(Refusal::of_purposes(FindingReason::NamespaceNotAllowed, reason, message, &forbidden));
         }
-        let aggregated = aggregate(&effective_spec(request), &purposes, &self.equivalences);
+        self.merge(request, &purposes)
+    }
+
+    /// Merges the request with Purposes, whether or not they allow its namespace.
+    fn merge(&self, request: &ClusterRequest, purposes: &[(&str, &PurposeSpec)]) -> Result<Aggregated, Refusal> {
+        let aggregated = aggregate(&effective_spec(request), purposes, &self.equivalences);
         let mut requirements = aggregated.map_err(|contradiction| match contradiction {
             Contradiction::Conflicting { first, second } => {
                 let message = format!(

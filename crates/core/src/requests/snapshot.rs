@@ -157,6 +157,8 @@ pub struct Snapshot {
     warm: BTreeSet<String>,
     garden: Garden,
     pub(super) copies: CopyInputs,
+    /// See [`Snapshot::with_folded_objects`].
+    pub(crate) is_folded: bool,
     pub(crate) provisioning_deadline_secs: i64,
 }
 
@@ -217,6 +219,7 @@ impl Snapshot {
             warm: BTreeSet::new(),
             garden: Garden::default(),
             copies: CopyInputs::default(),
+            is_folded: false,
             provisioning_deadline_secs: seconds,
         }
     }
@@ -225,6 +228,14 @@ impl Snapshot {
     /// empty.
     pub fn with_representatives(mut self, count: usize) -> Self {
         self.waiting = Waiting::new(count);
+        self
+    }
+
+    /// Declares that the caller folds its objects, so that decisions also write `status.offers` and `status.granted`.
+    /// A caller that reads the released types would never see those writes, and so never converge.
+    #[doc(hidden)]
+    pub fn with_folded_objects(mut self) -> Self {
+        self.is_folded = true;
         self
     }
 

@@ -1,9 +1,13 @@
 //! Computes the status of a ClusterRequest.
 
 use allotment_api::reasons::{ConditionType, PrefixReason, RequestReadyReason, RequestReason};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ObjectRef};
+use allotment_api::requests::{
+    Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, Extensions as _, GrantedCluster, ObjectRef,
+    RequestStatusExtensions,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use serde::Serialize;
 
 use super::aggregate::Aggregated;
 use super::copies::copy_failure;
@@ -40,6 +44,15 @@ pub(crate) enum Outcome<'a> {
     Lost { grant: &'a ClusterRequestGrant, bound: ObjectKey },
 }
 
+/// A status with the later fields that the scheduler owns.
+#[derive(Serialize)]
+struct OwnedStatus<'a> {
+    #[serde(flatten)]
+    base: &'a ClusterRequestStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    granted: &'a Option<GrantedCluster>,
+}
+
 /// Plans a status write if the status changed.
 pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestamp) -> Plan {
     let empty = ClusterRequestStatus::default();
@@ -50,7 +63,14 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
         Outcome::Refused { refusal, .. } => &refusal.findings,
         Outcome::Waiting { .. } | Outcome::Bound { .. } | Outcome::Lost { .. } => &no_findings,
     };
-    if equal_except_findings(old, &new) {
+    let old_granted = RequestStatusExtensions::of(request).granted;
+    let granted = match outcome {
+        Outcome::Bound { snapshot, cluster, .. } => {
+            snapshot.is_folded.then(|| snapshot.describe_granted(cluster, old_granted.as_ref()))
+        }
+        Outcome::Waiting { .. } | Outcome::Refused { .. } | Outcome::Lost { .. } => None,
+    };
+    if granted == old_granted && equal_except_findings(old, &new) {
         let same = old.findings_omitted == new.findings_omitted && findings.matches(&old.findings);
         match next_findings_refresh(outcome, old, same, now) {
             Some(refresh_at) if same || now < refresh_at => return Plan::Done { again: Some(refresh_at) },
@@ -59,9 +79,10 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
         }
     }
     new.last_reconcile_time = Some(Time(whole_seconds(now)));
-    if keeps_all_fields(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
+    let keeps_granted = old_granted.is_none() || granted == old_granted;
+    if keeps_granted && keeps_all_fields(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
         return Plan::WriteStatus(apply_status(Kind::ClusterRequest, &request.metadata, |text| {
-            write_json(&new, text);
+            write_json(&OwnedStatus { base: &new, granted: &granted }, text);
             // Append the findings directly as the last field, to avoid building the long list.
             if !findings.is_empty() && text.pop().is_some() {
                 text.extend_from_slice(b",\"findings\":");
@@ -71,7 +92,8 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
         }));
     }
     new.findings = findings.listed();
-    let (old, new) = (to_value(old), to_value(&new));
+    let old = to_value(&OwnedStatus { base: old, granted: &old_granted });
+    let new = to_value(&OwnedStatus { base: &new, granted: &granted });
     match write_status(Kind::ClusterRequest, &request.metadata, &old, &new, new.clone()) {
         Some(write) => Plan::WriteStatus(write),
         None => Plan::Done { again: None },

@@ -8,6 +8,7 @@ mod clusters;
 mod enqueue;
 mod fleet;
 mod limits;
+mod offers;
 mod opt_in;
 mod payloads;
 mod placement;

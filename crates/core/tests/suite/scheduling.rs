@@ -145,7 +145,7 @@ fn denial_lists_alternatives() {
         &mut store,
         json!({"purposes": ["nope", "workload", "nada"]}),
         ("Denied", "UnknownPurpose"),
-        "unknown Purpose \"nope\", \"nada\"; available Purposes: \"mcp\", \"onboarding\", \"platform\", \"workload\"",
+        "unknown Purpose \"nope\", \"nada\"; use one of the available Purposes: \"mcp\", \"onboarding\", \"platform\", \"workload\"",
     );
     let unknown = |name: &str| json!({"reason": "UnknownPurpose", "detail": name});
     assert_eq!(findings(&store), json!([unknown("nada"), unknown("nope")]));
@@ -163,7 +163,7 @@ fn denial_lists_alternatives() {
         &mut store,
         json!({"purposes": ["workload"], "kubernetes": {"version": "1.99"}}),
         ("Denied", "VersionNotOffered"),
-        "offers version \"1.99\"; available versions: 1.30.2, 1.9.0",
+        "offers version \"1.99\"; use one of the available versions: 1.30.2, 1.9.0",
     );
 }
 

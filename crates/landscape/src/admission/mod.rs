@@ -21,6 +21,7 @@ pub(crate) mod local_nodes;
 mod locks;
 mod lookup;
 pub(crate) mod nodes;
+pub(crate) mod offers;
 pub(crate) mod placement;
 pub(crate) mod releases;
 pub(crate) mod request_limits;

@@ -1,7 +1,7 @@
 //! The requests area: ClusterRequests, AccessRequests, Clusters, Purposes and providers.
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, EXISTING_GROUP, GROUP, KIND_GROUP, LOCAL_GROUP, PROVIDER_USER_PREFIX};
-use allotment_api::requests::{ClusterProvider, ClusterSnapshot, ProviderConfig, Purpose};
+use allotment_api::requests::{ClusterProvider, ClusterSnapshot, ExtendedPurpose, ProviderConfig};
 use allotment_controllers::strict_defaults::INITIALIZED_MARKER;
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
@@ -12,6 +12,7 @@ use crate::admission::Chain;
 use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
 use crate::admission::local_nodes::LocalNodeMarks;
+use crate::admission::offers::Offers;
 use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
 use crate::admission::snapshots::SnapshotAdmission;
@@ -40,7 +41,8 @@ pub(crate) const AREA: Area = Area {
         let limits = Box::new(RequestLimits::new(context.clone()));
         let marks = Box::new(LocalNodeMarks(context.clone()));
         let snapshots = Box::new(SnapshotAdmission(context.clone()));
-        Box::new(Chain::new(vec![rules, marks, snapshots, limits, Box::new(DirectClusters(context))]))
+        let offers = Box::new(Offers(context.clone()));
+        Box::new(Chain::new(vec![rules, marks, snapshots, limits, offers, Box::new(DirectClusters(context))]))
     },
     extra_webhooks: provider_webhooks,
 };
@@ -80,7 +82,7 @@ fn roles() -> Roles {
 fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
     let mut objects = Manifest::parse::<ClusterProvider>(PROVIDER, "ClusterProvider")?;
     objects.extend(Manifest::parse::<ProviderConfig>(PROVIDER, "ProviderConfig")?);
-    objects.extend(Manifest::parse::<Purpose>(PURPOSES, "Purpose")?);
+    objects.extend(Manifest::parse::<ExtendedPurpose>(PURPOSES, "Purpose")?);
     Ok(objects)
 }
 

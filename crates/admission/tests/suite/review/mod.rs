@@ -101,11 +101,11 @@ fn errors_name_field_and_reason() {
     invalid("ClusterRequest", json!({"purposes": []}), &["spec.purposes: Required value: at least one"]);
     invalid("ClusterRequest", json!({"purposes": ["a", "a"]}), &["spec.purposes[1]: Duplicate value: \"a\""]);
     let prefix = "must be a lowercase letter, then at most 18 lowercase letters and digits, then one hyphen";
-    for bad in ["foo", "Foo-", "fo-o-", "-", "0ab-"] {
+    for (bad, valid) in [("foo", "foo-"), ("Foo-", "foo-"), ("fo-o-", "foo-"), ("-", "abc-"), ("0ab-", "abc-")] {
         invalid(
             "ClusterRequest",
             request(json!({"prefix": bad})),
-            &[&format!("spec.prefix: Invalid value: \"{bad}\": {prefix}")],
+            &[&format!("spec.prefix: Invalid value: \"{bad}\": {prefix}, such as {valid:?}")],
         );
     }
     let version = "must be up to three numbers separated by dots, such as 1, 1.30 or 1.30.2";
@@ -367,7 +367,7 @@ fn warns_about_likely_mistakes() {
             Write { dry_run: true, ..request(json!({"purposes": ["no"]})) },
             vec![
                 "would be Denied: UnknownPurpose",
-                "why: unknown Purpose \"no\"; available Purposes: \"w\"",
+                "why: unknown Purpose \"no\"; use one of the available Purposes: \"w\"",
                 "finding: UnknownPurpose: no",
             ],
         ),
@@ -375,7 +375,7 @@ fn warns_about_likely_mistakes() {
             Write { dry_run: true, ..request(json!({"purposes": ["w"], "kubernetes": {"version": "1.99"}})) },
             vec![
                 "would be Denied: VersionNotOffered",
-                "why: no profile with the required traits offers version \"1.99\"; available versions: 1.31.0",
+                "why: no profile with the required traits offers version \"1.99\"; use one of the available versions: 1.31.0",
                 "finding: p/q VersionNotOffered: 1.99",
             ],
         ),

@@ -12,6 +12,7 @@ use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
 use crate::requests::local_nodes::NOT_OFFERED;
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
 use crate::requests::virtual_clusters::Exclusion;
+use crate::spelling::{intended_name, intended_trait, suggest};
 
 /// Maximum number of alternative Purposes or versions that a message lists.
 const MAX_SUGGESTIONS: usize = 8;
@@ -64,15 +65,19 @@ impl Snapshot {
         }
     }
 
-    /// Returns a message suffix that lists the existing Purposes.
-    pub(super) fn known_purposes(&self) -> String {
-        let names: Vec<&str> = self.purposes.keys().map(String::as_str).collect();
+    /// Returns a message suffix with the intended Purpose, or else with those that allow the namespace.
+    pub(super) fn known_purposes(&self, unknown: &[&str], from: &str) -> String {
+        let allowed = self.purposes.iter().filter(|(_, purpose)| self.namespace_allowed(from, &purpose.spec));
+        let names: Vec<&str> = allowed.map(|(name, _)| name.as_str()).collect();
+        if let Some(intended) = unknown.iter().find_map(|name| intended_name(name, &names)) {
+            return suggest(Some(intended));
+        }
         match names.len() {
-            0 => "; no Purposes exist yet, ask an operator to create one".to_owned(),
+            0 => "; ask an operator to create a Purpose for this namespace".to_owned(),
             count if count > MAX_SUGGESTIONS => {
-                format!("; available Purposes: {} and more", quoted(&names[..MAX_SUGGESTIONS]))
+                format!("; use one of the available Purposes: {} and more", quoted(&names[..MAX_SUGGESTIONS]))
             }
-            _ => format!("; available Purposes: {}", quoted(&names)),
+            _ => format!("; use one of the available Purposes: {}", quoted(&names)),
         }
     }
 
@@ -86,13 +91,22 @@ impl Snapshot {
         let texts: Vec<&str> = versions.iter().take(MAX_SUGGESTIONS).map(|Reverse((_, text))| *text).collect();
         let list = match texts.len() {
             0 => String::new(),
-            count if count < versions.len() => format!("; available versions: {} and older", texts.join(", ")),
-            _ => format!("; available versions: {}", texts.join(", ")),
+            count if count < versions.len() => {
+                format!("; use one of the available versions: {} and older", texts.join(", "))
+            }
+            _ => format!("; use one of the available versions: {}", texts.join(", ")),
         };
         match eligible.iter().find_map(|entry| entry.profile.version_hint.as_ref()) {
             Some(hint) => format!("{list}; {hint}"),
             None => list,
         }
+    }
+
+    /// Returns the trait that an unpublished name probably means. It ignores the profiles of other namespaces.
+    fn intended_trait(&self, name: &str, from: &str) -> Option<&str> {
+        let allowed = self.profiles.values().flat_map(BTreeMap::values).filter(|it| self.profile_allows(it, from));
+        let published = allowed.flat_map(|entry| &entry.profile.supported_traits).filter_map(|it| it.key());
+        intended_trait(name, published.collect()).filter(|_| !self.publishes(name))
     }
 
     fn allowed_profiles(&self, requirements: &Aggregated, from: &str) -> impl Iterator<Item = &ProfileEntry> {
@@ -169,10 +183,12 @@ impl Snapshot {
         }
         let message = match reason {
             RequestReason::NoProfileWithTrait => {
+                let intended = traits.iter().find_map(|(_, written)| self.intended_trait(written, from));
                 let traits: Vec<String> = traits.into_iter().map(|(_, written)| format!("{written:?}")).collect();
                 format!(
-                    "no profile of a ready ClusterProvider has all required traits; the closest does not satisfy {}",
-                    traits.join(" and ")
+                    "no profile of a ready ClusterProvider has all required traits: the closest does not satisfy {}{}",
+                    traits.join(" and "),
+                    suggest(intended)
                 )
             }
             RequestReason::VersionNotOffered => {

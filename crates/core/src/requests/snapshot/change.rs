@@ -274,9 +274,12 @@ impl Snapshot {
         }
     }
 
-    /// Enqueues all waiting requests, and the Purposes that want or still have spares.
+    /// Enqueues all waiting requests, and the Purposes that publish offers, or want or still have spares.
     pub(super) fn enqueue_waiting(&mut self) {
         self.all_waiting_dirty = true;
+        if self.is_folded {
+            self.dirty_purposes.extend(self.purposes.keys().cloned());
+        }
         self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().chain(self.unused_spares.keys()).cloned());
     }
@@ -289,6 +292,9 @@ impl Snapshot {
 
     /// Enqueues the requests that wait for any of these Purposes, and the Purposes that want spares.
     pub(super) fn enqueue_waiting_for(&mut self, purposes: Vec<String>) {
+        if self.is_folded {
+            self.dirty_purposes.extend(purposes.iter().cloned());
+        }
         self.dirty_waiting_for.extend(purposes);
         self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().cloned());

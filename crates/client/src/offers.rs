@@ -1,0 +1,72 @@
+//! Reads the clusters that the user can request in a namespace, and the cluster that a request got (ADR 82).
+
+use std::collections::BTreeMap;
+
+use allotment_api::requests::{
+    ClusterRequest, ClusterRequestSpec, ExtendedClusterRequest, ExtendedPurpose, GrantedCluster, OFFERS_ANNOTATION,
+    OfferReview,
+};
+use allotment_views::offer::PurposeOffer;
+use futures::future::{LocalBoxFuture, join};
+use kube::api::PostParams;
+use kube::{Api, ResourceExt};
+
+use crate::connection::PlatformClient;
+use crate::dry_run::DryRun;
+use crate::errors;
+use crate::listing::{ListError, PAGE_SIZE};
+use crate::reader::Reader;
+
+/// The Purpose and name prefix of the dry run. A real Purpose would reject it at its limit on requests.
+const PLACEHOLDER: &str = "allot-offer-review";
+
+/// Lists all Purposes with their offers. If the user cannot create requests in `namespace`, which must be a valid
+/// name, it reports that as a note and returns the offers that are open to all namespaces.
+pub async fn list(reader: &impl Reader, namespace: &str) -> Result<Vec<PurposeOffer>, ListError> {
+    let (purposes, reviews) =
+        join(reader.list::<ExtendedPurpose>(None, PAGE_SIZE), review(reader.platform(), namespace)).await;
+    let purposes = purposes?;
+    let mut reviews = reviews.unwrap_or_else(|cause| {
+        reader.note(&format!("These offers are not specific to namespace {namespace}: {cause}"));
+        BTreeMap::new()
+    });
+    let describe = |purpose: ExtendedPurpose| {
+        let name = purpose.name_any();
+        let mut public = OfferReview::default();
+        public.offers = purpose.status.map(|status| status.extensions.offers).unwrap_or_default();
+        let (review, spec) = (reviews.remove(&name).unwrap_or(public), purpose.spec);
+        PurposeOffer::new(
+            name,
+            spec.extensions.description.unwrap_or_default(),
+            spec.base.dedicated == Some(true),
+            review,
+        )
+    };
+    Ok(purposes.into_iter().map(describe).collect())
+}
+
+/// Reads `status.granted` of a request that was read as the released type.
+pub async fn granted(reader: &impl Reader, request: &ClusterRequest) -> Option<GrantedCluster> {
+    let (namespace, name) = (request.metadata.namespace.as_deref(), request.name_any());
+    reader.get::<ExtendedClusterRequest>(namespace, &name).await.ok()?.status?.extensions.granted
+}
+
+/// Asks admission for the user's offers, by Purpose.
+fn review<'a>(
+    platform: &'a PlatformClient,
+    namespace: &'a str,
+) -> LocalBoxFuture<'a, Result<BTreeMap<String, OfferReview>, String>> {
+    Box::pin(async move {
+        let spec = ClusterRequestSpec { purposes: vec![PLACEHOLDER.to_owned()], ..ClusterRequestSpec::default() };
+        let mut request = ClusterRequest::new(PLACEHOLDER, spec);
+        request.metadata.generate_name = request.metadata.name.take();
+        request.annotations_mut().insert(OFFERS_ANNOTATION.to_owned(), String::new());
+        // This connection keeps the placeholder's warnings from the user.
+        let client = DryRun::new(platform).map_err(|error| errors::describe(&error))?.platform.client;
+        let params = PostParams { dry_run: true, ..PostParams::default() };
+        let admitted = Api::<ClusterRequest>::namespaced(client, namespace).create(&params, &request).await;
+        let admitted = admitted.map_err(|error| errors::explain(&error))?;
+        let reviews = admitted.annotations().get(OFFERS_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
+        reviews.ok_or_else(|| "the platform is starting, or runs an earlier version".to_owned())
+    })
+}

@@ -1,0 +1,165 @@
+//! Lists the types of cluster that a Purpose offers, with the scheduler's own filters (ADR 82).
+//!
+//! An offer names no provider, profile, Cluster or namespace. It ignores capacity, for which a request waits.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use allotment_api::names::REQUESTED_BY_TENANT;
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, GrantedCluster, Offer, OfferReview};
+use allotment_api::traits::{COMPUTE, WORKERLESS};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
+
+use super::{Placement, is_usable_from, matching_version, opts_in, position, unmet_traits, weight};
+use crate::requests::aggregate::Aggregated;
+use crate::requests::snapshot::{ClusterClass, ProfileEntry, Snapshot, running_version};
+use crate::requests::versions::Version;
+
+/// Maximum number of offers of a Purpose, and of versions in an offer. It keeps a Purpose's status small.
+const MAX_LISTED: usize = 32;
+
+/// A profile from which a request can get a Cluster with one of these versions.
+struct Source<'a> {
+    provider: &'a str,
+    profile: &'a ProfileEntry,
+    versions: Vec<&'a str>,
+}
+
+impl Snapshot {
+    /// Returns the offers of each Purpose for a request with this metadata, which has its namespace and author.
+    #[doc(hidden)]
+    pub fn review_offers(&self, metadata: &ObjectMeta, now: Timestamp) -> BTreeMap<String, OfferReview> {
+        let review = |purpose: &String| {
+            let (request, mut review) = (request_for(purpose, metadata.clone()), OfferReview::default());
+            match self.resolve(&request) {
+                Err(refusal) => review.message = Some(refusal.message),
+                Ok(requirements) => {
+                    review.offers = self.offers(purpose, &request, &requirements);
+                    if review.offers.is_empty()
+                        && let Placement::None(refusal) = self.place(&request, &requirements, now)
+                    {
+                        review.message = Some(refusal.message);
+                    }
+                }
+            }
+            (purpose.clone(), review)
+        };
+        self.purposes.keys().map(review).collect()
+    }
+
+    /// Returns the offers that tenants get in every namespace that the Purpose allows. All users can read them.
+    pub(crate) fn public_offers(&self, purpose: &str) -> Vec<Offer> {
+        // No restriction or reservation admits a request without a namespace.
+        let annotations = Some([(REQUESTED_BY_TENANT.to_owned(), "true".to_owned())].into());
+        let request = request_for(purpose, ObjectMeta { annotations, ..ObjectMeta::default() });
+        let requirements = self.purpose(purpose).and_then(|spec| self.merge(&request, &[(purpose, spec)]).ok());
+        requirements.map(|requirements| self.offers(purpose, &request, &requirements)).unwrap_or_default()
+    }
+
+    /// Describes a Cluster for its tenants. While its profile is withdrawn, it keeps the `reported` traits.
+    pub(crate) fn describe_granted(&self, cluster: &Cluster, reported: Option<&GrantedCluster>) -> GrantedCluster {
+        let mut granted = GrantedCluster::default();
+        granted.version = running_version(cluster).to_owned();
+        (granted.traits, granted.runs_pods) = match self.profile_of(cluster) {
+            Some(profile) => (published_traits(profile), self.runs_pods(profile)),
+            None => reported.map(|reported| (reported.traits.clone(), reported.runs_pods)).unwrap_or_default(),
+        };
+        granted
+    }
+
+    fn offers(&self, purpose: &str, request: &ClusterRequest, requirements: &Aggregated) -> Vec<Offer> {
+        let from = request.metadata.namespace.as_deref().unwrap_or_default();
+        // Dedicated Clusters make room when their requests end, but shared ones stay.
+        let is_fixed = self.purpose_is_full(purpose).is_some_and(|(_, count)| count == 0 || !requirements.dedicated);
+        let mut sources = self.existing_sources(purpose, requirements, from);
+        if !is_fixed && self.purpose_needing_operator(request).is_none() {
+            sources.extend(self.new_sources(from));
+        }
+        for source in &mut sources {
+            source.versions.retain(|version| matching_version(version, requirements).is_some());
+        }
+        sources.retain(|source| source.profile.supports_copies || !requirements.is_copy());
+        sources.retain(|source| !source.versions.is_empty() && unmet_traits(source.profile, requirements).is_empty());
+        sources.sort_by_key(|&Source { provider, profile, .. }| {
+            let (name, weight) = (&profile.profile.name, Reverse(weight(&requirements.demands, &profile.traits)));
+            (!opts_in(requirements, provider, profile), weight, position(requirements, provider, name), provider, name)
+        });
+        let mut offers: Vec<Offer> = Vec::new();
+        for source in sources {
+            let offer = self.offer(&source, requirements);
+            match offers.iter_mut().find(|it| it.traits == offer.traits && it.opt_in_trait == offer.opt_in_trait) {
+                Some(equal) => equal.versions.extend(offer.versions),
+                None => offers.push(offer),
+            }
+        }
+        offers.truncate(MAX_LISTED);
+        for offer in &mut offers {
+            offer.versions.sort_by_cached_key(|text| Reverse(Version::parse(text)));
+            offer.versions.dedup();
+            offer.versions.truncate(MAX_LISTED);
+        }
+        offers
+    }
+
+    fn offer(&self, source: &Source<'_>, requirements: &Aggregated) -> Offer {
+        let (profile, mut offer) = (source.profile, Offer::default());
+        offer.versions = source.versions.iter().map(|text| (*text).to_owned()).collect();
+        offer.traits = published_traits(profile);
+        offer.runs_pods = self.runs_pods(profile);
+        if !opts_in(requirements, source.provider, profile) {
+            let own = profile.profile.opt_in_trait.as_deref().filter(|_| !profile.is_virtual);
+            offer.opt_in_trait = Some(own.unwrap_or(COMPUTE).to_owned());
+        }
+        offer
+    }
+
+    fn new_sources(&self, from: &str) -> Vec<Source<'_>> {
+        let mut sources = Vec::new();
+        for (provider, profiles) in &self.profiles {
+            for profile in profiles.values().filter(|profile| profile.ready && self.profile_allows(profile, from)) {
+                let versions = profile.versions.current().map(|(_, text)| text).collect();
+                sources.push(Source { provider, profile, versions });
+            }
+        }
+        sources
+    }
+
+    fn existing_sources(&self, purpose: &str, requirements: &Aggregated, from: &str) -> Vec<Source<'_>> {
+        let sources = self.classes.iter().filter_map(|(origin, classes)| {
+            let profile = self.profile_named(&origin.provider, &origin.profile)?;
+            let is_open = |class: &ClusterClass| {
+                class.unschedulable.is_none()
+                    && class.purposes.iter().any(|name| name == purpose)
+                    && class.dedicated == requirements.is_dedicated_on(Some(profile))
+                    && (!class.dedicated || (class.never_used && class.purposes.len() == 1))
+                    && is_usable_from(class.manual_namespace.as_deref(), requirements, from)
+                    && self.may_enter(profile, &class.reservations, from)
+            };
+            let source = || Source {
+                provider: &origin.provider,
+                profile,
+                versions: vec![origin.version.trim_start_matches('v')],
+            };
+            (!origin.version.is_empty() && classes.keys().any(is_open)).then(source)
+        });
+        sources.collect()
+    }
+
+    fn runs_pods(&self, profile: &ProfileEntry) -> Option<bool> {
+        let has = |name: &str| profile.traits.contains(self.equivalences.canonical(name));
+        (has(COMPUTE) || has(WORKERLESS)).then(|| !has(WORKERLESS))
+    }
+}
+
+fn request_for(purpose: &str, metadata: ObjectMeta) -> ClusterRequest {
+    let spec = ClusterRequestSpec { purposes: vec![purpose.to_owned()], ..ClusterRequestSpec::default() };
+    ClusterRequest { metadata, spec, status: None }
+}
+
+fn published_traits(profile: &ProfileEntry) -> Vec<String> {
+    let supported = profile.profile.supported_traits.iter();
+    let mut traits: Vec<String> = supported.filter_map(|supported| supported.key()).map(str::to_owned).collect();
+    traits.sort();
+    traits
+}
