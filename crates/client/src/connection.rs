@@ -1,9 +1,11 @@
 //! Builds API clients from the user's kubeconfig.
 
 mod discovery;
+mod forwarding;
 mod inline;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry};
@@ -16,6 +18,7 @@ use http::response::Parts;
 use crate::errors::{request_error, root_cause};
 
 pub use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, is_platform, selected_daemon};
+pub use forwarding::{ForwardedToken, Upstream};
 pub use inline::INLINE_KUBECONFIG;
 
 /// Timeout for the first request, which costs a working server nothing.
@@ -36,6 +39,8 @@ pub struct PlatformClient {
     /// The URL of the API server.
     pub server: String,
     config: ClientConfig,
+    /// The user's token, if `config` has no credential.
+    forwarded: Option<Arc<ForwardedToken>>,
 }
 
 /// The context that the flags and the environment select.
@@ -72,6 +77,9 @@ impl PlatformClient {
 
     /// Returns another connection to the same server, which passes API warnings to `on_warning`.
     pub(crate) fn with_warnings(&self, on_warning: OnWarning) -> anyhow::Result<Self> {
+        if let Some(token) = &self.forwarded {
+            return Ok(token.connect(&self.namespace, on_warning));
+        }
         let PlatformClient { config, context, kubeconfig, files, .. } = self.clone();
         PlatformClient::new(Selection { config, context, kubeconfig, files }, on_warning)
     }
@@ -86,7 +94,7 @@ impl PlatformClient {
             .client(Retry::ReadsAndWrites, Box::new(move |response| forward_warnings(response, &on_warning)))?;
         let Selection { config, context, kubeconfig, files } = selection;
         let (namespace, server) = (config.namespace().to_owned(), config.server());
-        Ok(PlatformClient { client, namespace, kubeconfig, files, context, server, config })
+        Ok(PlatformClient { client, namespace, kubeconfig, files, context, server, config, forwarded: None })
     }
 }
 

@@ -7,7 +7,6 @@ use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::ApiService;
 use allotment_controllers::framework::Tasks;
 use allotment_system::net::Listener;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{error, warn};
 
 /// File descriptors reserved for the store, the listener and the runtime.
@@ -48,12 +47,9 @@ fn spawn(
     });
 }
 
-/// Raises the soft open-file limit, which is often low for the sake of `select`, to the hard limit. Then limits
-/// connections so that clients cannot use up the store's file descriptors.
+/// Limits connections so that clients cannot use up the store's file descriptors.
 fn limits() -> Limits {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raised = current != maximum && setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok();
-    let (mut limits, descriptors) = (Limits::default(), if raised { maximum } else { current });
+    let (mut limits, descriptors) = (Limits::default(), allotment_system::net::raise_open_file_limit());
     let connections = connections(descriptors, limits.connections);
     if connections < limits.connections {
         warn!(connections, "reduced the connection limit; raise the open-file limit (ulimit -n) to allow more");

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -38,6 +39,13 @@ impl Listener {
 /// Returns whether a URL points to this machine.
 pub fn is_loopback(url: &http::Uri) -> bool {
     url.host().is_some_and(|host| ["localhost", "127.0.0.1", "[::1]"].contains(&host))
+}
+
+/// Raises the soft open-file limit, which is often low for the sake of `select`, to the hard limit. Returns the limit
+/// that now applies, if there is one.
+pub fn raise_open_file_limit() -> Option<u64> {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok() { maximum } else { current }
 }
 
 pub async fn bind(address: SocketAddr) -> Result<Listener, Failure> {

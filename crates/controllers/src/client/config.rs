@@ -154,7 +154,8 @@ impl ClientConfig {
     }
 
     /// Limits the size of each response.
-    pub(crate) fn with_max_response_bytes(self, max_response_bytes: usize) -> Self {
+    #[must_use]
+    pub fn with_max_response_bytes(self, max_response_bytes: usize) -> Self {
         ClientConfig { max_response_bytes, ..self }
     }
 
