@@ -107,6 +107,7 @@ fn log_to_stderr(cli: &Cli) {
         | Command::EtcdStandIn(_)
         | Command::Release(cli::Release::Run(_)) => "warn,allot=info,kube_client::client=off",
         Command::Bootstrap(_) => "warn,kube_client::client=off",
+        Command::Console(_) => "allotment_console=info",
         Command::Demo(_) => "error",
         _ => "off",
     };

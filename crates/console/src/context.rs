@@ -14,15 +14,12 @@ use kube::Resource;
 use kube::core::PartialObjectMeta;
 
 use crate::cache::store::{Items, Store};
-use crate::cache::{Cache, Cached, Kind, Objects};
+use crate::cache::{Cache, Cached, Kind, MAX_NAMESPACES, Objects};
 use crate::certificates::Certificates;
 use crate::location::{Location, url};
 use crate::problem::Problem;
 use crate::shell::Shell;
 use crate::state::Console;
-
-/// Maximum number of namespaces to watch for a kind that the user cannot list in all namespaces.
-const MAX_NAMESPACES: usize = 32;
 
 /// The inputs of a view. It records what the view reads, so that the view runs again when that changes.
 pub(crate) struct Context {
@@ -51,8 +48,15 @@ pub(crate) struct Reads {
 
 impl Context {
     pub(crate) fn new(console: &Console, location: Location) -> Self {
+        let mut platform = console.platform.clone();
+        // The user of a shared console may have added the first namespace after the login.
+        if console.is_shared
+            && let Some(first) = console.cache.known_namespaces().into_iter().next()
+        {
+            platform.namespace = first;
+        }
         Context {
-            platform: console.platform.clone(),
+            platform,
             location,
             now: env::now(),
             shell: console.shell.clone(),
@@ -153,6 +157,7 @@ impl Context {
             match result {
                 Ok(items) => {
                     parts.push(items);
+                    self.cache.remember_namespace(&namespace);
                     self.record_namespace(&kind.resource.kind, namespace);
                 }
                 // This message names the smallest permission that would help.

@@ -1,4 +1,4 @@
-//! Decides which HTTP requests the console answers.
+//! Decides which HTTP requests a personal console answers.
 //!
 //! Browsers send cookies to every port of a host, so any other local server would receive one. The token therefore
 //! arrives in the URL's fragment, stays in the origin's local storage, and is sent in the `Authorization` header.
@@ -38,9 +38,7 @@ pub(crate) struct Guard {
 
 impl Guard {
     pub(crate) fn new(address: SocketAddr) -> anyhow::Result<Self> {
-        let mut token = [0; TOKEN_BYTES];
-        aws_lc_rs::rand::fill(&mut token).map_err(|_| anyhow!("cannot generate a token: no random source"))?;
-        Ok(Guard { address, token: URL_SAFE_NO_PAD.encode(token) })
+        Ok(Guard { address, token: random_token()? })
     }
 
     /// Returns the URL to open. Browsers do not send its fragment to any server.
@@ -78,6 +76,13 @@ impl Guard {
             Err(_) => authority.host() == "localhost",
         }
     }
+}
+
+/// Returns 256 random bits as text for a URL or cookie.
+pub(crate) fn random_token() -> anyhow::Result<String> {
+    let mut token = [0; TOKEN_BYTES];
+    aws_lc_rs::rand::fill(&mut token).map_err(|_| anyhow!("cannot generate a token: no random source"))?;
+    Ok(URL_SAFE_NO_PAD.encode(token))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{DOCTYPE, Markup, html};
 use serde::Serialize;
 
+use crate::account;
 use crate::context::Reads;
 use crate::location::Location;
 use crate::routes::SECTIONS;
@@ -29,7 +30,7 @@ pub(crate) struct Update {
 }
 
 /// Renders the document. It is the same for every URL, and the script fills in the view.
-pub(crate) fn frame() -> Markup {
+pub(crate) fn frame(login_url: Option<&str>) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -52,15 +53,7 @@ pub(crate) fn frame() -> Markup {
                 }
                 div id="toast" role="status" {}
                 (shortcuts())
-                template id="locked" {
-                    div.page-header { h1 { "Open the console from your terminal" } }
-                    div.card {
-                        (ui::empty("This browser has no valid token", html! {
-                            p { "The console prints a new URL each time it starts. Open that URL to continue." }
-                            (ui::copyable("allot console"))
-                        }))
-                    }
-                }
+                template id="locked" { (account::locked(login_url)) }
             }
         }
     }
@@ -132,12 +125,13 @@ pub(crate) fn update(console: &Console, location: &Location, view: View, reads: 
             }
             div.row { (page.actions) }
         }
+        (account::namespace_notice(console))
         (notices(reads))
         div.stack id="view" { (page.body) }
         @if !reads.only_namespaces.is_empty() {
-            p.muted.small id="scope" {
+            div.muted.small id="scope" {
                 "Your permissions cover only some namespaces. This page covers " (coverage(&reads.only_namespaces))
-                ". To add a namespace, start the console with " code { "-n NAMESPACE" } "."
+                ". " (account::add_namespace(console))
             }
         }
     };
@@ -145,6 +139,7 @@ pub(crate) fn update(console: &Console, location: &Location, view: View, reads: 
     let identity = html! {
         strong { @for part in user.split_inclusive([':', '@']) { (part) wbr; } }
         div.muted { (console.platform.server.trim_start_matches("https://")) }
+        (account::sign_out(console))
     };
     Update {
         title: page.title,

@@ -1,7 +1,8 @@
-//! Internal to Allotment: the web console, which calls the API with the caller's kubeconfig.
+//! Internal to Allotment: the web console, which calls the API as its user.
 //!
 //! The compatibility promise does not cover this crate.
 
+mod account;
 pub mod actions;
 mod cache;
 mod certificates;
@@ -9,12 +10,16 @@ mod context;
 mod guard;
 mod layout;
 mod links;
+mod listener;
 mod location;
 mod pages;
 mod problem;
+mod response;
 mod routes;
 pub mod serve;
 mod server;
+mod share;
+pub mod shared;
 mod shell;
 mod state;
 mod ui;

@@ -1,26 +1,31 @@
-//! Connects to the platform and starts the console.
+//! The personal console, which serves one user and acts with that user's kubeconfig.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_client::connection::{PlatformClient, Target, has_kubeconfig_variable};
-use allotment_client::dry_run::DryRun;
 use allotment_system::exit::Outcome;
 use allotment_system::signal::stop_signal;
 use allotment_system::{net, terminal};
+use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use k8s_openapi::api::authentication::v1::SelfSubjectReview;
-use kube::Api;
-use kube::api::PostParams;
-use tokio::sync::Mutex;
+use http::{Request, StatusCode};
+use hyper::body::Incoming;
 use tokio::task::LocalSet;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, CacheShares};
 use crate::guard::Guard;
+use crate::listener::{self, Connection, Handler};
+use crate::response::{self, Response};
 use crate::server;
 use crate::shell::Shell;
-use crate::state::Console;
+use crate::state::{Console, user_info};
+
+/// A browser opens at most six.
+const MAX_CONNECTIONS: usize = 256;
+/// The time after which a watch that no view reads is stopped.
+const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Serves the console until a stop signal arrives.
 pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> LocalBoxFuture<'_, Outcome> {
@@ -32,15 +37,11 @@ pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> 
 
         namespaces.push(platform.namespace.clone());
         let is_explicit = target.kubeconfig.is_some() || target.context.is_some() || has_kubeconfig_variable();
-        let console = Console {
-            user: user_name(&platform).await,
-            guard: Guard::new(address)?,
-            cache: Arc::new(Cache::new(platform.client.clone(), &namespaces)),
-            certificates: Arc::default(),
-            shell: Arc::new(Shell::new(&platform, is_explicit)),
-            dry_run: Mutex::new(DryRun::new(&platform)?),
-            platform,
-        };
+        let user = user_info(&platform.client).await.ok().and_then(|user| user.username);
+        let cache = Cache::new(platform.client.clone(), &namespaces, CacheShares::unlimited());
+        let shell = Shell::new(&platform, is_explicit);
+        let console = Rc::new(Console::new(platform, user, cache, shell)?);
+        let guard = Rc::new(Guard::new(address)?);
         let stop = stop_signal()?;
         if !address.ip().is_loopback() {
             terminal::note(
@@ -48,14 +49,32 @@ pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> 
             );
         }
         terminal::note(&format!("Serving the console for {} until you press Ctrl-C. Open:", console.platform.server));
-        terminal::data(&console.guard.url())?;
+        terminal::data(&guard.url())?;
         // One thread renders the views of one user. The watches run on the others.
-        LocalSet::new().run_until(server::serve(listener.socket, Rc::new(console), stop)).await;
+        let (tasks, cache) = (LocalSet::new(), console.cache.clone());
+        tasks.spawn_local(async move { cache.stop_idle_watches(WATCH_IDLE_TIMEOUT).await });
+        let handler: Handler = Rc::new(move |request, connection| {
+            handle(guard.clone(), console.clone(), request, connection).boxed_local()
+        });
+        tasks.run_until(listener::serve(listener.socket, MAX_CONNECTIONS, handler, stop)).await;
         Ok(())
     })
 }
 
-async fn user_name(platform: &PlatformClient) -> Option<String> {
-    let api = Api::<SelfSubjectReview>::all(platform.client.clone());
-    api.create(&PostParams::default(), &SelfSubjectReview::default()).await.ok()?.status?.user_info?.username
+async fn handle(
+    guard: Rc<Guard>,
+    console: Rc<Console>,
+    request: Request<Incoming>,
+    connection: Connection,
+) -> Response {
+    let (head, body) = request.into_parts();
+    if let Err(reason) = guard.check_origin(&head.method, &head.headers) {
+        response::text(StatusCode::FORBIDDEN, reason)
+    } else if server::is_public(&head) {
+        server::public(head.uri.path(), None)
+    } else if guard.has_token(&head.headers) {
+        server::api(console, &head, body, Box::new(connection.protect())).await
+    } else {
+        response::text(StatusCode::UNAUTHORIZED, "the token is wrong; open the URL that `allot console` printed")
+    }
 }

@@ -25,6 +25,8 @@ impl Shell {
         let (command, files) = (join(words), file_list(&self.files));
         let context = join(&["--context", &self.context]);
         match words.first().copied() {
+            // A shared console does not know the kubeconfigs of its users.
+            _ if self.files.is_empty() => (command, String::new()),
             Some("allot") if !self.is_explicit => (command, String::new()),
             // The flag of kubectl takes only one file.
             Some("kubectl") if self.files.len() > 1 => (format!("KUBECONFIG={} {command}", quote(&files)), context),
@@ -44,7 +46,8 @@ mod tests {
 
     #[test]
     fn commands_select_the_platform() {
-        let cases: [(&[&str], bool, &str, &str); 5] = [
+        let cases: [(&[&str], bool, &str, &str); 6] = [
+            (&[], false, "kubectl", "kubectl get"),
             (&["/a"], false, "allot", "allot get"),
             (&["/a"], false, "kubectl", "kubectl get --kubeconfig /a --context 'my prod'"),
             (&["/a b"], true, "allot", "allot get --kubeconfig '/a b' --context 'my prod'"),

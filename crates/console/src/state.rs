@@ -1,24 +1,58 @@
-//! The state that all requests to the console share.
+//! The state that all requests of one user share.
 
 use std::sync::Arc;
 
 use allotment_client::connection::PlatformClient;
 use allotment_client::dry_run::DryRun;
+use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
+use kube::Api;
+use kube::api::PostParams;
 use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use crate::cache::Cache;
 use crate::certificates::Certificates;
-use crate::guard::Guard;
+use crate::problem::Problem;
 use crate::shell::Shell;
 
-/// The state that all requests share.
+/// The state of a personal console, or of one session of a shared console.
 pub(crate) struct Console {
     pub(crate) platform: PlatformClient,
     /// The caller's user name, if the API server reports it.
     pub(crate) user: Option<String>,
-    pub(crate) guard: Guard,
+    /// Whether the process also serves other users, and so must not trust this one.
+    pub(crate) is_shared: bool,
+    /// Cancelled when the session ends.
+    pub(crate) ended: CancellationToken,
     pub(crate) cache: Arc<Cache>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) shell: Arc<Shell>,
     pub(crate) dry_run: Mutex<DryRun>,
+}
+
+impl Console {
+    pub(crate) fn new(
+        platform: PlatformClient,
+        user: Option<String>,
+        cache: Cache,
+        shell: Shell,
+    ) -> anyhow::Result<Self> {
+        Ok(Console {
+            user,
+            is_shared: false,
+            ended: CancellationToken::new(),
+            cache: Arc::new(cache),
+            certificates: Arc::default(),
+            shell: Arc::new(shell),
+            dry_run: Mutex::new(DryRun::new(&platform)?),
+            platform,
+        })
+    }
+}
+
+/// Asks the API server who the caller is.
+pub(crate) async fn user_info(client: &kube::Client) -> Result<UserInfo, Problem> {
+    let api = Api::<SelfSubjectReview>::all(client.clone());
+    let review = api.create(&PostParams::default(), &SelfSubjectReview::default()).await?;
+    Ok(review.status.and_then(|status| status.user_info).unwrap_or_default())
 }

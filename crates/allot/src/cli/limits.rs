@@ -58,7 +58,7 @@ fn count(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|count| *count > 0).ok_or("must be a whole number of at least 1")
 }
 
-fn size(text: &str) -> Result<u64, &'static str> {
+pub(super) fn size(text: &str) -> Result<u64, &'static str> {
     let quantity = text.parse::<Quantity>().ok().filter(|quantity| *quantity >= Quantity::from_units(1));
     let bytes = quantity.map(|quantity| quantity.units().unsigned_abs());
     bytes.ok_or("must be a quantity of at least one byte, such as 256Mi")

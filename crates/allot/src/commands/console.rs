@@ -1,13 +1,20 @@
 //! `allot console`: serves the web console.
 
 use allotment_client::connection::Target;
-use allotment_console::serve;
-use allotment_system::exit::Outcome;
+use allotment_console::{serve, shared};
+use allotment_system::exit::{Code, Failure, Outcome};
 
 use crate::cli::Console;
 
 pub(super) async fn run(target: &Target, arguments: Console) -> Outcome {
-    serve::run(target, arguments.listen, arguments.namespaces).await
+    match arguments.shared_options() {
+        None => serve::run(target, arguments.listen, arguments.namespaces).await,
+        Some(_) if target.kubeconfig.is_some() || target.context.is_some() => {
+            let message = "a shared console acts only with its users' tokens; remove --kubeconfig and --context";
+            Err(Failure::new(Code::Usage, message))
+        }
+        Some(options) => shared::run(options).await,
+    }
 }
 
 #[cfg(test)]

@@ -9,11 +9,19 @@ use tokio::sync::Notify;
 
 use super::Erased;
 use crate::problem::Problem;
+use crate::share::Charge;
+
+/// A cached object. It counts toward the user's share until the last snapshot that has it is dropped.
+#[derive(Clone)]
+pub(crate) struct Item {
+    pub(crate) object: Erased,
+    pub(crate) _charge: Arc<Charge>,
+}
 
 /// The objects of one kind, in one namespace or all.
 #[derive(Clone, Default)]
 pub(crate) struct Items {
-    pub(crate) objects: BTreeMap<ObjectKey, Erased>,
+    pub(crate) objects: BTreeMap<ObjectKey, Item>,
     pub(crate) undecodable: BTreeSet<ObjectKey>,
     /// The error that interrupted the watch.
     pub(crate) stale: Option<String>,
@@ -21,7 +29,7 @@ pub(crate) struct Items {
 
 impl Items {
     /// Adds or replaces an object. `None` means that it cannot be decoded.
-    pub(crate) fn insert(&mut self, key: ObjectKey, object: Option<Erased>) {
+    pub(crate) fn insert(&mut self, key: ObjectKey, object: Option<Item>) {
         self.remove(&key);
         match object {
             Some(object) => _ = self.objects.insert(key, object),
@@ -57,6 +65,15 @@ impl Store {
 
     pub(crate) async fn changed_since(&self, version: u64) {
         self.wait_for(|state| (state.version != version).then_some(())).await;
+    }
+
+    pub(crate) fn is_loading(&self) -> bool {
+        self.lock().result.is_none()
+    }
+
+    /// Drops the objects, and records why.
+    pub(crate) fn discard(&self, problem: Problem) {
+        self.write(|result| *result = Some(Err(problem)));
     }
 
     pub(crate) fn replace(&self, items: Items) {
@@ -105,12 +122,14 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::share::Share;
 
     #[tokio::test]
     async fn keeps_objects_during_an_outage_but_not_after_a_refusal() {
         let store = Store::default();
         store.replace(Items::default());
-        store.update(|items| items.insert(ObjectKey::new("n", "a"), Some(Arc::new(()))));
+        let item = Item { object: Arc::new(()), _charge: Arc::new(Share::unlimited().charge(1).unwrap()) };
+        store.update(|items| items.insert(ObjectKey::new("n", "a"), Some(item)));
         let (version, _) = store.read().await;
 
         store.fail(Problem::Failed("down".to_owned()));

@@ -1,0 +1,97 @@
+//! Validates the ID tokens that the issuer returns (OpenID Connect Core, sections 3.1.3.7 and 12.2).
+
+use anyhow::{Context as _, anyhow, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jiff::Timestamp;
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::{DecodingKey, Validation};
+use serde_json::Value;
+
+/// A valid ID token.
+pub(super) struct IdToken {
+    pub(super) text: String,
+    pub(super) subject: String,
+    pub(super) expires: Timestamp,
+}
+
+/// The values that a token must have.
+pub(super) struct Expected<'a> {
+    pub(super) issuer: &'a str,
+    pub(super) client_id: &'a str,
+    /// The claim that ties the token to its request, and its value: `nonce` for a login, and `sub` for a renewal.
+    pub(super) claim: (&'a str, &'a str),
+}
+
+impl IdToken {
+    /// Validates a token against a JSON Web Key Set.
+    pub(super) fn validate(text: &str, key_set: &Value, expected: &Expected<'_>) -> anyhow::Result<Self> {
+        let claims = verified_claims(text, key_set, expected)?;
+        let (name, value) = expected.claim;
+        ensure!(claims[name] == value, "the claim {name} belongs to another login");
+        ensure!(claims["azp"].is_null() || claims["azp"] == expected.client_id, "the claim azp names another client");
+        let subject = claims["sub"].as_str().context("the claim sub is not a string")?.to_owned();
+        let expires = Timestamp::from_second(claims["exp"].as_f64().context("the claim exp is not a number")? as i64)?;
+        Ok(IdToken { text: text.to_owned(), subject, expires })
+    }
+}
+
+fn verified_claims(text: &str, key_set: &Value, expected: &Expected<'_>) -> anyhow::Result<Value> {
+    let header = jsonwebtoken::decode_header(text)?;
+    let mut validation = Validation::new(header.alg);
+    validation.set_required_spec_claims(&["iss", "aud", "sub", "exp"]);
+    validation.set_issuer(&[expected.issuer]);
+    validation.set_audience(&[expected.client_id]);
+    let keys = key_set["keys"].as_array().into_iter().flatten();
+    let keys = keys.filter(|jwk| header.kid.as_deref().is_none_or(|id| jwk["kid"] == id)).filter_map(public_key);
+    for key in keys.filter(|key| key.family() == header.alg.family()) {
+        match jsonwebtoken::decode::<Value>(text, &key, &validation) {
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidSignature) => {}
+            result => return Ok(result?.claims),
+        }
+    }
+    Err(anyhow!("no key of the issuer matches the signature"))
+}
+
+/// Decodes a key of the types that Kubernetes accepts. None of them is symmetric.
+fn public_key(jwk: &Value) -> Option<DecodingKey> {
+    // Some issuers send a leading zero as a sign byte.
+    let integer = |name: &str| -> Option<Vec<u8>> {
+        Some(URL_SAFE_NO_PAD.decode(jwk[name].as_str()?).ok()?.into_iter().skip_while(|byte| *byte == 0).collect())
+    };
+    match (jwk["use"].as_str().unwrap_or("sig"), jwk["kty"].as_str()?) {
+        ("sig", "RSA") => Some(DecodingKey::from_rsa_raw_components(&integer("n")?, &integer("e")?)),
+        ("sig", "EC") => DecodingKey::from_ec_components(jwk["x"].as_str()?, jwk["y"].as_str()?).ok(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_pki::{KeySource as _, RandomKeys, ServiceAccountKeys, jwks};
+    use jsonwebtoken::{EncodingKey, Header};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn accepts_only_a_signed_token_for_this_client_and_login() {
+        let new_keys = || ServiceAccountKeys::new(RandomKeys.generate().unwrap(), &[]).unwrap();
+        let keys = new_keys();
+        let key_set: Value = serde_json::from_str(&jwks(keys.verifying())).unwrap();
+        let expected = Expected { issuer: "https://issuer", client_id: "allot", claim: ("nonce", "n") };
+        let is_valid = |token: &str| IdToken::validate(token, &key_set, &expected).is_ok();
+        let valid = json!({"iss": "https://issuer", "aud": "allot", "sub": "a", "nonce": "n", "exp": 1_u64 << 35});
+        assert!(is_valid(&keys.sign(&valid).unwrap()));
+
+        let wrong = ["iss", "aud", "azp", "nonce"].map(|claim| (claim, json!("other")));
+        let missing = ["iss", "aud", "sub", "nonce", "exp"].map(|claim| (claim, Value::Null));
+        for (claim, value) in wrong.into_iter().chain(missing).chain([("exp", json!(1))]) {
+            let mut claims = valid.clone();
+            claims[claim] = value;
+            assert!(!is_valid(&keys.sign(&claims).unwrap()), "{claims}");
+        }
+        assert!(!is_valid(&new_keys().sign(&valid).unwrap()));
+        assert!(!is_valid(&jsonwebtoken::encode(&Header::default(), &valid, &EncodingKey::from_secret(b"k")).unwrap()));
+    }
+}
