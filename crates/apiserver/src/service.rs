@@ -242,7 +242,11 @@ fn not_served(server: &ApiServer, tenant: &Tenant, parts: &Parts) -> Response<Re
     }
     // The tenant may have resumed since the lookup. A 404 would then look like a deleted object.
     if !server.is_unavailable(tenant) && server.tenant(tenant).is_none() {
-        return plain_not_found();
+        // kubectl prints warnings, but not the body of this response.
+        let warning = "the cluster in this kubeconfig was deleted, or replaced by a new one; get a new kubeconfig";
+        let mut response = plain_not_found();
+        add_warnings(response.headers_mut(), [warning.to_owned()].into_iter().collect());
+        return response;
     }
     let message = "this cluster is suspended: it is still starting, its etcd or API server has 0 replicas, or the \
                    object that owns it is gone";
