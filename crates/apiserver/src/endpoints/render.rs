@@ -109,6 +109,9 @@ fn list(call: &Call<'_>, page: ListPage) -> Result<ResponseBody, ApiError> {
         }
         Form::Partial { list: false } => return Err(form_mismatch(call, true)),
         Form::Partial { list: true } => {
+            if let Some(body) = name_list(call, &metadata, &page.entries) {
+                return Ok(body);
+            }
             let version = format!("meta.k8s.io/{}", accept.meta_version);
             let list = json!({"kind": "PartialObjectMetadataList", "apiVersion": version, "metadata": metadata});
             (list, "items", true, Box::new(move |body| partial_from_stored(body, accept.meta_version)))
@@ -131,6 +134,32 @@ fn list(call: &Call<'_>, page: ListPage) -> Result<ResponseBody, ApiError> {
     };
     let items = Snapshot::new(call.cx, page.entries)?;
     list_encoder::body(call, Envelope::of(list, field, accept), items, Box::new(write_item))
+}
+
+/// Renders a metadata list from the store's keys, without reading any object. Returns `None` unless the client passes
+/// the hint `namesOnly`, which kube-apiserver ignores, and the response fits its share.
+fn name_list(call: &Call<'_>, metadata: &Value, entries: &[Arc<Entry>]) -> Option<ResponseBody> {
+    if !call.query.flag("namesOnly") || call.accept.media != Media::Json {
+        return None;
+    }
+    let limit = call.cx.share.max_pinned();
+    let mut out = type_prefix(&format!("meta.k8s.io/{}", call.accept.meta_version), "PartialObjectMetadataList");
+    out.extend_from_slice(b"\"metadata\":");
+    out.extend_from_slice(&metadata.to_vec());
+    out.extend_from_slice(b",\"items\":[");
+    for (index, entry) in entries.iter().enumerate() {
+        out.extend((index > 0).then_some(b','));
+        out.extend_from_slice(br#"{"metadata":{"name":"#);
+        json::write_string(&entry.name, &mut out);
+        out.extend_from_slice(br#","namespace":"#);
+        json::write_string(&entry.namespace, &mut out);
+        out.extend_from_slice(b"}}");
+        if out.len() as u64 > limit {
+            return None;
+        }
+    }
+    out.extend_from_slice(b"]}\n");
+    Some(ResponseBody::full(out))
 }
 
 /// Renders a list of full objects as compact JSON.
