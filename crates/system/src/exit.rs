@@ -9,6 +9,7 @@ Exit codes:
     0  Success. For `create cluster` and `request --wait`, the cluster is ready.
     1  Error, or a wait timed out.
        `status`: the platform is not ready.
+       `doctor`: a check failed.
        `catalog lint`: the files have errors.
        `catalog diff --exit-code`: the profiles differ.
        `release lint`, `release diff`: there are errors or differences.

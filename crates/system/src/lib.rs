@@ -3,6 +3,7 @@
 //! This crate has the exit codes, the terminal, private files, the data directory, and the handle to a platform that
 //! runs in the background. The compatibility promise does not cover it.
 
+pub mod color;
 pub mod daemon;
 pub mod data_dir;
 pub mod duration;
