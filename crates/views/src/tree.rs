@@ -276,7 +276,7 @@ pub fn render(tree: &Value, namespace: Option<&str>, empty_text: &str) -> String
     }
     if lines.is_empty() {
         let scope = namespace.map(|name| format!(" in namespace {name}")).unwrap_or_default();
-        lines.push(format!("{empty_text}{scope} yet; request a cluster with `allot request`"));
+        lines.push(format!("{empty_text}{scope} yet; request a cluster with `allot create cluster NAME`"));
     }
     lines.join("\n")
 }

@@ -28,13 +28,14 @@ pub(crate) async fn run(target: &Target, arguments: Tree) -> Outcome {
     };
     let objects = lister.add_late_requests(objects).await?;
     let planes = control_planes::list(&platform, filter).await?;
+    let pools = control_planes::list(&platform, filter).await?;
     let hint = if filter.is_none() { "; select one of your namespaces with -n" } else { "" };
     if lister.omissions.len() == KINDS && planes.is_empty() {
         return Err(anyhow!("{}{hint}", lister.omissions.swap_remove(0)).into());
     }
     lister.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}{hint}")));
     let mut tree = Builder::new(&objects, filter).build();
-    control_planes::attach(&mut tree, &planes, &objects.clusters.visible, filter);
+    control_planes::attach(&mut tree, &planes, &pools, &objects.clusters.visible, filter);
     if let (None, Some(roots)) = (filter, tree.as_array_mut()) {
         for mut host in hosts::if_allowed(&platform).await?.unwrap_or_default() {
             if objects.clusters.complete {
