@@ -56,6 +56,9 @@ pub(crate) async fn run(arguments: Demo) -> Outcome {
     if result.is_ok() {
         let commands = match arguments.pods {
             true => "allot host add local\n  allot create cluster dev --pods",
+            false if arguments.garden => {
+                "allot demo --garden --keep\n  allot console   # in another terminal, with the KUBECONFIG that the demo prints"
+            }
             false => "allot create cluster dev\n  allot tree",
         };
         note(&format!("\nCleaned up. To try it yourself:\n\n  {commands}"));
@@ -79,7 +82,7 @@ async fn run_until_stopped(
     };
     if arguments.keep && result.is_ok() {
         note(&format!(
-            "\nThe platform runs until you press Ctrl-C. To use it from another terminal:\n\n  export KUBECONFIG={}",
+            "\nThe platform runs until you press Ctrl-C. To use it from another terminal:\n\n  export KUBECONFIG={}\n  allot console",
             platform.kubeconfig().display()
         ));
         tokio::select! {
