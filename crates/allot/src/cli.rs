@@ -6,6 +6,7 @@ mod backup;
 mod bootstrap;
 mod catalog;
 mod clusters;
+pub(crate) mod completion;
 mod console;
 mod controller_manager;
 mod controlplane_flags;
@@ -17,11 +18,14 @@ mod hosts;
 mod ignored;
 mod inspect;
 mod limits;
+mod line;
 mod load;
 mod local;
 mod nodes;
+mod objects;
 mod oidc;
 mod orphans;
+mod overview;
 mod placement;
 #[cfg(test)]
 mod reference;
@@ -47,7 +51,9 @@ pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsComman
 pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use bootstrap::Bootstrap;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
-pub(crate) use clusters::{Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, Share, ShareCluster};
+pub(crate) use clusters::{
+    Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, GetKubeconfig, Share, ShareCluster,
+};
 pub(crate) use console::Console;
 pub(crate) use controller_manager::ControllerManager;
 pub(crate) use controlplane_flags::ControlPlaneFlags;
@@ -57,10 +63,13 @@ pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
+pub(crate) use line::Line;
 pub(crate) use load::{Load, LoadImage};
-pub(crate) use local::{Down, Logs, Status};
+pub(crate) use local::{Doctor, Down, Logs, Status};
 pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
+pub(crate) use objects::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
 pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
+pub(crate) use overview::root;
 pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
 pub(crate) use release::{
     CreateManifests, PayloadArg, Release, ReleaseDiff, ReleaseExplain, ReleaseLint, ReleaseList, ReleaseRender,
@@ -78,8 +87,6 @@ pub(crate) use substitute::check_substitute_flags;
 /// Kubernetes clusters on request, with least-privilege access.
 #[derive(Debug, Parser)]
 #[command(name = "allot", version, disable_help_subcommand = true)]
-#[command(after_help = "To get started, run `allot create cluster dev`.\n\
-                  For exit codes, run `allot help exit-codes`.")]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) target: TargetFlags,
@@ -116,19 +123,17 @@ pub(crate) struct ReadFlags {
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a cluster, or the manifests for one
+    /// Create a cluster, a snapshot or a host
     #[command(subcommand)]
-    #[command(override_usage = "allot create cluster [OPTIONS] <NAME>\n       \
-                                allot create manifests [OPTIONS] --dir <DIR> <PAYLOAD>")]
     Create(Create),
-    /// List clusters
-    #[command(subcommand)]
+    /// List clusters, Purposes and other objects, or print a kubeconfig
+    #[command(subcommand, mut_subcommands = with_watch)]
     Get(Get),
     /// Short for `allot get clusters`
-    #[command(hide = true)]
+    #[command(hide = true, arg = watch_flag())]
     List(GetClusters),
-    /// Delete a cluster
-    #[command(subcommand, override_usage = "allot delete cluster [OPTIONS] <NAME>...")]
+    /// Delete a cluster or another object
+    #[command(subcommand)]
     Delete(Delete),
     /// Give a colleague access to a cluster
     #[command(subcommand)]
@@ -143,13 +148,17 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Host(Host),
     /// Run the platform on this machine
+    #[command(alias = "start")]
     Up(Up),
     /// Show which platform is in use and whether it is ready
     Status(Status),
     /// Print the log of the platform that runs in the background
     Logs(Logs),
     /// Stop the platform on this machine
+    #[command(alias = "stop")]
     Down(Down),
+    /// Check the platform, hosts, kubeconfigs and programs, and say how to fix problems
+    Doctor(Doctor),
     /// Run the controllers and admission webhooks against an existing Kubernetes API server
     Controllers(Controllers),
     /// Set up a landscape, and move it to its platform Cluster
@@ -163,8 +172,8 @@ pub(crate) enum Command {
     /// Print an AccessRequest's current token for kubectl (exec credential plugin)
     #[command(hide = true)]
     Credential(Credential),
-    /// Explain the state of a request, control plane, Shoot or cloud profile
-    #[command(subcommand)]
+    /// Show why a cluster or another object is in its state
+    #[command(subcommand, alias = "describe")]
     Explain(Explain),
     /// Show clusters, requests, access and control planes as a tree
     Tree(Tree),
@@ -197,7 +206,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Orphan(Orphan),
     /// Manage nested control planes
-    #[command(subcommand)]
+    #[command(subcommand, name = "controlplane", alias = "cp")]
     Cp(CpCommand),
     /// Show or rotate the certificates of nested control planes
     Certs(Certs),
@@ -228,6 +237,12 @@ pub(crate) enum Command {
     Version(Version),
     /// Generate a shell completion script
     Completion(Completion),
+    /// Print the names that complete a command line, for the completion scripts
+    #[command(hide = true)]
+    Complete {
+        /// Command line up to the cursor
+        line: String,
+    },
     /// Run a provider and stop it when the parent server exits
     #[command(hide = true)]
     ProviderGuard(ProviderGuard),
@@ -305,7 +320,9 @@ pub(crate) struct Version {
 #[command(after_help = "\
 Examples:
   source <(allot completion bash)
-  allot completion fish > ~/.config/fish/completions/allot.fish")]
+  allot completion fish > ~/.config/fish/completions/allot.fish
+
+Bash, zsh and fish also complete names, namespaces, Purposes, versions and traits from a running platform.")]
 pub(crate) struct Completion {
     /// Shell to generate the script for
     #[arg(value_enum)]
@@ -329,10 +346,11 @@ pub(crate) struct ProviderGuard {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot help explain request
+  allot help explain cluster
+  allot help all
   allot help exit-codes")]
 pub(crate) struct Help {
-    /// Command name, or `exit-codes`
+    /// Command name, `all` or `exit-codes`
     pub(crate) topic: Vec<String>,
 }
 
@@ -358,6 +376,15 @@ pub(crate) enum ExplainFormat {
     Json,
     /// YAML
     Yaml,
+}
+
+/// Adds `--watch` to a subcommand of `get`. [`crate::commands::run`] implements it for all of them.
+fn with_watch(list: clap::Command) -> clap::Command {
+    if matches!(list.get_name(), "kubeconfig" | "traits") { list } else { list.arg(watch_flag()) }
+}
+
+fn watch_flag() -> clap::Arg {
+    clap::arg!(-w --watch "Keep the list up to date until Ctrl-C")
 }
 
 /// Parses a listen address. Accepts `localhost`, but does not resolve other host names.

@@ -9,18 +9,18 @@ use std::process::ExitCode;
 use allotment_client::errors;
 use allotment_server::memory::limit_arenas;
 use allotment_system::exit::{Code, Failure};
+use allotment_system::{color, terminal};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, Parser};
 
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, Line};
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
+    let (cli, line) = match Line::parse(std::env::args_os().collect()).and_then(|line| Ok((line.cli()?, line))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // clap also returns --help and --version as errors. They go to stdout and exit with 0.
             let code = if error.use_stderr() { usage_code() as u8 } else { 0 };
@@ -28,6 +28,9 @@ fn main() -> ExitCode {
             return ExitCode::from(code);
         }
     };
+    if line.is_report() {
+        terminal::color_states();
+    }
     log_to_stderr(&cli);
     match &cli.command {
         _ if !cfg!(feature = "jemalloc") => {}
@@ -41,7 +44,7 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return report(&Failure::new(Code::Failed, format!("cannot start: {error}"))),
     };
-    let result = runtime.block_on(commands::run(cli));
+    let result = runtime.block_on(commands::run(cli, &line));
     // Dropping the runtime would wait for blocking tasks whose results are no longer needed.
     runtime.shutdown_background();
     match result {
@@ -74,15 +77,10 @@ fn with_apiserver_tip(mut error: clap::Error) -> clap::Error {
 
 /// Returns the exit code for a usage error. Checks use 2 for every failure to run.
 fn usage_code() -> Code {
-    let matches = Cli::command().ignore_errors(true).try_get_matches().ok();
-    let release = matches.as_ref().and_then(|matches| matches.subcommand_matches("release"));
-    if matches!(release.and_then(|release| release.subcommand_name()), Some("lint" | "diff")) {
-        return Code::Denied;
-    }
-    let catalog = matches.as_ref().and_then(|matches| matches.subcommand_matches("catalog"));
-    match catalog.and_then(|catalog| catalog.subcommand()) {
-        Some(("lint", _)) => Code::Denied,
-        Some(("diff", arguments)) if arguments.get_flag("exit_code") => Code::Denied,
+    let line = Line::partial(&std::env::args_os().collect::<Vec<_>>());
+    match line.path()[..] {
+        ["release", "lint" | "diff"] | ["catalog", "lint"] => Code::Denied,
+        ["catalog", "diff"] if line.value("exit_code") == Some("true") => Code::Denied,
         _ => Code::Usage,
     }
 }
@@ -112,11 +110,10 @@ fn log_to_stderr(cli: &Cli) {
         _ => "off",
     };
     let filter = EnvFilter::try_from_env("ALLOT_LOG").unwrap_or_else(|_| EnvFilter::new(default));
-    let colours = std::io::IsTerminal::is_terminal(&std::io::stderr()) && std::env::var_os("NO_COLOR").is_none();
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
-        .with_ansi(colours)
+        .with_ansi(color::is_enabled(&std::io::stderr()))
         .with_target(false)
         .init();
 }

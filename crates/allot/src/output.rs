@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::cli::Format;
 
 pub(crate) use allotment_machinery::printable::{counted, sanitize};
-pub(crate) use allotment_system::terminal::{data, is_stdout_open, note, write_stdout};
+pub(crate) use allotment_system::terminal::{data, is_stdout_open, note};
 pub(crate) use allotment_views::format::{json, lines, pretty, table, yaml};
 
 /// Writes one object as JSON, YAML or its name. The default and `wide` formats write the result of `line`.

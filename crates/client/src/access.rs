@@ -101,12 +101,12 @@ pub fn is_oidc(secret: &Secret) -> bool {
 fn readiness(request: &AccessRequest) -> WaitStatus {
     let status = request.status.clone().unwrap_or_default();
     if status.observed_generation != request.metadata.generation {
-        return WaitStatus::Pending("waiting for a decision".to_owned());
+        return WaitStatus::Pending("waiting for access".to_owned());
     }
     match status.status {
         Some(Verdict::Granted | Verdict::Denied) => WaitStatus::Done,
         Some(Verdict::Pending) => WaitStatus::Pending(format!("Pending: {}: {}", status.reason, status.message)),
-        None => WaitStatus::Pending("waiting for a decision".to_owned()),
+        None => WaitStatus::Pending("waiting for access".to_owned()),
     }
 }
 

@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry};
+use allotment_controllers::client::{
+    ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry, Section,
+};
 use allotment_system::net::is_loopback;
 use allotment_system::{paths, terminal};
 use anyhow::anyhow;
@@ -18,6 +20,7 @@ use http::response::Parts;
 use crate::errors::{request_error, root_cause};
 
 pub use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, is_platform, selected_daemon};
+pub(crate) use discovery::{granting_platform, with_one_platform};
 pub use forwarding::{ForwardedToken, Upstream};
 pub use inline::INLINE_KUBECONFIG;
 
@@ -211,6 +214,11 @@ fn unreachable(server: &str, kubeconfig: Option<&Path>, cause: &str, hint: &str)
     };
     let alternative = if kubeconfig.is_some() { ", or select another kubeconfig with --kubeconfig" } else { "" };
     anyhow!("cannot reach {server}{source}: {cause}; {hint}{alternative}")
+}
+
+/// Returns the values that `--context` accepts.
+pub(crate) fn context_names(target: &Target) -> anyhow::Result<Vec<String>> {
+    Ok(Kubeconfig::load(&locate(target)?)?.names(Section::Contexts).into_iter().map(str::to_owned).collect())
 }
 
 /// Loads the given or current context.

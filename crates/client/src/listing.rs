@@ -18,6 +18,9 @@ pub(crate) const PAGE_SIZE: u32 = 2_000;
 /// Maximum attempts at a list whose continue token keeps expiring.
 const MAX_ATTEMPTS: usize = 3;
 
+/// The media type of the tables that kubectl prints.
+pub(crate) const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
+
 /// The error of a list call.
 #[derive(Debug, thiserror::Error)]
 pub enum ListError {
@@ -108,7 +111,7 @@ where
 {
     let list = List {
         requests: Request::new(K::Scope::api(platform, namespace).resource_url()),
-        is_metadata: T::IS_METADATA,
+        form: if T::IS_METADATA { Form::Metadata } else { Form::Full },
         page_size: page,
         target: describe::<K>(namespace),
     };
@@ -126,10 +129,21 @@ where
     Ok(converted)
 }
 
+/// The content of a list's items.
+#[derive(Clone, Copy)]
+pub(crate) enum Form {
+    Full,
+    Metadata,
+    /// Metadata, of which the server may omit everything but the name and the namespace.
+    Names,
+    /// The rows of a Table, with their objects.
+    Table,
+}
+
 /// The part of a list call that is the same for all kinds.
-struct List {
+pub(crate) struct List {
     requests: Request,
-    is_metadata: bool,
+    form: Form,
     page_size: u32,
     /// The resource and namespace, for error messages.
     target: String,
@@ -139,7 +153,15 @@ struct List {
 type OnPage<'a> = dyn FnMut(&str, bool) -> serde_json::Result<Option<String>> + 'a;
 
 impl List {
-    fn fetch<'a>(self, client: &'a Client, on_page: &'a mut OnPage<'a>) -> LocalBoxFuture<'a, Result<(), ListError>> {
+    pub(crate) fn new(url_path: String, form: Form, target: String) -> Self {
+        List { requests: Request::new(url_path), form, page_size: PAGE_SIZE, target }
+    }
+
+    pub(crate) fn fetch<'a>(
+        self,
+        client: &'a Client,
+        on_page: &'a mut OnPage<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), ListError>> {
         Box::pin(async move {
             let (mut params, mut attempts) = (ListParams::default().limit(self.page_size), 1);
             loop {
@@ -159,8 +181,19 @@ impl List {
     }
 
     async fn page(&self, client: &Client, params: &ListParams) -> kube::Result<String> {
-        let request = if self.is_metadata { self.requests.list_metadata(params) } else { self.requests.list(params) };
-        client.request_text(request.map_err(kube::Error::BuildRequest)?).await
+        let (request, query) = match self.form {
+            Form::Full => (self.requests.list(params), ""),
+            Form::Metadata => (self.requests.list_metadata(params), ""),
+            Form::Names => (self.requests.list_metadata(params), "&namesOnly=true"),
+            Form::Table => (self.requests.list(params), "&includeObject=Object"),
+        };
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        let uri = format!("{}{query}", request.uri()).parse::<http::Uri>();
+        *request.uri_mut() = uri.map_err(|error| kube::Error::HttpError(error.into()))?;
+        if matches!(self.form, Form::Table) {
+            request.headers_mut().insert(http::header::ACCEPT, http::HeaderValue::from_static(TABLE));
+        }
+        client.request_text(request).await
     }
 }
 

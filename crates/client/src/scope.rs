@@ -17,7 +17,10 @@ use tokio::time::Instant;
 
 use crate::connection::{CONTEXT_PREFIX, PlatformClient};
 use crate::errors;
+use crate::nouns::Noun;
 
+/// Maximum number of namespaces that a hint names.
+const MAX_SUGGESTIONS: usize = 5;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -80,6 +83,20 @@ impl Scope {
 
     pub async fn get<K: Object>(&self, name: &str) -> anyhow::Result<Option<K>> {
         self.api().get_opt(name).await.map_err(|error| self.error::<K>(name, &error))
+    }
+
+    /// Says that a cluster does not exist, and names the namespaces that have one with its name.
+    pub async fn describe_missing(&self, name: &str) -> String {
+        let missing = format!("cluster {name} does not exist in namespace {}", self.namespace);
+        let Ok(all) = Noun::CLUSTER.names(&self.platform, None).await else {
+            return format!("{missing}; if it is in another namespace, pass -n");
+        };
+        let others = all.iter().filter(|(_, other)| other == name).take(MAX_SUGGESTIONS);
+        let flags: Vec<String> = others.map(|(namespace, _)| format!("`-n {namespace}`")).collect();
+        if flags.is_empty() {
+            return format!("{missing}; run `allot get clusters -A` to list all");
+        }
+        format!("{missing}, but in another; pass {}", flags.join(" or "))
     }
 
     /// Returns the Grant of a granted request.

@@ -84,12 +84,12 @@ pub(crate) struct ChannelsExport {
     pub(crate) dir: PathBuf,
 }
 
-/// `allot cp templates`
+/// `allot controlplane templates`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot cp templates
-  allot cp templates --channels ./channels -o json")]
+  allot controlplane templates
+  allot controlplane templates --channels ./channels -o json")]
 pub(crate) struct CpTemplates {
     /// Validate and list this directory instead of the built-in one
     #[arg(long, value_name = "DIR")]

@@ -1,4 +1,4 @@
-//! The arguments of `allot cp backup` and `allot cp restore`.
+//! The arguments of `allot controlplane backup` and `allot cp restore`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use allotment_system::duration;
 use clap::Args;
 
-/// `allot cp backup`
+/// `allot controlplane backup`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot cp backup demo ./before-upgrade -n team-a")]
+  allot controlplane backup demo ./before-upgrade -n team-a")]
 pub(crate) struct CpBackup {
     /// Name of the NestedControlPlane
     #[arg(value_parser = super::object_name)]
@@ -25,13 +25,13 @@ pub(crate) struct CpBackup {
     pub(crate) etcd_endpoint: Option<String>,
 }
 
-/// `allot cp restore`
+/// `allot controlplane restore`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot cp restore ./before-upgrade")]
+  allot controlplane restore ./before-upgrade")]
 pub(crate) struct CpRestore {
-    /// Directory that `allot cp backup` created
+    /// Directory that `allot controlplane backup` created
     pub(crate) dir: PathBuf,
     /// Replace the data of a control plane that has not lost it
     #[arg(long)]

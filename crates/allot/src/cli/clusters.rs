@@ -1,4 +1,4 @@
-//! Arguments of `create cluster`, `get clusters`, `delete cluster` and `share cluster`.
+//! The nouns of `create`, `get`, `delete` and `share`, and their arguments for clusters.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +10,10 @@ use allotment_system::duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
-use super::{CreateManifests, Format, HostList, InstallArgs, ObjectArgs, SpecArgs, namespace, object_name};
+use super::{
+    ByNoun, CreateManifests, DeleteObjects, Format, GetObjects, HostAdd, HostList, HostRemove, InstallArgs, NodeList,
+    NodeRemove, ObjectArgs, OrphanArgs, OrphanList, SpecArgs, Traits, namespace, object_name,
+};
 
 /// `allot create`
 #[derive(Debug, Subcommand)]
@@ -20,16 +23,34 @@ pub(crate) enum Create {
     /// Write the manifests that a release profile includes to a directory
     #[command(alias = "manifest")]
     Manifests(CreateManifests),
+    /// Make a cluster a host for the Pods of virtual clusters, like `allot host add`
+    #[command(
+        after_help = "Examples:\n  allot create host local\n  allot create host lab --host-kubeconfig lab.kubeconfig"
+    )]
+    Host(Box<HostAdd>),
 }
 
 /// `allot get`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Get {
     /// List the requested clusters
-    #[command(alias = "cluster")]
+    #[command(aliases = ["cluster", "request", "requests"])]
     Clusters(GetClusters),
-    /// Short for `allot host list`
-    #[command(alias = "host", hide = true)]
+    /// Print the kubeconfig of a cluster
+    Kubeconfig(GetKubeconfig),
+    /// List the well-known traits
+    #[command(alias = "trait", after_help = "Examples:\n  allot get traits")]
+    Traits(Traits),
+    /// List the nodes of a cluster
+    #[command(alias = "node", after_help = "Examples:\n  allot get nodes --cluster real")]
+    Nodes(NodeList),
+    /// Short for `allot orphan list`
+    #[command(alias = "orphan", hide = true)]
+    Orphans(OrphanList),
+    #[command(flatten)]
+    Objects(ByNoun<GetObjects>),
+    /// List the hosts of virtual clusters
+    #[command(alias = "host", after_help = "Examples:\n  allot get hosts")]
     Hosts(HostList),
 }
 
@@ -37,8 +58,19 @@ pub(crate) enum Get {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Delete {
     /// Revoke access to a cluster, release it and remove its kubeconfig
-    #[command(alias = "clusters")]
+    #[command(aliases = ["clusters", "request", "requests"])]
     Cluster(DeleteCluster),
+    /// Drain a node and remove it, like `allot node remove`
+    #[command(alias = "nodes", after_help = "Examples:\n  allot delete node worker-3 --cluster edge")]
+    Node(NodeRemove),
+    /// Remove a host that has no clusters, like `allot host remove`
+    #[command(alias = "hosts", after_help = "Examples:\n  allot delete host lab")]
+    Host(HostRemove),
+    /// Short for `allot orphan delete`
+    #[command(hide = true)]
+    Orphan(OrphanArgs),
+    #[command(flatten)]
+    Objects(ByNoun<DeleteObjects>),
 }
 
 /// `allot share`
@@ -106,6 +138,7 @@ pub(crate) struct CreateCluster {
 #[command(after_help = "\
 Examples:
   allot get clusters
+  allot get clusters --watch
   allot get clusters -A -o wide")]
 pub(crate) struct GetClusters {
     /// Show only this cluster
@@ -122,6 +155,21 @@ pub(crate) struct GetClusters {
     pub(crate) output: Option<Format>,
 }
 
+/// `allot get kubeconfig`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot get kubeconfig dev > dev.kubeconfig
+
+The kubeconfig renews its token with your platform credentials. For a colleague, use `allot share cluster`.")]
+pub(crate) struct GetKubeconfig {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// Embed the current token, for clients that cannot run allot. The kubeconfig expires with that token
+    #[arg(long = "static")]
+    pub(crate) static_token: bool,
+}
+
 /// `allot delete cluster`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
@@ -129,8 +177,8 @@ Examples:
   allot delete cluster dev
   allot delete cluster shop web -n team-a
 
-Deletes a dedicated cluster and its data, unless its Purpose retains clusters. A shared cluster keeps running. It is \
-not an error if the cluster does not exist.")]
+Deletes a dedicated cluster and its data, unless its Purpose retains clusters. A shared cluster keeps running. If \
+the cluster does not exist, the command warns and exits with 0.")]
 pub(crate) struct DeleteCluster {
     /// Names of the clusters
     #[arg(value_name = "NAME", value_parser = object_name, required = true)]
@@ -155,8 +203,8 @@ $PATH, and network access to the platform and the cluster. You need the `admin` 
 pub(crate) struct ShareCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
-    /// Name under which to record the access. Anyone who has the file can use it
-    #[arg(long = "with", value_name = "PERSON", value_parser = namespace)]
+    /// Name or email address under which to record the access. Anyone who has the file can use it
+    #[arg(long = "with", value_name = "PERSON", value_parser = allotment_client::person::parse)]
     pub(crate) person: String,
     /// Your colleague's role [default: view]
     #[arg(long, value_name = "ROLE", value_parser = role())]

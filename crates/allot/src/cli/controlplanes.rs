@@ -1,4 +1,4 @@
-//! The arguments of `allot cp`, `allot certs` and `allot explain ncp`.
+//! The arguments of `allot controlplane`, `allot certs` and `allot explain controlplane`.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use super::{ExplainFormat, Format, namespace, object_name};
 
-/// `allot cp`
+/// `allot controlplane`
 #[derive(Debug, Subcommand)]
 pub(crate) enum CpCommand {
     /// Print a control plane's admin kubeconfig
@@ -20,11 +20,11 @@ pub(crate) enum CpCommand {
     Restore(super::CpRestore),
 }
 
-/// `allot cp kubeconfig`
+/// `allot controlplane kubeconfig`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot cp kubeconfig demo -n team-a --wait > demo.kubeconfig
+  allot controlplane kubeconfig demo -n team-a --wait > demo.kubeconfig
 
 The kubeconfig has full access until its certificate expires, and only a CA rotation revokes it. For a requested \
 cluster, use `allot access` instead.")]
@@ -43,12 +43,12 @@ pub(crate) struct CpKubeconfig {
     pub(crate) timeout: Duration,
 }
 
-/// `allot explain ncp`
+/// `allot explain controlplane`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot explain ncp demo -n team-a
-  allot explain ncp demo -o json")]
+  allot explain controlplane demo -n team-a
+  allot explain controlplane demo -o json")]
 pub(crate) struct ExplainNcp {
     /// Name of the NestedControlPlane
     #[arg(value_parser = object_name)]

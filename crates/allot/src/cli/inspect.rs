@@ -21,7 +21,7 @@ Examples:
 
 Shows each Cluster with its ClusterRequests and quarantined prefixes, and their AccessRequests and AccessPolicies. \
 Pass -n if you cannot list all namespaces. Objects that you cannot list are reported on stderr. \
-NestedControlPlanes and hosts appear only if you can list them, and hosts only without -n.
+NestedControlPlanes, NodePools and hosts appear only if you can list them, and hosts only without -n.
 
 With -n, `-o name` prints only the objects in that namespace. Without -n, each line ends with `-n NAMESPACE`, so \
 you can pass it to kubectl.")]
@@ -61,7 +61,7 @@ pub(crate) struct Top {
     #[arg(long, value_name = "ROWS", default_value_t = 20)]
     pub(crate) limit: usize,
     /// Refresh at this interval (2s if omitted), or less often if the server is slow
-    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = "2s", value_parser = interval, allow_hyphen_values = true)]
+    #[arg(short, long, value_name = "INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = "2s", value_parser = interval, allow_hyphen_values = true)]
     pub(crate) watch: Option<Duration>,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]

@@ -1,4 +1,4 @@
-//! Arguments of the commands that manage the local platform: `status`, `logs` and `down`.
+//! Arguments of the commands that manage the local platform: `status`, `doctor`, `logs` and `down`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,6 +20,20 @@ pub(crate) struct Status {
     /// Show the platform with this data directory [default: the platform that `allot create cluster` uses]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
+    pub(crate) output: ExplainFormat,
+}
+
+/// `allot doctor`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot doctor
+  allot doctor -o json
+
+Changes nothing. Exits with 1 if a check fails. Warnings are about optional features, and do not count.")]
+pub(crate) struct Doctor {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: ExplainFormat,

@@ -27,14 +27,17 @@ fn cli_reference_is_current() {
 fn render() -> String {
     let mut root = Cli::command();
     root.build();
-    let commands = leaf_commands(&root, "allot");
+    let mut commands = leaf_commands(&root, "allot");
+    commands.retain(|(_, command)| command.get_display_order() != super::objects::DISPLAY_ORDER);
     let index =
         commands.iter().map(|(name, command)| (format!("[`{name}`](#{})", name.replace(' ', "-")), about(command)));
 
     let mut blocks = vec![
         "# CLI reference".to_owned(),
         format!("<!-- Generated from crates/allot/src/cli. To update: {UPDATE_COMMAND} -->"),
-        "`allot` prints data to stdout, and progress, warnings and errors to stderr.".to_owned(),
+        "`allot` prints data to stdout, and progress, warnings and errors to stderr. `get`, `explain` and `delete` \
+         also take [further nouns](../tasks/use-the-command-line.md#verbs-and-nouns)."
+            .to_owned(),
         table("Command", index),
         "## Global options".to_owned(),
         table("Option", root.get_arguments().filter(|arg| arg.is_global_set()).map(argument_row)),

@@ -123,10 +123,11 @@ pub(crate) struct Credential {
 /// `allot explain`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Explain {
-    /// Explain the scheduling decision for a ClusterRequest, or preview one with --dry-run
+    /// Explain the scheduling decision for a cluster, or preview one with --dry-run
+    #[command(name = "cluster", aliases = ["clusters", "request"])]
     Request(ExplainRequest),
     /// Show a NestedControlPlane's components, their restarts, and what they wait for
-    #[command(visible_alias = "nestedcontrolplane")]
+    #[command(name = "controlplane", visible_alias = "ncp", aliases = ["cp", "nestedcontrolplane"])]
     Ncp(super::ExplainNcp),
     /// Check a Shoot against its cloud profile and every Seed, and list the profiles it can switch to
     Shoot(ExplainShoot),
@@ -136,6 +137,8 @@ pub(crate) enum Explain {
     /// Show a PrivateCloudProfile's conflicts, its Shoots, and what blocks its deletion
     #[command(name = "privatecloudprofile", visible_alias = "pcp")]
     PrivateCloudProfile(ExplainProfile),
+    #[command(flatten)]
+    Object(super::ByNoun<super::ExplainObject>),
 }
 
 /// `allot explain shoot`
@@ -189,20 +192,20 @@ pub(crate) struct ExplainProfile {
     pub(crate) output: ExplainFormat,
 }
 
-/// `allot explain request`
+/// `allot explain cluster`
 #[derive(Clone, Debug, Args)]
 #[command(group = ArgGroup::new("spec_options").args(SPEC_OPTIONS).multiple(true).requires("purposes").conflicts_with("file"))]
 #[command(group = ArgGroup::new("spec_source").args(["purposes", "file"]).requires("dry_run"))]
 #[command(after_help = "\
 Examples:
-  allot explain request build -n team-a
-  allot explain request --dry-run -n team-a --purpose mcp --version 1.99
-  allot explain request build -n team-a --dry-run -f request.yaml -o json
+  allot explain cluster build -n team-a
+  allot explain cluster --dry-run -n team-a --purpose mcp --version 1.99
+  allot explain cluster build -n team-a --dry-run -f request.yaml -o json
 
 --dry-run requires permission to create ClusterRequests, but stores nothing. Exits with 0 regardless of the \
 decision.")]
 pub(crate) struct ExplainRequest {
-    /// Name of the ClusterRequest
+    /// Name of the cluster, which is that of its ClusterRequest
     #[arg(value_name = "NAME", value_parser = object_name, required_unless_present = "dry_run")]
     pub(crate) name: Option<String>,
     /// Namespace of the request [default: from the file or the kubeconfig context]

@@ -37,6 +37,11 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         kube::Error::Api(status) if inline.is_some() && matches!(status.code, 401 | 403 | 404) => {
             anyhow!("the shared access {namespace}/{name} was revoked; ask the cluster's owner for a new kubeconfig")
         }
+        kube::Error::Api(status) if status.code == 404 => anyhow!(
+            "AccessRequest {namespace}/{name}: {}\nhint: the cluster or your access was deleted; select another \
+             kubeconfig, or run `allot create cluster {name} -n {namespace}`",
+            errors::explain(&error)
+        ),
         _ => anyhow!("AccessRequest {namespace}/{name}: {}", errors::explain(&error)),
     })?;
     let secret = fetch_unexpired(&platform, request, &namespace).await?;

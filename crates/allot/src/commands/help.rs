@@ -1,17 +1,24 @@
-//! `allot help` and `allot completion`.
+//! `allot help`, `allot completion` and `allot complete`.
+
+use std::time::Duration;
 
 use allotment_system::exit::{self, Code, Failure, Outcome};
-use clap::CommandFactory;
 
-use crate::cli::{Cli, Completion, Help};
+use crate::cli::{self, Completion, Help};
 use crate::output;
+
+/// The longest time for which a platform or a credential plugin can block the shell.
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints a command's help, or the exit codes.
 pub(crate) fn run(arguments: &Help) -> Outcome {
     if arguments.topic.first().is_some_and(|topic| topic == "exit-codes") {
         return output::data(exit::TABLE);
     }
-    let mut command = Cli::command();
+    if arguments.topic == ["all"] {
+        return output::data(&cli::root(true).render_help().to_string());
+    }
+    let mut command = cli::root(false);
     command.build();
     let mut found = &mut command;
     for word in &arguments.topic {
@@ -26,7 +33,12 @@ pub(crate) fn run(arguments: &Help) -> Outcome {
 
 /// Prints a completion script.
 pub(crate) fn completion(arguments: Completion) -> Outcome {
-    let mut script = Vec::new();
-    clap_complete::generate(arguments.shell, &mut Cli::command(), "allot", &mut script);
-    output::data(&String::from_utf8_lossy(&script))
+    output::data(&cli::completion::script(arguments.shell))
+}
+
+/// Prints the values for the argument at the end of a line. Fails if the script must complete the line instead.
+pub(crate) async fn complete(line: String) -> Outcome {
+    let query = cli::completion::query(&line).ok_or_else(|| Failure::silent(Code::Failed))?;
+    let values = tokio::time::timeout(COMPLETION_TIMEOUT, query.candidates()).await.unwrap_or_default();
+    if values.is_empty() { Ok(()) } else { output::data(&values.join("\n")) }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_client::connection::{self, Discovered, PlatformClient, Target};
-use allotment_client::errors;
+use allotment_client::doctor::health_problem;
 use allotment_processes::assets::Assets;
 use allotment_processes::{control_planes, nodes};
 use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
@@ -23,9 +23,8 @@ use tracing::warn;
 use crate::cli::{self, Down, ExplainFormat, Logs, Status};
 use crate::output::{self, note};
 
-const LOCAL_NODES_FLAG: &str = "--local-nodes";
+pub(super) const LOCAL_NODES_FLAG: &str = "--local-nodes";
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the current `allot up` command again in the background.
 pub(super) async fn detach(daemon: &Daemon) -> Outcome {
@@ -273,18 +272,6 @@ impl Report {
         let lines = fields.into_iter().filter_map(|(name, value)| Some(format!("{name:<12}{}", value?)));
         output::lines(&lines.collect::<Vec<_>>())
     }
-}
-
-/// Returns why the server is not ready, omitting the checks that pass.
-async fn health_problem(platform: &PlatformClient) -> anyhow::Result<Option<String>> {
-    let request = http::Request::get("/readyz").body(Vec::new())?;
-    Ok(match tokio::time::timeout(HEALTH_TIMEOUT, platform.client.request_text(request)).await {
-        Ok(Ok(_)) => None,
-        Ok(Err(error)) => {
-            Some(errors::explain(&error).lines().filter(|line| !line.starts_with("[+]")).collect::<Vec<_>>().join("; "))
-        }
-        Err(_) => Some("the server does not respond".to_owned()),
-    })
 }
 
 /// Selects a platform by its data directory. Ignoring `--kubeconfig` could stop a platform that the user did not mean.

@@ -13,6 +13,7 @@ mod cp;
 mod crds;
 mod credential;
 mod demo;
+mod doctor;
 mod dry_run;
 mod envtest;
 mod explain;
@@ -22,6 +23,7 @@ mod load;
 mod local;
 mod manifests;
 mod merge;
+mod objects;
 mod orphans;
 mod placement;
 mod profile_files;
@@ -37,22 +39,38 @@ mod tree;
 mod up;
 mod version;
 
+use std::time::Duration;
+
 use allotment_client::connection::Target;
 use allotment_client::wait::with_timeout;
+use allotment_client::watch::{self, Output};
 use allotment_processes::control_planes::relay;
 use allotment_processes::providers::guard;
 use allotment_server::standalone::etcd;
 use allotment_system::exit::Outcome;
+use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 
 use crate::cli::{
-    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Host, Orphan,
-    PlacementCommand, Share, ShootCommand, Store,
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Host, Line,
+    NodeCommand, Orphan, PlacementCommand, Share, ShootCommand, Store,
 };
 
-/// Runs the selected command.
-pub(crate) async fn run(cli: Cli) -> Outcome {
-    dispatch(&cli.target.into(), cli.command).await
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs the selected command, or repeats it if it is a list with `--watch`.
+pub(crate) async fn run(cli: Cli, line: &Line) -> Outcome {
+    let target = &Target::from(cli.target);
+    if !matches!(cli.command, Command::Get(_) | Command::List(_)) || line.value("watch") != Some("true") {
+        return dispatch(target, cli.command).await;
+    }
+    let output = match line.value("output") {
+        _ if line.is_report() => Output::Report,
+        Some("yaml") => Output::Yaml,
+        _ => Output::Data,
+    };
+    watch::run(WATCH_INTERVAL, output, &|| async move { dispatch(target, line.cli()?.command).await }.boxed_local())
+        .await
 }
 
 /// Boxes each command's future. Otherwise one state machine would hold the code and the variables of all commands.
@@ -75,20 +93,30 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::share::run(target, arguments))))
         }
         Command::Node(command) => Box::pin(clusters::nodes::run(target, command)),
-        Command::Host(Host::Add(arguments)) => {
+        Command::Get(Get::Nodes(arguments)) => Box::pin(clusters::nodes::run(target, NodeCommand::List(arguments))),
+        Command::Delete(Delete::Node(arguments)) => {
+            Box::pin(clusters::nodes::run(target, NodeCommand::Remove(arguments)))
+        }
+        Command::Get(Get::Kubeconfig(arguments)) => Box::pin(clusters::kubeconfig::run(target, arguments)),
+        Command::Get(Get::Objects(command)) => Box::pin(objects::get(target, command)),
+        Command::Explain(Explain::Object(command)) => Box::pin(objects::explain(target, command)),
+        Command::Delete(Delete::Objects(command)) => Box::pin(objects::delete(target, command)),
+        Command::Host(Host::Add(arguments)) | Command::Create(Create::Host(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::add(target, *arguments))))
         }
         Command::Host(Host::List(arguments)) | Command::Get(Get::Hosts(arguments)) => {
             Box::pin(hosts::list(target, arguments))
         }
-        Command::Host(Host::Remove(arguments)) => {
+        Command::Host(Host::Remove(arguments)) | Command::Delete(Delete::Host(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::remove(target, arguments))))
         }
-        Command::Orphan(Orphan::List(arguments)) => Box::pin(orphans::list(target, arguments)),
+        Command::Orphan(Orphan::List(arguments)) | Command::Get(Get::Orphans(arguments)) => {
+            Box::pin(orphans::list(target, arguments))
+        }
         Command::Orphan(Orphan::Reattach(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::reattach(target, arguments))))
         }
-        Command::Orphan(Orphan::Delete(arguments)) => {
+        Command::Orphan(Orphan::Delete(arguments)) | Command::Delete(Delete::Orphan(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::delete(target, arguments))))
         }
         Command::Load(command) => Box::pin(load::run(target, command)),
@@ -158,9 +186,13 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(async move { etcd::run(&arguments.listen_client_urls, arguments.data_dir).await })
         }
         Command::Crds(arguments) => Box::pin(async move { crds::run(arguments) }),
-        Command::Traits(arguments) => Box::pin(async move { traits::run(arguments) }),
+        Command::Traits(arguments) | Command::Get(Get::Traits(arguments)) => {
+            Box::pin(async move { traits::run(arguments) })
+        }
         Command::Version(arguments) => Box::pin(async move { version::run(arguments) }),
         Command::Completion(arguments) => Box::pin(async move { help::completion(arguments) }),
+        Command::Complete { line } => Box::pin(help::complete(line)),
+        Command::Doctor(arguments) => Box::pin(doctor::run(target, arguments)),
         Command::ProviderGuard(arguments) => {
             Box::pin(async move { guard::run(&arguments.lock, &arguments.program, &arguments.arguments).await })
         }

@@ -7,14 +7,15 @@ mod rows;
 mod shares;
 mod storage;
 mod table;
-mod watch;
 
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::overview;
+use allotment_client::watch::{self, Output};
 use allotment_server::env::system_env;
 use allotment_system::exit::Outcome;
 use allotment_views::overview::Overview;
 use anyhow::anyhow;
+use futures::FutureExt as _;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::cli::{Section, Top, TopFormat};
@@ -24,7 +25,8 @@ use crate::output;
 pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     if let Some(interval) = arguments.watch {
-        return watch::run(&platform, &arguments, interval).await;
+        let kind = if arguments.output == TopFormat::Json { Output::Data } else { Output::Report };
+        return watch::run(interval, kind, &|| refresh(&platform, &arguments).boxed_local()).await;
     }
     let mut snapshot = overview::read_overview(&platform, arguments.namespace.as_deref()).await?;
     let is_readable = match arguments.section {
@@ -45,6 +47,14 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
     }
     snapshot.omissions.iter().for_each(|cause| output::note(&format!("not shown: {cause}")));
     output::data(&render(&snapshot, &arguments, system_env().now())?)
+}
+
+/// Prints one frame of `--watch`, which continues even if the user can list nothing.
+async fn refresh(platform: &PlatformClient, arguments: &Top) -> Outcome {
+    let snapshot = overview::read_overview(platform, arguments.namespace.as_deref()).await?;
+    output::data(&render(&snapshot, arguments, system_env().now())?)?;
+    let mut omissions = snapshot.omissions.iter().filter(|_| arguments.output != TopFormat::Json);
+    omissions.try_for_each(|cause| output::data(&format!("not shown: {cause}")))
 }
 
 fn render(snapshot: &Overview, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {

@@ -15,6 +15,7 @@ mod catalog_admission;
 mod catalog_apply;
 mod chart;
 mod children;
+mod command_line;
 mod commands;
 mod console;
 mod contract;

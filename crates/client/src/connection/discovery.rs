@@ -1,5 +1,6 @@
 //! Finds the platform when the user's current context may be a granted or an unrelated cluster.
 
+use std::cell::OnceCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -21,6 +22,10 @@ const SELECTED_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time that the current context of `~/.kube/config` has to respond. It is often a cluster that no longer exists.
 const DEFAULT_CONTEXT_TIMEOUT: Duration = Duration::from_secs(3);
 
+tokio::task_local! {
+    static CONNECTED: OnceCell<PlatformClient>;
+}
+
 /// The platform that a command should use.
 pub enum Discovered {
     /// A configured server that serves the Allotment API.
@@ -31,7 +36,22 @@ pub enum Discovered {
 
 /// Finds the platform. Other servers receive only one discovery request.
 pub fn discover(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Discovered>> {
-    Box::pin(async move { find(target, false).await })
+    Box::pin(async move {
+        if let Ok(Some(platform)) = CONNECTED.try_with(|cell| cell.get().cloned()) {
+            return Ok(Discovered::Configured(Box::new(platform)));
+        }
+        let discovered = find(target, false).await?;
+        if let Discovered::Configured(platform) = &discovered {
+            let _ = CONNECTED.try_with(|cell| cell.set(PlatformClient::clone(platform)).is_ok());
+        }
+        Ok(discovered)
+    })
+}
+
+/// Makes [`discover`] reuse its first connection, so that a repeated command logs in once and never falls back to the
+/// local platform.
+pub(crate) async fn with_one_platform<T>(commands: impl Future<Output = T>) -> T {
+    CONNECTED.scope(OnceCell::new(), commands).await
 }
 
 /// Finds the platform for a command that deletes or shares a cluster. Fails if `KUBECONFIG` selects anything else,
@@ -122,7 +142,7 @@ impl Discovered {
 pub(super) fn follow(target: &Target) -> Target {
     let is_implicit = target.kubeconfig.is_none() && target.context.is_none();
     let files = locate(target).ok().filter(|_| is_implicit);
-    let Some(granting) = files.and_then(|files| granting_platform(&Kubeconfig::load(&files).ok()?)) else {
+    let Some(granting) = files.and_then(|files| granting_platform(&Kubeconfig::load(&files).ok()?, None)) else {
         return target.clone();
     };
     // All jobs of a user share `~/.kube/config`, so `XDG_DATA_HOME` decides between their local platforms.
@@ -135,8 +155,9 @@ pub(super) fn follow(target: &Target) -> Target {
     }
 }
 
-fn granting_platform(kubeconfig: &Kubeconfig) -> Option<Target> {
-    let context = kubeconfig.context(None).ok().filter(|context| context.name.starts_with(CONTEXT_PREFIX))?;
+/// Returns the platform from which the given or current context fetches its token.
+pub(crate) fn granting_platform(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<Target> {
+    let context = kubeconfig.context(context).ok().filter(|context| context.name.starts_with(CONTEXT_PREFIX))?;
     let arguments = context.user.value("exec")["args"].as_array()?;
     let value = |flag: &str| arguments.iter().skip_while(|argument| *argument != flag).nth(1)?.as_str();
     Some(Target {

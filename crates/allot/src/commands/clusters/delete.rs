@@ -19,7 +19,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     for name in &arguments.names {
         match scope.get::<ClusterRequest>(name).await? {
             Some(request) => note(&delete(&scope, &request).await?),
-            None => note(&format!("Cluster {name} does not exist in namespace {}.", scope.namespace)),
+            None => note(&format!("warning: {}", scope.describe_missing(name).await)),
         }
         if let Err(error) = remove_kubeconfigs(&scope, name) {
             note(&format!("warning: cannot remove the kubeconfig of cluster {name}: {}", errors::describe(&error)));

@@ -6,6 +6,7 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::listing::{self, ListError};
+use allotment_client::person;
 use allotment_client::role_access::refers_to;
 use allotment_client::roles;
 use allotment_client::scope::Object;
@@ -126,7 +127,7 @@ impl Related {
             purposes: request.spec.purposes.clone(),
             version: version.and_then(|kubernetes| kubernetes.version),
             access,
-            shared_with: shares.map(|(person, _)| person.to_owned()).collect(),
+            shared_with: shares.map(|(encoded, _)| person::decode(encoded)).collect(),
             prefix: (!prefix.is_empty()).then_some(prefix),
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             cluster,

@@ -4,6 +4,7 @@ pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod get;
 mod kind;
+pub(crate) mod kubeconfig;
 mod kubeconfig_file;
 pub(crate) mod nodes;
 pub(crate) mod selection;

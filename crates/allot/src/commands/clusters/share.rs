@@ -7,18 +7,18 @@ use std::path::PathBuf;
 
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
-use allotment_client::request_status;
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
 use allotment_client::sharing::{
     REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
+use allotment_client::{person, request_status};
 use allotment_core::requests::has_local_nodes;
 use allotment_system::exit::Outcome;
 use allotment_system::net;
-use allotment_system::shell::quote_path;
-use anyhow::Context as _;
+use allotment_system::shell::{quote, quote_path};
+use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::rbac::v1 as rbac;
 
 use super::kubeconfig_file::{self, is_stdout};
@@ -31,13 +31,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
     let (cluster, person) = (&arguments.object.name, &arguments.person);
     let selector = scope.arguments(cluster);
-    let request = scope.get::<ClusterRequest>(cluster).await?.with_context(|| {
-        format!(
-            "cluster {cluster} does not exist in namespace {}; run `allot get clusters -A` to list all",
-            scope.namespace
-        )
-    })?;
-    let name = format!("{cluster}.{person}");
+    let Some(request) = scope.get::<ClusterRequest>(cluster).await? else {
+        return Err(anyhow!(scope.describe_missing(cluster).await).into());
+    };
+    let name = format!("{cluster}.{}", person::encode(person));
+    let revoke_command = format!("allot share cluster {selector} --with {} --revoke", quote(person));
     if arguments.revoke {
         let access = scope.get::<AccessRequest>(&name).await?.filter(|access| refers_to(access, &request));
         let access = access.with_context(|| {
@@ -49,7 +47,8 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         return Ok(());
     }
 
-    let path = arguments.write_kubeconfig.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.kubeconfig")));
+    let path =
+        arguments.write_kubeconfig.clone().unwrap_or_else(|| PathBuf::from(format!("{cluster}.{person}.kubeconfig")));
     kubeconfig_file::check(&path)?;
     // Fail before granting anything if the user cannot manage Roles.
     let needs_admin = || format!("sharing needs the `admin` role in namespace {}", scope.namespace);
@@ -78,7 +77,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
             Some(true) => format!("The tokens and webhooks that {person} created with the earlier role have ended."),
             Some(false) | None => format!(
                 "warning: unless this is a logical cluster, tokens that {person} created with the earlier role still \
-                 work. For the steps that end them, run `allot share cluster {selector} --with {person} --revoke`."
+                 work. For the steps that end them, run `{revoke_command}`."
             ),
         });
         if cluster.as_ref().is_some_and(request_status::is_virtual) {
@@ -95,7 +94,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     if scope.platform.server.parse().is_ok_and(|url| net::is_loopback(&url)) {
         note(&format!("warning: only this machine can reach {}; see `allot up --listen`", scope.platform.server));
     }
-    note(&format!("To end the access, run `allot share cluster {selector} --with {person} --revoke`."));
+    note(&format!("To end the access, run `{revoke_command}`."));
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! `allot top --watch`: refreshes the overview periodically.
+//! Implements `--watch` by repeating a command.
 //!
 //! # Guarantees
 //! - The command exits when stdout closes, and on Ctrl-C even while a request hangs.
@@ -10,49 +10,61 @@ use std::io::IsTerminal;
 use std::pin::pin;
 use std::time::Duration;
 
-use allotment_client::connection::PlatformClient;
-use allotment_client::errors;
-use allotment_client::listing::Unauthorized;
-use allotment_client::overview;
-use allotment_server::env::system_env;
+use allotment_machinery::printable::sanitize;
 use allotment_system::exit::Outcome;
-use allotment_views::overview::Overview;
-use k8s_openapi::jiff::Timestamp;
+use allotment_system::terminal::{self, Captured};
+use futures::future::LocalBoxFuture;
+use jiff::Timestamp;
 
-use super::render;
-use crate::cli::{Top, TopFormat};
-use crate::output;
+use crate::listing::{ListError, Unauthorized};
+use crate::{connection, errors};
 
 /// The minimum ratio of pause to refresh time, which limits the load on a large landscape.
 const PAUSE_FACTOR: u32 = 10;
 /// The escape sequence that moves the cursor home and clears the screen below it, without flicker.
 const REDRAW: &str = "\x1b[H\x1b[J";
+const AGE_UNITS: [char; 5] = ['s', 'm', 'h', 'd', 'y'];
 /// The interval between checks for a closed stdout.
 const STDOUT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Refreshes until Ctrl-C, a closed stdout or an authentication error.
-pub(super) async fn run(platform: &PlatformClient, arguments: &Top, interval: Duration) -> Outcome {
+/// The kind of output that a command prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Output {
+    /// Text for people, which replaces the previous text on a terminal.
+    Report,
+    /// A document that needs a separator.
+    Yaml,
+    /// Other data for programs.
+    Data,
+}
+
+/// Repeats a command until Ctrl-C, a closed stdout or an authentication error.
+pub async fn run<'a>(interval: Duration, output: Output, command: &dyn Fn() -> LocalBoxFuture<'a, Outcome>) -> Outcome {
+    connection::with_one_platform(repeat(interval, output, command)).await
+}
+
+async fn repeat<'a>(interval: Duration, output: Output, command: &dyn Fn() -> LocalBoxFuture<'a, Outcome>) -> Outcome {
     // Reuse one listener, so that no signal is lost between iterations.
     let mut stop = pin!(tokio::signal::ctrl_c());
-    let mut screen = Screen::new(std::io::stdout().is_terminal() && arguments.output != TopFormat::Json);
+    let mut screen = Screen::new(std::io::stdout().is_terminal() && output == Output::Report);
     loop {
         let started = tokio::time::Instant::now();
-        let result = tokio::select! {
+        let (result, captured) = tokio::select! {
             biased;
             _ = &mut stop => return Ok(()),
             () = stdout_closed() => return Ok(()),
-            result = overview::read_overview(platform, arguments.namespace.as_deref()) => result,
+            result = terminal::capture(command()) => result,
         };
         let update = match result {
-            Ok(snapshot) => screen.on_frame(Frame::of(&snapshot, arguments, system_env().now())?),
-            Err(error) if screen.last.is_none() || error.is::<Unauthorized>() => return Err(error.into()),
-            Err(error) => screen.on_error(&errors::describe(&error)),
+            Ok(()) => screen.on_frame(Frame::new(&captured, output, Timestamp::now())),
+            Err(failure) if screen.last.is_none() || is_unauthorized(&failure.error) => return Err(failure),
+            Err(failure) => screen.on_error(&sanitize(&errors::describe(&failure.error))),
         };
         if let Some(note) = update.note {
-            output::note(&note);
+            terminal::note(&note);
         }
         if let Some(text) = update.data
-            && !output::write_stdout(&text)?
+            && !terminal::write_stdout(&text)?
         {
             return Ok(());
         }
@@ -66,9 +78,14 @@ pub(super) async fn run(platform: &PlatformClient, arguments: &Top, interval: Du
     }
 }
 
+fn is_unauthorized(error: &anyhow::Error) -> bool {
+    error.is::<Unauthorized>()
+        || matches!(error.downcast_ref::<ListError>(), Some(ListError::Failed(cause)) if cause.is::<Unauthorized>())
+}
+
 /// Waits until the reader of stdout closes it.
 async fn stdout_closed() {
-    while output::is_stdout_open() {
+    while terminal::is_stdout_open() {
         tokio::time::sleep(STDOUT_POLL_INTERVAL).await;
     }
 }
@@ -77,23 +94,22 @@ async fn stdout_closed() {
 struct Frame {
     at: Timestamp,
     text: String,
-    /// The output with all ages set to zero, for change detection.
-    ageless: String,
+    notes: String,
+    /// The words of the output without ages, for change detection.
+    ageless: Vec<String>,
 }
 
 impl Frame {
-    fn of(snapshot: &Overview, arguments: &Top, now: Timestamp) -> anyhow::Result<Self> {
-        // Rendering at the minimum time makes all ages zero.
-        let mut texts = [now, Timestamp::MIN].map(|now| render(snapshot, arguments, now));
-        if arguments.output != TopFormat::Json {
-            for text in texts.iter_mut().flatten() {
-                for cause in &snapshot.omissions {
-                    text.push_str(&format!("\nnot shown: {cause}"));
-                }
-            }
-        }
-        let [text, ageless] = texts;
-        Ok(Frame { at: now, text: text?, ageless: ageless? })
+    fn new(captured: &Captured, output: Output, at: Timestamp) -> Self {
+        let separator = if output == Output::Yaml { "---\n" } else { "" };
+        let (text, notes) = (format!("{separator}{}", captured.data.join("\n")), captured.notes.join("\n"));
+        let is_age = |word: &str| {
+            let number = word.trim_end_matches([',', ')', ';']).strip_suffix(AGE_UNITS);
+            number.is_some_and(|number| number.split(AGE_UNITS).all(|part| part.parse::<u64>().is_ok()))
+        };
+        let words = text.split_whitespace().chain(notes.split_whitespace());
+        let ageless = words.filter(|word| output != Output::Report || !is_age(word)).map(str::to_owned).collect();
+        Frame { at, text, notes, ageless }
     }
 }
 
@@ -120,12 +136,15 @@ impl Screen {
     fn on_frame(&mut self, frame: Frame) -> Update {
         self.error = None;
         let is_new = self.last.as_ref().is_none_or(|last| last.ageless != frame.ageless);
-        let data = match self.redraw {
-            true => Some(format!("{REDRAW}{}", frame.text)),
-            false => is_new.then(|| frame.text.clone()),
+        let if_new = |text: &String| (is_new && !text.is_empty()).then(|| text.clone());
+        let update = if self.redraw {
+            let text = format!("{}\n{}", frame.text, frame.notes);
+            Update { data: Some(format!("{REDRAW}{}", text.trim_matches('\n'))), note: None }
+        } else {
+            Update { data: if_new(&frame.text), note: if_new(&frame.notes) }
         };
         self.last = Some(frame);
-        Update { data, note: None }
+        update
     }
 
     fn on_error(&mut self, cause: &str) -> Update {
@@ -146,9 +165,9 @@ impl Screen {
 mod tests {
     use super::*;
 
-    fn frame(at: i64, text: &str, ageless: &str) -> Frame {
+    fn frame(at: i64, text: &str) -> Frame {
         let at = Timestamp::from_second(1_800_000_000 + at).expect("a time");
-        Frame { at, text: text.to_owned(), ageless: ageless.to_owned() }
+        Frame::new(&Captured { data: vec![text.to_owned()], notes: Vec::new() }, Output::Report, at)
     }
 
     fn update(data: Option<&str>, note: Option<&str>) -> Update {
@@ -158,21 +177,21 @@ mod tests {
     #[test]
     fn pipe_gets_only_changes_and_new_errors() {
         let mut screen = Screen::new(false);
-        assert_eq!(screen.on_frame(frame(0, "r 1s", "r")), update(Some("r 1s"), None));
-        assert_eq!(screen.on_frame(frame(1, "r 2s", "r")), update(None, None));
+        assert_eq!(screen.on_frame(frame(0, "r 1s")), update(Some("r 1s"), None));
+        assert_eq!(screen.on_frame(frame(1, "r 2s")), update(None, None));
         let error = "as of 2027-01-15T08:00:01Z: gone; retrying";
         assert_eq!(screen.on_error("gone"), update(None, Some(error)));
         assert_eq!(screen.on_error("gone"), update(None, None));
-        assert_eq!(screen.on_frame(frame(2, "r 3s", "r")), update(None, None));
+        assert_eq!(screen.on_frame(frame(2, "r  2m3s")), update(None, None));
         assert_eq!(screen.on_error("gone").note.as_deref(), Some("as of 2027-01-15T08:00:02Z: gone; retrying"));
-        assert_eq!(screen.on_frame(frame(3, "q 0s", "q")), update(Some("q 0s"), None));
+        assert_eq!(screen.on_frame(frame(3, "q 0s")), update(Some("q 0s"), None));
     }
 
     #[test]
     fn terminal_keeps_last_frame_on_error() {
         let mut screen = Screen::new(true);
-        assert_eq!(screen.on_frame(frame(0, "r 1s", "r")), update(Some(&format!("{REDRAW}r 1s")), None));
-        assert_eq!(screen.on_frame(frame(1, "r 2s", "r")), update(Some(&format!("{REDRAW}r 2s")), None));
+        assert_eq!(screen.on_frame(frame(0, "r 1s")), update(Some(&format!("{REDRAW}r 1s")), None));
+        assert_eq!(screen.on_frame(frame(1, "r 2s")), update(Some(&format!("{REDRAW}r 2s")), None));
         let error = format!("{REDRAW}r 2s\n\nas of 2027-01-15T08:00:01Z: gone; retrying");
         assert_eq!(screen.on_error("gone"), update(Some(&error), None));
         assert_eq!(screen.on_error("gone"), update(Some(&error), None));

@@ -1,0 +1,123 @@
+//! Parses a command line, and answers the questions that apply to many commands.
+
+use std::ffi::OsString;
+
+use allotment_client::nouns::Noun;
+use clap::error::{ContextKind, ContextValue};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
+
+use super::{Cli, overview};
+
+/// A parsed command line.
+pub(crate) struct Line(ArgMatches);
+
+impl Line {
+    pub(crate) fn parse(mut words: Vec<OsString>) -> Result<Self, clap::Error> {
+        let parse = |words: &[OsString]| overview::root(false).try_get_matches_from(words).map(Line);
+        parse(&words).or_else(|error| {
+            // clap takes the word after `--dedicated` for its optional value, but that word can be the name.
+            let is_boolean =
+                |word: &OsString| "true false yes no on off 1 0".split(' ').any(|it| word.eq_ignore_ascii_case(it));
+            if let Some(index) = words.windows(2).position(|pair| pair[0] == "--dedicated" && !is_boolean(&pair[1])) {
+                words[index].push("=true");
+            }
+            parse(&words).map_err(|_| with_noun_tip(error, &Line::partial(&words)))
+        })
+    }
+
+    /// Parses as much as possible of an incomplete or invalid line.
+    pub(crate) fn partial(words: &[OsString]) -> Self {
+        Line(Cli::command().ignore_errors(true).try_get_matches_from(words).unwrap_or_default())
+    }
+
+    pub(crate) fn cli(&self) -> Result<Cli, clap::Error> {
+        Cli::from_arg_matches(&self.0)
+    }
+
+    /// Returns the names of the command and its subcommands, with aliases resolved.
+    pub(crate) fn path(&self) -> Vec<&str> {
+        std::iter::successors(self.0.subcommand(), |(_, matches)| matches.subcommand()).map(|(name, _)| name).collect()
+    }
+
+    /// Returns the ID and text of each value of the innermost command, including global flags and defaults.
+    pub(super) fn arguments(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut leaf = &self.0;
+        while let Some((_, matches)) = leaf.subcommand() {
+            leaf = matches;
+        }
+        leaf.ids().map(clap::Id::as_str).flat_map(move |id| {
+            let values = leaf.try_get_raw(id).ok().flatten().into_iter().flatten();
+            values.filter_map(move |value| Some((id, value.to_str()?)))
+        })
+    }
+
+    pub(crate) fn value(&self, id: &str) -> Option<&str> {
+        self.arguments().find_map(|(found, value)| (found == id).then_some(value))
+    }
+
+    /// Returns whether stdout gets a report for people, as opposed to data for programs.
+    pub(crate) fn is_report(&self) -> bool {
+        let shows_states = match self.path()[..] {
+            [_, "kubeconfig"] => false,
+            ["get" | "list" | "explain" | "tree" | "top" | "status" | "doctor" | "simulate", ..]
+            | ["host" | "node", "list"] => true,
+            _ => false,
+        };
+        shows_states && matches!(self.value("output"), None | Some("text" | "wide"))
+    }
+}
+
+/// Says what to run instead if a verb does not apply to a known noun.
+fn with_noun_tip(mut error: clap::Error, line: &Line) -> clap::Error {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
+    let tip = match (&line.path()[..], word.as_str()) {
+        (["create"], "node" | "nodes") => {
+            "run `allot create cluster NAME --nodes NUMBER`, or `allot node join-command`"
+        }
+        (["explain"], "node" | "nodes") => "`allot get nodes` says what each node waits for",
+        (["create"], "access" | "kubeconfig") => {
+            "run `allot get kubeconfig NAME`, or `allot share cluster NAME --with PERSON`"
+        }
+        (["create"], noun) if Noun::find(noun).is_some() => {
+            "this kind needs a manifest; run `kubectl apply -f FILE` on the platform"
+        }
+        _ => return error,
+    };
+    error.remove(ContextKind::SuggestedSubcommand);
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<Line, String> {
+        Line::parse(format!("allot {line}").split(' ').map(OsString::from).collect()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn name_can_follow_dedicated() {
+        for (words, dedicated) in
+            [("--dedicated dev", "true"), ("--dedicated false dev", "false"), ("dev --dedicated", "true")]
+        {
+            let line = parse(&format!("create cluster {words}")).unwrap();
+            assert_eq!((line.value("name"), line.value("dedicated")), (Some("dev"), Some(dedicated)));
+        }
+        for words in ["dev --dedicated maybe", "--dedicated no"] {
+            assert!(parse(&format!("create cluster {words}")).err().unwrap().contains("true, false"), "{words}");
+        }
+    }
+
+    #[test]
+    fn verbs_apply_to_every_noun() {
+        let nouns = "cluster snapshot access host controlplane nodepool provider purpose project projectgroup shoot seed \
+                     seedbinding cloudprofile privatecloudprofile";
+        for noun in nouns.split(' ') {
+            for line in [format!("get {noun} -w"), format!("describe {noun} a"), format!("delete {noun} a")] {
+                parse(&line).unwrap().cli().unwrap();
+            }
+        }
+        assert!(parse("create shoot a").err().unwrap().contains("kubectl apply"));
+    }
+}

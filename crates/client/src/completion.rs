@@ -1,0 +1,66 @@
+//! Finds the values that the shell offers for an argument. It only reads, and never starts a platform.
+
+use allotment_api::traits::KNOWN_TRAITS;
+
+use crate::connection::{self, PlatformClient, Target};
+use crate::nouns::Noun;
+
+/// The set of values that an argument takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// The names of objects. The field is the singular of a [`Noun`].
+    Names(&'static str),
+    Versions,
+    Traits,
+    Contexts,
+}
+
+/// An argument that the user is typing, with the earlier flags that narrow its values.
+#[derive(Debug)]
+pub struct Query {
+    pub source: Source,
+    pub prefix: String,
+    pub target: Target,
+    pub namespace: Option<String>,
+    pub purposes: Vec<String>,
+}
+
+impl Query {
+    /// Returns the sorted values that start with the prefix. Errors result in fewer values.
+    pub async fn candidates(&self) -> Vec<String> {
+        let mut values = self.values().await.unwrap_or_default();
+        if self.source == Source::Traits {
+            values.extend(KNOWN_TRAITS.iter().map(|known| known.name.to_owned()));
+        }
+        // Bash inserts a value without quotes.
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._/:@+".contains(c);
+        values.retain(|value| value.starts_with(&self.prefix) && value.chars().all(is_plain));
+        values.sort_unstable();
+        values.dedup();
+        values
+    }
+
+    async fn values(&self) -> anyhow::Result<Vec<String>> {
+        let connect = async || connection::discover(&self.target).await?.connect().await;
+        match self.source {
+            Source::Contexts => connection::context_names(&self.target),
+            Source::Names(noun) => self.names(&connect().await?, noun).await,
+            Source::Versions | Source::Traits => self.offered(&connect().await?).await,
+        }
+    }
+
+    async fn names(&self, platform: &PlatformClient, noun: &str) -> anyhow::Result<Vec<String>> {
+        let Some(noun) = Noun::find(noun) else { return Ok(Vec::new()) };
+        match noun.names(platform, Some(self.namespace.as_ref().unwrap_or(&platform.namespace))).await {
+            Err(_) if noun.singular == "namespace" => Ok(vec![platform.namespace.clone()]),
+            names => Ok(names?.into_iter().map(|(_, name)| name).collect()),
+        }
+    }
+
+    async fn offered(&self, platform: &PlatformClient) -> anyhow::Result<Vec<String>> {
+        let providers = crate::listing::all::<allotment_api::requests::ClusterProvider>(platform, None).await?;
+        let profiles = providers.into_iter().filter_map(|provider| provider.status).flat_map(|status| status.profiles);
+        let versions = profiles.flat_map(|profile| profile.supported_versions).map(|offered| offered.version);
+        Ok(versions.filter(|_| self.source == Source::Versions).collect())
+    }
+}

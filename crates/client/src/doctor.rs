@@ -1,0 +1,131 @@
+//! Checks a platform, its providers and hosts, and the kubeconfigs that it has issued. No check writes anything.
+
+mod kubeconfigs;
+
+use std::time::Duration;
+
+use allotment_api::requests::ClusterProvider;
+use allotment_system::daemon::start_command;
+use allotment_views::doctor::{Finding, Status};
+use allotment_views::host::HostSummary;
+use kube::ResourceExt as _;
+
+use crate::connection::{self, Discovered, PlatformClient, Target};
+use crate::listing::{self, ListError};
+use crate::{errors, hosts};
+
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Runs the checks. Those that need the platform run only if it is ready.
+pub async fn check(target: &Target) -> Vec<Finding> {
+    let (platform, mut findings) = match connect(target).await {
+        Ok(platform) => {
+            let mut findings = vec![Status::Ok.of("platform", format!("{} is ready", platform.server))];
+            findings.extend(check_providers(&platform).await);
+            findings.extend(check_hosts(&platform).await);
+            (Some(platform), findings)
+        }
+        Err(finding) => (None, vec![finding]),
+    };
+    findings.extend(kubeconfigs::check(platform.as_ref()).await);
+    findings
+}
+
+async fn connect(target: &Target) -> Result<PlatformClient, Finding> {
+    let failed = |message: String| Status::Failed.of("platform", message);
+    let unusable = |error: anyhow::Error| {
+        failed(errors::describe(&error)).with_fix("correct the kubeconfig, or start its platform")
+    };
+    let discovered = connection::discover(target).await.map_err(unusable)?;
+    if let Discovered::Local(daemon) = &discovered
+        && !daemon.is_in_use()
+    {
+        return Err(match daemon.address() {
+            Some(_) => {
+                failed("the local platform is stopped".to_owned()).with_fix(format!("run `{}`", start_command(daemon)))
+            }
+            None => Status::Warning
+                .of("platform", "no platform is configured")
+                .with_fix("run `allot create cluster dev` to start one, or pass --kubeconfig"),
+        });
+    }
+    let platform = discovered.connect().await.map_err(unusable)?;
+    match health_problem(&platform).await.map_err(unusable)? {
+        None => Ok(platform),
+        Some(problem) => Err(failed(format!("{} is not ready: {problem}", platform.server))
+            .with_fix("look for the cause in the server's log; for a local platform, run `allot logs --tail 20`")),
+    }
+}
+
+async fn check_providers(platform: &PlatformClient) -> Vec<Finding> {
+    const CHECK: &str = "providers";
+    let providers = match listing::all::<ClusterProvider>(platform, None).await {
+        Ok(providers) => providers,
+        Err(ListError::Forbidden(_)) => return vec![Status::Skipped.of(CHECK, "you cannot list them")],
+        Err(ListError::Failed(error)) => return vec![unreadable(CHECK, &error)],
+    };
+    let (mut ready, mut findings) = (Vec::new(), Vec::new());
+    for provider in providers {
+        let (name, status) = (provider.name_any(), provider.status.unwrap_or_default());
+        if status.ready {
+            ready.push(name);
+        } else {
+            let finding = Status::Warning.of(CHECK, format!("{name} is not ready: {}", status.message));
+            findings.push(
+                finding.with_fix(format!("if you need it, correct what `allot explain provider {name}` reports")),
+            );
+        }
+    }
+    let summary = if ready.is_empty() {
+        Status::Failed
+            .of(CHECK, "no provider is ready")
+            .with_fix("check that the controllers run, and that `allot get providers` lists one")
+    } else {
+        Status::Ok.of(CHECK, format!("ready: {}", ready.join(", ")))
+    };
+    findings.insert(0, summary);
+    findings
+}
+
+async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
+    const CHECK: &str = "hosts";
+    let finding = |host: &HostSummary| {
+        let name = &host.name;
+        let Some(problem) = host.problem() else { return Status::Ok.of(CHECK, format!("{name} is ready")) };
+        let (status, fix) = match (host.failure(), host.restriction()) {
+            (Some(_), _) => {
+                (Status::Failed, format!("correct that and repeat `allot create host {name}` with its flags"))
+            }
+            (None, Some(_)) => {
+                (Status::Warning, "install a network plugin on the host that enforces NetworkPolicies".to_owned())
+            }
+            (None, None) => (Status::Warning, "wait with `allot get hosts --watch`".to_owned()),
+        };
+        status.of(CHECK, problem).with_fix(fix)
+    };
+    match hosts::if_allowed(platform).await {
+        Ok(None) => vec![Status::Skipped.of(CHECK, "you cannot list them")],
+        Ok(Some(hosts)) if hosts.is_empty() => {
+            let fix = "run `allot create host NAME --host-kubeconfig FILE`, or as root `allot create host local`";
+            vec![Status::Warning.of(CHECK, "there is no host to run the Pods of virtual clusters").with_fix(fix)]
+        }
+        Ok(Some(hosts)) => hosts.iter().map(finding).collect(),
+        Err(error) => vec![unreadable(CHECK, &error)],
+    }
+}
+
+fn unreadable(check: &'static str, error: &anyhow::Error) -> Finding {
+    Status::Failed.of(check, errors::describe(error)).with_fix("check your credentials and the server's log")
+}
+
+/// Returns why the server is not ready, omitting the checks that pass.
+pub async fn health_problem(platform: &PlatformClient) -> anyhow::Result<Option<String>> {
+    let request = http::Request::get("/readyz").body(Vec::new())?;
+    Ok(match tokio::time::timeout(HEALTH_TIMEOUT, platform.client.request_text(request)).await {
+        Ok(Ok(_)) => None,
+        Ok(Err(error)) => {
+            Some(errors::explain(&error).lines().filter(|line| !line.starts_with("[+]")).collect::<Vec<_>>().join("; "))
+        }
+        Err(_) => Some("the server does not respond".to_owned()),
+    })
+}
