@@ -32,6 +32,7 @@ const END_TO_END: &[&str] = &[
     "sizing",
     "backup",
     "create",
+    "completion",
     "process",
     "pods",
     "virtual",

@@ -6,6 +6,7 @@ mod apply;
 mod backup;
 mod baseline;
 mod catalog;
+mod completion;
 mod console;
 mod create;
 mod envtest;
@@ -75,6 +76,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "sizing" => sizing::run(binary).await,
         "apply" => apply::run(binary).await,
         "backup" => backup::run(binary).await,
+        "completion" => completion::run(binary).await,
         "console" => console::run(binary).await,
         "create" => create::create(binary).await,
         "files" => files::run(binary),
