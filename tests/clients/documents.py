@@ -31,7 +31,12 @@ env = {}
 # Each group's pages, with the least number of commands that each must have. xtask/src/guides.rs lists the groups.
 GROUPS = {
     # These pages start their own platform on a free port.
-    "standalone": {"README.md": 12, "docs/tasks/create-a-cluster.md": 9, "docs/operations/apply-releases.md": 7},
+    "standalone": {
+        "README.md": 12,
+        "docs/tasks/create-a-cluster.md": 9,
+        "docs/tasks/use-the-command-line.md": 7,
+        "docs/operations/apply-releases.md": 7,
+    },
     # These pages start their own platform on the default address, so they take turns, also between runs.
     "default-address": {"docs/tasks/use-the-gardener-provider.md": 7, "docs/tasks/omit-control-plane-operators.md": 12,
                         "docs/tasks/run-operators-on-workers.md": 8, "docs/tasks/run-a-control-plane.md": 20,
