@@ -10,6 +10,8 @@ pub mod catalog;
 mod change;
 pub mod controlplanes;
 mod deprecated;
+#[doc(hidden)]
+pub mod lifetimes;
 pub mod lookup;
 mod mistakes;
 #[doc(hidden)]

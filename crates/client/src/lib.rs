@@ -14,6 +14,7 @@ pub mod doctor;
 pub mod dry_run;
 pub mod errors;
 pub mod hosts;
+pub mod lifetime;
 pub mod listing;
 pub mod local_nodes;
 pub mod nodes;

@@ -17,6 +17,8 @@ pub mod controlplanes;
 pub mod decisions;
 pub mod fleet;
 pub mod kind_schema;
+#[doc(hidden)]
+pub mod lifetime;
 pub mod metadata;
 #[doc(hidden)]
 pub mod nodes;

@@ -10,6 +10,7 @@ pub mod doctor;
 pub mod fleet;
 pub mod format;
 pub mod host;
+pub mod lifetime;
 pub mod node;
 pub mod objects;
 pub mod offer;

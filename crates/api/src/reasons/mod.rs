@@ -54,6 +54,7 @@ mod catalog;
 mod common;
 mod controlplanes;
 mod hosts;
+mod lifetimes;
 mod nodes;
 mod placement;
 mod releases;
@@ -65,6 +66,7 @@ pub use catalog::CatalogReason;
 pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
 pub use hosts::{HostCondition, HostReason};
+pub use lifetimes::LifetimeReason;
 pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{AgentReason, OperationState, OperationType, PlacementReason};
 pub use releases::{FleetReason, UpdaterReason};
@@ -79,6 +81,7 @@ pub use tenancy::{MembershipState, ProjectPhase, TenancyReason};
 pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     common::ENUM_DOCS,
     requests::ENUM_DOCS,
+    lifetimes::ENUM_DOCS,
     snapshots::ENUM_DOCS,
     catalog::ENUM_DOCS,
     controlplanes::ENUM_DOCS,

@@ -2,6 +2,7 @@
 //! `allotment_core::requests`.
 
 pub(crate) mod cache;
+mod expiry;
 pub(crate) mod metrics;
 mod scheduler;
 mod setup;

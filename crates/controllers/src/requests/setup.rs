@@ -12,6 +12,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 
 use super::cache::{AccessSecret, RequestsCache, State};
+use super::expiry::ExpiryController;
 use super::scheduler::{Scheduler, SchedulingLock};
 use super::snapshots;
 use super::spares::SparesController;
@@ -58,6 +59,7 @@ pub(crate) fn register(
     let configs = ConfigController::new(cache.clone(), providers.clone());
     let provider_status = ProviderController::new(client.clone(), cache.clone(), providers.clone(), env.clone());
     let spares = SparesController::new(client.clone(), cache.clone(), env.clone(), scheduling_lock);
+    let expiry = ExpiryController::new(client.clone(), cache.clone(), env.clone());
     let lifecycle = LifecycleController::new(client.clone(), cache.clone(), env.clone());
     let provisioning = ProvisioningController::new(client.clone(), cache.clone(), providers.clone(), env.clone());
     let cleanup =
@@ -66,6 +68,7 @@ pub(crate) fn register(
     let access = AccessController::new(client, cache.clone(), providers.clone(), policies, env, token_lifetime_secs);
 
     registry.controller(&cache, &queues.requests, scheduler);
+    registry.controller(&cache, &queues.expiry, expiry);
     registry.controller(&cache, &queues.configs, configs);
     registry.controller(&cache, &queues.providers, provider_status);
     registry.controller(&cache, &queues.purposes, spares);

@@ -11,6 +11,7 @@ use super::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 use crate::admission::Chain;
 use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
+use crate::admission::lifetimes::Lifetimes;
 use crate::admission::local_nodes::LocalNodeMarks;
 use crate::admission::offers::Offers;
 use crate::admission::request_limits::RequestLimits;
@@ -39,10 +40,19 @@ pub(crate) const AREA: Area = Area {
     admission: |context| {
         let rules = Box::new(RequestsAdmission::new(context.clone()));
         let limits = Box::new(RequestLimits::new(context.clone()));
+        let lifetimes = Box::new(Lifetimes(context.clone()));
         let marks = Box::new(LocalNodeMarks(context.clone()));
         let snapshots = Box::new(SnapshotAdmission(context.clone()));
         let offers = Box::new(Offers(context.clone()));
-        Box::new(Chain::new(vec![rules, marks, snapshots, limits, offers, Box::new(DirectClusters(context))]))
+        Box::new(Chain::new(vec![
+            rules,
+            lifetimes,
+            marks,
+            snapshots,
+            limits,
+            offers,
+            Box::new(DirectClusters(context)),
+        ]))
     },
     extra_webhooks: provider_webhooks,
 };

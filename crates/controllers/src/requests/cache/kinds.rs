@@ -10,6 +10,7 @@ use allotment_api::requests::{
     KindConfig, ProviderConfig, Purpose, TraitEquivalence,
 };
 use allotment_core::decisions::{access_decision, request_decision};
+use allotment_core::lifetime;
 use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, requested_nodes, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -40,6 +41,9 @@ impl Cached<State> for ClusterRequest {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         if let Some(log) = &state.decisions {
             log.observe(change, request_decision);
+        }
+        if [&change.before, &change.after].into_iter().flatten().any(|request| lifetime::is_tracked(request)) {
+            queues.expiry.add(change.key.clone());
         }
         let with_nodes = change.after.as_ref().filter(|request| requested_nodes(&request.metadata).is_some());
         if let Some(cluster) = with_nodes.and_then(|it| ObjectKey::parse(it.annotations().get(names::CLUSTER_NAME)?)) {

@@ -46,6 +46,8 @@ const MAX_NEW_PER_BATCH: usize = 256;
 pub struct Queues {
     /// ClusterRequests: new ones first, then by priority and age.
     pub requests: Arc<Queue<ObjectKey, Option<Rank>>>,
+    /// ClusterRequests that have a lifetime, or had one.
+    pub(crate) expiry: Arc<Queue<ObjectKey>>,
     /// Clusters, for the lifecycle controller.
     pub clusters: Arc<Queue<ObjectKey>>,
     /// Clusters, for the provisioning controller.

@@ -1,0 +1,185 @@
+//! The rules for the lifetimes of ClusterRequests and Purposes (ADR 80).
+//!
+//! Only admission applies a Purpose's settings, so editing a Purpose never moves the deadline of a stored request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use allotment_api::reasons::Verdict;
+use allotment_api::requests::{ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions};
+use allotment_core::lifetime::{self, Limits, format};
+use allotment_machinery::field::{FieldError, Path};
+use k8s_openapi::jiff::Timestamp;
+
+/// A write of a ClusterRequest's spec. Both objects are folded.
+#[derive(Debug)]
+pub struct LifetimeChange {
+    /// The request as it would be stored.
+    pub new: ClusterRequest,
+    /// The stored request.
+    pub old: Option<ClusterRequest>,
+    /// The Purposes of both objects, as far as they exist.
+    pub purposes: BTreeMap<String, PurposeExtensions>,
+}
+
+impl LifetimeChange {
+    /// Returns the lifetime for a request that omits it although a Purpose sets one. An update keeps the stored value.
+    pub fn default_lifetime(&self) -> Option<String> {
+        let is_omitted = RequestExtensions::of(&self.new).lifetime.is_none();
+        let default = self.limits(&self.new, None).default.filter(|_| is_omitted)?;
+        self.old.as_ref().map_or_else(|| Some(format(default)), |old| RequestExtensions::of(old).lifetime)
+    }
+
+    /// Validates the lifetime, and returns warnings.
+    ///
+    /// # Errors
+    /// Rejects a malformed lifetime, a change that evades a Purpose's maximum, and an extension that is too late.
+    pub fn validate(&self, now: Timestamp) -> Result<Vec<String>, FieldError> {
+        let (path, text) = (Path::new("spec").child("lifetime"), RequestExtensions::of(&self.new).lifetime);
+        let (old, requested) = (self.old.as_ref(), parse("lifetime", text.as_deref())?.unwrap_or(Duration::MAX));
+        let stored = old.map(|old| lifetime::of(old).unwrap_or(Duration::MAX));
+        let changed = old.filter(|_| stored != Some(requested));
+        if changed.is_some_and(|old| old.metadata.deletion_timestamp.is_some() || lifetime::has_expired(&old.metadata))
+        {
+            return Err(FieldError::forbidden(&path, "the request is already being deleted; create a new one"));
+        }
+        // A request keeps its Cluster when its Purposes change.
+        if let Some((_, purpose)) =
+            old.filter(|old| !is_denied(old)).and_then(|old| self.limits(old, Some(&self.new)).max)
+        {
+            let detail = format!("cannot remove Purpose {purpose:?}, which sets maxLifetime; create a new request");
+            return Err(FieldError::forbidden(&Path::new("spec").child("purposes"), detail));
+        }
+        // Unless the lifetime grows, only the added Purposes count.
+        let limits = self.limits(&self.new, old.filter(|_| Some(requested) <= stored));
+        if let Some((max, purpose)) = limits.max.filter(|(max, _)| requested > *max) {
+            let detail = format!(
+                "Purpose {purpose:?} allows at most {} from the request's creation; stay within that, or ask an \
+                 operator to raise its spec.maxLifetime",
+                format(max)
+            );
+            return Err(match text {
+                Some(text) => FieldError::invalid(&path, text.as_str(), detail),
+                None => FieldError::required(&path, detail),
+            });
+        }
+        let overdue = changed.map(|old| lifetime::age(old, now)).filter(|age| *age >= requested);
+        let warn = |age| format!("{path} counts from the creation {} ago, so the request expires now", format(age));
+        Ok(overdue.map(warn).into_iter().collect())
+    }
+
+    /// Returns the limits of the Purposes that `request` has and `except` lacks.
+    fn limits(&self, request: &ClusterRequest, except: Option<&ClusterRequest>) -> Limits {
+        let mut limits = Limits::default();
+        for (name, purpose) in &self.purposes {
+            if request.spec.purposes.contains(name) && except.is_none_or(|other| !other.spec.purposes.contains(name)) {
+                limits.add(name, purpose);
+            }
+        }
+        limits
+    }
+}
+
+/// Validates the lifetimes of a Purpose, and returns warnings.
+///
+/// # Errors
+/// Rejects a malformed lifetime, and a default above the maximum.
+pub fn validate_purpose(new: &PurposeExtensions, old: Option<&PurposeExtensions>) -> Result<Vec<String>, FieldError> {
+    let default = parse("defaultLifetime", new.default_lifetime.as_deref())?;
+    let Some(max) = parse("maxLifetime", new.max_lifetime.as_deref())? else { return Ok(Vec::new()) };
+    if let Some(text) = new.default_lifetime.as_deref().filter(|_| default > Some(max)) {
+        let detail = format!("must not exceed spec.maxLifetime, which is {}", format(max));
+        return Err(FieldError::invalid(&Path::new("spec").child("defaultLifetime"), text, detail));
+    }
+    let is_lowered =
+        old.is_some_and(|old| old.max_lifetime.as_deref().and_then(lifetime::parse).is_none_or(|it| max < it));
+    let warning = "spec.maxLifetime applies to new requests and to extensions; existing requests keep their lifetime";
+    Ok(is_lowered.then(|| warning.to_owned()).into_iter().collect())
+}
+
+fn parse(field: &str, text: Option<&str>) -> Result<Option<Duration>, FieldError> {
+    let Some(text) = text else { return Ok(None) };
+    let detail = "must be a duration of at least 1s with the units h, m and s, such as 90m or 168h";
+    let length = lifetime::parse(text).filter(|length| length.as_secs() > 0);
+    length.map(Some).ok_or_else(|| FieldError::invalid(&Path::new("spec").child(field), text, detail))
+}
+
+fn is_denied(request: &ClusterRequest) -> bool {
+    let current = request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation);
+    current.is_some_and(|status| status.status == Some(Verdict::Denied))
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_api::requests::ExtendedClusterRequest;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    /// Parses `PURPOSE[,PURPOSE] [LIFETIME [denied|expired]]`.
+    fn request(text: &str) -> ClusterRequest {
+        let mut words = text.split(' ');
+        let spec = json!({"purposes": Vec::from_iter(words.next().unwrap().split(',')), "lifetime": words.next()});
+        let mut object = json!({"metadata": {"uid": "u", "creationTimestamp": "1970-01-01T00:00:00Z"}, "spec": spec});
+        match words.next() {
+            Some("denied") => object["status"] = json!({"status": "Denied"}),
+            Some(_) => object["metadata"]["annotations"] = json!({(lifetime::EXPIRED): "u"}),
+            None => {}
+        }
+        from_value::<ExtendedClusterRequest>(object).unwrap().fold()
+    }
+
+    fn change(old: &str, new: &str) -> LifetimeChange {
+        let purposes =
+            json!({"free": {}, "ci": {"maxLifetime": "1h"}, "pr": {"defaultLifetime": "2h", "maxLifetime": "8h"}});
+        let old = (!old.is_empty()).then(|| request(old));
+        LifetimeChange { new: request(new), old, purposes: from_value(purposes).unwrap() }
+    }
+
+    #[test]
+    fn defaults_to_the_lowest_setting_only_at_creation() {
+        for (old, new, expected) in [
+            ("", "free", None),
+            ("", "free,pr", Some("2h")),
+            ("", "pr,ci", Some("1h")),
+            ("", "pr 3h", None),
+            ("pr 5h", "pr", Some("5h")),
+            ("pr", "pr", None),
+            ("free 5h", "free", None),
+        ] {
+            assert_eq!(change(old, new).default_lifetime().as_deref(), expected, "{old} -> {new}");
+        }
+    }
+
+    #[test]
+    fn no_edit_evades_the_maximum() {
+        for (old, new, expected) in [
+            ("", "pr 8h", "Ok([])"),
+            ("", "pr", "at most 8h"),
+            ("", "free,pr,ci 2h", "at most 1h"),
+            ("", "free 2d", "units h, m and s"),
+            ("", "free 0s", "at least 1s"),
+            ("pr 8h", "pr 9h", "at most 8h"),
+            ("pr 8h", "pr", "at most 8h"),
+            ("pr 8h", "free 8h", "cannot remove"),
+            ("pr 8h denied", "free 9h", "Ok([])"),
+            ("free", "free,ci", "at most 1h"),
+            ("ci 9h", "ci 5h", "Ok([])"),
+            ("ci", "ci,free", "Ok([])"),
+            ("free 1h expired", "free 2h", "already being deleted"),
+            ("free", "free 5m", "creation 10m ago"),
+        ] {
+            let result = format!("{:?}", change(old, new).validate(Timestamp::from_second(600).unwrap()));
+            assert!(result.contains(expected), "{old} -> {new}: {result}");
+        }
+    }
+
+    #[test]
+    fn default_must_not_exceed_the_maximum() {
+        let check = |max: &str| {
+            let purpose = from_value(json!({"defaultLifetime": "2h", "maxLifetime": max})).unwrap();
+            validate_purpose(&purpose, None).is_ok()
+        };
+        assert_eq!(["2h", "1h", "soon"].map(check), [true, false, false]);
+    }
+}

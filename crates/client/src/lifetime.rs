@@ -1,0 +1,84 @@
+//! Postpones the expiry of a cluster.
+
+use std::time::Duration;
+
+use allotment_api::requests::{ClusterRequest, ExtendedPurpose, Extensions as _, RequestExtensions};
+use allotment_controllers::framework::{is_conflict, is_not_found};
+use allotment_core::lifetime::{self, Limits};
+use allotment_system::duration;
+use anyhow::{Context as _, bail, ensure};
+use jiff::Timestamp;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+
+use crate::requests;
+use crate::scope::Scope;
+
+/// The longest accepted flag value: ten years, which is far below the range of a Go duration.
+const MAX_LIFETIME: Duration = Duration::from_secs(3650 * 24 * 3600);
+
+/// A later deadline.
+#[derive(Clone, Copy, Debug)]
+pub enum Extension {
+    /// This long after the current deadline, or from now if that has passed.
+    By(Duration),
+    /// At least this long from now.
+    FromNow(Duration),
+    /// At least this long after the request's creation.
+    FromCreation(Duration),
+}
+
+/// Parses a lifetime or an extension that a user typed.
+pub fn parse(text: &str) -> Result<Duration, String> {
+    let length = duration::parse(text)?;
+    let is_valid = (Duration::from_secs(1)..=MAX_LIFETIME).contains(&length) && length.subsec_nanos() == 0;
+    is_valid.then_some(length).ok_or_else(|| "must be whole seconds from 1s to 3650d, such as 30m or 2h".to_owned())
+}
+
+/// Raises the lifetime of a cluster, and describes the result. After a success, the previous deadline has no effect.
+pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::Result<String> {
+    loop {
+        let missing = || format!("cluster {name} does not exist in namespace {}; it may have expired", scope.namespace);
+        let mut request = requests::get(scope, name).await?.with_context(missing)?;
+        ensure!(
+            request.metadata.deletion_timestamp.is_none() && !lifetime::has_expired(&request.metadata),
+            "cannot extend cluster {name}, because it is already being deleted; create a new one"
+        );
+        let Some(current) = lifetime::of(&request) else {
+            bail!("cannot extend cluster {name}, because it has no lifetime and does not expire");
+        };
+        let age = Duration::from_secs(lifetime::age(&request, Timestamp::now()).as_secs());
+        let desired = match extension {
+            Extension::By(length) => current.max(age).saturating_add(length),
+            Extension::FromNow(length) => age.saturating_add(length),
+            Extension::FromCreation(length) => length,
+        };
+        let report = |request: &ClusterRequest, adverb: &str| {
+            let deadline = allotment_views::lifetime::describe(request, Timestamp::now());
+            format!("Cluster {name} {adverb} expires {}.", deadline.unwrap_or_default())
+        };
+        if desired <= current {
+            return Ok(report(&request, "still"));
+        }
+        let mut changes = RequestExtensions::default();
+        changes.lifetime = Some(lifetime::format(desired));
+        match requests::update(scope, &request.metadata, &changes).await {
+            Ok(()) => {
+                changes.attach(&mut request.metadata);
+                return Ok(report(&request, "now"));
+            }
+            Err(error) if (is_conflict(&error) || is_not_found(&error)) && !scope.remaining().is_zero() => {}
+            Err(error) => return Err(scope.error::<ClusterRequest>(name, &error)),
+        }
+    }
+}
+
+/// Returns the limits of the named Purposes, as far as the user can read them.
+pub async fn limits(scope: &Scope, purposes: &[String]) -> Limits {
+    let listed = Api::<ExtendedPurpose>::all(scope.platform.client.clone()).list(&ListParams::default()).await;
+    let mut limits = Limits::default();
+    for purpose in listed.into_iter().flatten().filter(|purpose| purposes.contains(&purpose.name_any())) {
+        limits.add(&purpose.name_any(), &purpose.spec.extensions);
+    }
+    limits
+}

@@ -1,0 +1,279 @@
+//! The lifetime of a ClusterRequest: its deadline, the limits of its Purposes, and the steps of its expiry (ADR 80).
+//!
+//! The functions expect folded objects.
+
+use std::time::Duration;
+
+use allotment_api::names::LIVE_IN;
+use allotment_api::reasons::ConditionType;
+use allotment_api::requests::{
+    ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions, RequestStatusExtensions,
+};
+use allotment_machinery::duration::Duration as GoDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::json;
+
+use crate::metadata::{annotate, annotation, whole_seconds};
+use crate::requests::Snapshot;
+use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
+
+/// The annotation that commits a request's expiry. It holds the request's UID, so it has no effect on a copy.
+pub const EXPIRED: &str = "cluster.openmcp.cloud/expired";
+
+/// Time for which a controller must know a request before it expires. After an outage, users can extend it meanwhile.
+const GRACE_PERIOD: Duration = Duration::from_secs(60);
+/// Maximum time between the warning and the deadline. API servers keep an Event for that long.
+const MAX_NOTICE: Duration = Duration::from_secs(3600);
+/// The precision of `metadata.creationTimestamp`, which is rounded down.
+const PRECISION: Duration = Duration::from_secs(1);
+/// Time for which a request that is not ready gets no deadline in its status. The write would conflict with scheduling.
+const STATUS_DELAY: Duration = Duration::from_secs(1);
+
+/// Parses a lifetime field. Returns `None` unless it is a positive Go duration.
+pub fn parse(text: &str) -> Option<Duration> {
+    text.parse::<GoDuration>().ok()?.to_std().filter(|length| !length.is_zero())
+}
+
+/// Formats whole seconds as a Go duration without zero units, such as `1h30m`.
+pub fn format(length: Duration) -> String {
+    let seconds = length.as_secs();
+    let units = [(seconds / 3600, 'h'), (seconds / 60 % 60, 'm'), (seconds % 60, 's')];
+    let parts = units.iter().filter(|(count, unit)| *count > 0 || (seconds == 0 && *unit == 's'));
+    parts.map(|(count, unit)| format!("{count}{unit}")).collect()
+}
+
+/// Returns a request's `spec.lifetime`.
+pub fn of(request: &ClusterRequest) -> Option<Duration> {
+    parse(&RequestExtensions::of(request).lifetime?)
+}
+
+/// Returns the time at which a request's lifetime ends.
+pub fn deadline(request: &ClusterRequest) -> Option<Timestamp> {
+    request.metadata.creation_timestamp.as_ref()?.0.checked_add(of(request)?).ok().map(whole_seconds)
+}
+
+/// Returns the time since a request's creation, according to the wall clock.
+pub fn age(request: &ClusterRequest, now: Timestamp) -> Duration {
+    let created = request.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
+    Duration::try_from(now.duration_since(created)).unwrap_or_default()
+}
+
+/// Returns whether a request's expiry is committed, so that it cannot be extended.
+pub fn has_expired(metadata: &ObjectMeta) -> bool {
+    annotation(metadata, EXPIRED).is_some_and(|uid| metadata.uid.as_deref() == Some(uid))
+}
+
+/// Returns whether a request has a lifetime, or a status that still shows one.
+pub fn is_tracked(request: &ClusterRequest) -> bool {
+    of(request).is_some() || RequestStatusExtensions::of(request).expires_at.is_some()
+}
+
+/// The lifetime settings of several Purposes together.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Limits {
+    /// The lifetime of a request that sets none.
+    pub default: Option<Duration>,
+    /// The lowest maximum, and the Purpose that sets it.
+    pub max: Option<(Duration, String)>,
+}
+
+impl Limits {
+    /// Lowers the limits to those of a Purpose.
+    pub fn add(&mut self, name: &str, purpose: &PurposeExtensions) {
+        let [default, max] = [&purpose.default_lifetime, &purpose.max_lifetime].map(|text| parse(text.as_deref()?));
+        self.default = [self.default, default, max].into_iter().flatten().min();
+        self.max = self.max.take().into_iter().chain(max.map(|max| (max, name.to_owned()))).min();
+    }
+}
+
+/// A controller's own measure of one request's age, which a jump of the wall clock does not affect.
+#[derive(Clone, Debug, Default)]
+pub struct Countdown {
+    /// The request's age when the controller first saw it.
+    initial_age: Option<Duration>,
+    /// The lifetime that `warn_at` refers to.
+    lifetime: Duration,
+    /// The age at which the warning is due, until it has been emitted.
+    warn_at: Option<Duration>,
+}
+
+impl Countdown {
+    /// Records that the warning for the current lifetime was emitted.
+    pub fn mark_warned(&mut self) {
+        self.warn_at = None;
+    }
+}
+
+/// The next step towards a request's expiry.
+#[derive(Clone, Debug)]
+pub enum ExpiryPlan {
+    /// Decide again after this time, or else when the request changes.
+    Wait(Option<Duration>),
+    /// Announce this deadline.
+    Warn(Timestamp),
+    /// Write the status, or commit the expiry. An extension that was stored first makes the write fail.
+    Write(Write),
+    /// Delete the request's access, and then the request.
+    Delete(Vec<Write>),
+}
+
+/// Decides the next step for a request that is not terminating. `watched` is the monotonic time since `countdown` began.
+pub fn decide_expiry(
+    snapshot: &Snapshot,
+    request: &ClusterRequest,
+    countdown: &mut Countdown,
+    watched: Duration,
+    now: Timestamp,
+) -> ExpiryPlan {
+    let metadata = &request.metadata;
+    if has_expired(metadata) {
+        return ExpiryPlan::Delete(deletions(snapshot, metadata));
+    }
+    let (wall_age, deadline) = (age(request, now), deadline(request));
+    let age = wall_age.min(*countdown.initial_age.get_or_insert(wall_age) + watched);
+    if RequestStatusExtensions::of(request).expires_at.map(|time| time.0) != deadline {
+        let is_ready = request.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
+        if !is_ready && watched < STATUS_DELAY {
+            return ExpiryPlan::Wait(Some(STATUS_DELAY - watched));
+        }
+        let status = json!({"expiresAt": deadline.map(|time| time.to_string())});
+        let patch = Body::of(&json!({"metadata": preconditions(metadata), "status": status}));
+        return ExpiryPlan::Write(Write::PatchStatus {
+            kind: Kind::ClusterRequest,
+            key: ObjectKey::of(metadata),
+            patch,
+        });
+    }
+    let Some((lifetime, deadline)) = of(request).zip(deadline) else { return ExpiryPlan::Wait(None) };
+    if countdown.lifetime != lifetime {
+        // The notice depends on the remaining time, so a lifetime that is renewed regularly causes no warnings.
+        let notice = MAX_NOTICE.min(lifetime.saturating_sub(age) / 4);
+        (countdown.lifetime, countdown.warn_at) = (lifetime, Some(lifetime - notice));
+    }
+    let grace = GRACE_PERIOD.min(lifetime).saturating_sub(watched);
+    let remaining = (lifetime + PRECISION).saturating_sub(age).max(grace);
+    match countdown.warn_at {
+        Some(due) if age < due => ExpiryPlan::Wait(Some(due - age)),
+        Some(_) => ExpiryPlan::Warn(deadline),
+        None if !remaining.is_zero() => ExpiryPlan::Wait(Some(remaining)),
+        None => ExpiryPlan::Write(annotate(Kind::ClusterRequest, metadata, &[(EXPIRED, metadata.uid.clone())].into())),
+    }
+}
+
+/// Returns the deletions of an expired request. An AccessRequest of another namespace counts only if it is in effect.
+fn deletions(snapshot: &Snapshot, request: &ObjectMeta) -> Vec<Write> {
+    let delete = |kind, metadata: &ObjectMeta| Write::Delete {
+        kind,
+        key: ObjectKey::of(metadata),
+        uid: metadata.uid.clone().unwrap_or_default(),
+        resource_version: metadata.resource_version.clone().filter(|_| kind == Kind::AccessRequest),
+    };
+    let referrers = snapshot.access_to_request.get(&ObjectKey::of(request)).into_iter().flatten();
+    referrers
+        .filter_map(|key| Some(&snapshot.access.get(key)?.metadata))
+        .filter(|access| access.deletion_timestamp.is_none())
+        .filter(|access| access.namespace == request.namespace || annotation(access, LIVE_IN).is_some())
+        .map(|access| delete(Kind::AccessRequest, access))
+        .chain([delete(Kind::ClusterRequest, request)])
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use allotment_api::requests::ExtendedClusterRequest;
+    use serde_json::Value;
+
+    use super::*;
+    use crate::requests::Object;
+    use crate::write::merge_apply;
+
+    /// A request that was created at second 0 with a lifetime of 1,000 seconds, and its controller.
+    struct Fixture {
+        request: Value,
+        countdown: Countdown,
+        snapshot: Snapshot,
+    }
+
+    impl Fixture {
+        fn new() -> Self {
+            let metadata = json!({"name": "a", "namespace": "team", "uid": "u", "resourceVersion": "7",
+                "creationTimestamp": "1970-01-01T00:00:00Z"});
+            let request = json!({"metadata": metadata, "spec": {"purposes": ["mcp"], "lifetime": "1000s"},
+                "status": {"expiresAt": "1970-01-01T00:16:40Z"}});
+            Fixture { request, countdown: Countdown::default(), snapshot: Snapshot::new() }
+        }
+
+        /// Applies the plans at the given monotonic and wall time, and lists them.
+        fn at(&mut self, watched: u64, now: i64) -> String {
+            let request = serde_json::from_value::<ExtendedClusterRequest>(self.request.clone()).unwrap().fold();
+            let (elapsed, time) = (Duration::from_secs(watched), Timestamp::from_second(now).unwrap());
+            match decide_expiry(&self.snapshot, &request, &mut self.countdown, elapsed, time) {
+                ExpiryPlan::Wait(delay) => delay.map_or("idle".to_owned(), |delay| format!("wait {}", delay.as_secs())),
+                ExpiryPlan::Warn(_) => {
+                    self.countdown.mark_warned();
+                    format!("warn, {}", self.at(watched, now))
+                }
+                ExpiryPlan::Write(Write::Patch { patch, .. } | Write::PatchStatus { patch, .. }) => {
+                    let patch: Value = serde_json::from_str(patch.as_str()).unwrap();
+                    assert_eq!(patch["metadata"]["resourceVersion"], "7", "a concurrent extension must win");
+                    merge_apply(&mut self.request, &patch);
+                    format!("write, {}", self.at(watched, now))
+                }
+                ExpiryPlan::Write(other) => panic!("{other:?}"),
+                ExpiryPlan::Delete(writes) => writes.iter().fold("delete".to_owned(), |text, write| match write {
+                    Write::Delete { key, .. } => format!("{text} {}", key.name),
+                    other => panic!("{other:?}"),
+                }),
+            }
+        }
+    }
+
+    #[test]
+    fn warns_and_then_deletes_the_access_before_the_request() {
+        let mut fixture = Fixture::new();
+        for (namespace, name, annotations) in
+            [("team", "own", json!({})), ("other", "live", json!({LIVE_IN: "c"})), ("other", "denied", json!({}))]
+        {
+            let access = json!({"metadata": {"namespace": namespace, "name": name, "annotations": annotations},
+                "spec": {"requestRef": {"namespace": "team", "name": "a"}}});
+            fixture.snapshot.apply(Object::Access(Arc::new(serde_json::from_value(access).unwrap())));
+        }
+        assert_eq!(fixture.at(0, 0), "wait 750");
+        assert_eq!(fixture.at(750, 750), "warn, wait 251");
+        assert_eq!(fixture.at(1001, 1001), "write, delete live own a");
+        fixture.countdown = Countdown::default();
+        assert_eq!(fixture.at(0, 1002), "delete live own a", "a restart resumes the deletion");
+    }
+
+    #[test]
+    fn clock_jumps_never_delete_early() {
+        let mut fixture = Fixture::new();
+        assert_eq!(fixture.at(0, 0), "wait 750");
+        assert_eq!(fixture.at(100, 90_000), "wait 650");
+        assert_eq!(fixture.at(2000, 500), "wait 250");
+    }
+
+    #[test]
+    fn overdue_request_can_be_extended_after_a_restart() {
+        let mut fixture = Fixture::new();
+        assert_eq!(fixture.at(0, 5000), "warn, wait 60");
+        fixture.request["spec"]["lifetime"] = json!("5460s");
+        assert_eq!(fixture.at(60, 5060), "write, wait 300");
+    }
+
+    #[test]
+    fn status_and_copied_mark_do_not_decide() {
+        let mut fixture = Fixture::new();
+        fixture.request["metadata"]["annotations"] = json!({EXPIRED: "another"});
+        for status in [Value::Null, json!({"expiresAt": "1970-01-01T00:00:01Z"})] {
+            fixture.request["status"] = status;
+            assert_eq!(fixture.at(200, 200), "write, wait 600");
+        }
+        fixture.request["spec"]["lifetime"] = Value::Null;
+        assert_eq!(fixture.at(5000, 5000), "write, idle");
+    }
+}
