@@ -5,7 +5,8 @@ use std::time::Duration;
 use allotment_api::names::{GRANTED_AT, LIVE_IN, access_secret};
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{
-    AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
+    AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ExtendedAccessRequest,
+    ExtendedAccessRequestSpec, ObjectRef, Purpose,
 };
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -166,8 +167,13 @@ impl RoleAccess<'_> {
                 self.name
             );
         }
+        let mut renewed = ExtendedAccessRequest::new(self.name, ExtendedAccessRequestSpec::default());
+        (renewed.metadata, renewed.spec.base) = (desired.metadata, desired.spec);
+        if !is_obsolete && let Some(stored) = scope.get::<ExtendedAccessRequest>(self.name).await? {
+            renewed.spec.extensions = stored.spec.extensions;
+        }
         scope.delete(&existing).await?;
-        scope.ensure(&desired).await.map(drop)
+        scope.ensure(&renewed).await.map(drop)
     }
 
     /// Changes access that may be in use. It keeps its identity, and so its tokens.

@@ -210,7 +210,7 @@ impl AccessController {
         let attempt = async {
             let Some(admin) = self.admin(target).await? else { return Ok(Observation::Gone) };
             Ok::<_, ReconcileError>(Observation::Read(
-                rbac::read(&admin.client, &uid, namespaces, secret::digest(&admin.endpoint)).await?,
+                rbac::read(&admin.client, &uid, namespaces, secret::digest(request, &admin.endpoint)).await?,
             ))
         };
         match tokio::time::timeout(CLUSTER_TIMEOUT, attempt).await {

@@ -14,13 +14,16 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
+use super::gitops;
 use crate::contract::Endpoint;
 use crate::requests::cache::OPAQUE;
 
-/// Returns a digest of an endpoint's address and TLS settings.
-pub(super) fn digest(endpoint: &Endpoint) -> String {
+/// Returns a digest of an endpoint's address and TLS settings, and of the scope that a GitOps tool gets.
+pub(super) fn digest(request: &AccessRequest, endpoint: &Endpoint) -> String {
     let Endpoint { server, certificate_authority, tls_server_name } = endpoint;
-    let parts = [server.as_str(), certificate_authority, tls_server_name.as_deref().unwrap_or_default()];
+    let scope = gitops::scope(request);
+    let mut parts = vec![server.as_str(), certificate_authority, tls_server_name.as_deref().unwrap_or_default()];
+    parts.extend(scope.iter().map(|(_, value)| value.as_str()));
     // No part contains NUL, so the joined string is unambiguous.
     URL_SAFE_NO_PAD.encode(sha256(parts.join("\0").as_bytes()))
 }
@@ -87,7 +90,10 @@ pub(super) fn render(
     }
     let data = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     let mut secret = Secret { data: Some(data.collect()), ..empty(request, name, cluster) };
-    secret.annotations_mut().insert(ENDPOINT.to_owned(), digest(endpoint));
+    secret.annotations_mut().insert(ENDPOINT.to_owned(), digest(request, endpoint));
+    if let Credential::Token(token, _) = credential {
+        gitops::add_format(&mut secret, request, endpoint, token, &kubeconfig);
+    }
     if let Credential::Issuer(issuer) = credential {
         // Set the annotation even without scopes, to replace an earlier value.
         secret.annotations_mut().insert(OIDC_SCOPES.to_owned(), issuer.extra_scopes.join(" "));

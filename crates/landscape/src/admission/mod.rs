@@ -28,6 +28,7 @@ pub(crate) mod releases;
 pub(crate) mod request_limits;
 pub(crate) mod requests;
 mod runtime_warnings;
+pub(crate) mod secret_formats;
 pub(crate) mod signatures;
 pub(crate) mod signer;
 pub(crate) mod snapshots;

@@ -7,7 +7,7 @@
 use allotment_api::catalog::{PrivateCloudProfileSpec, ShootSpec};
 use allotment_api::names::ADMISSION_SIGNATURE;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
-use allotment_api::requests::{AccessRequest, AccessRequestSpec};
+use allotment_api::requests::{AccessExtensions, AccessRequest, AccessRequestSpec, Extensions as _};
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
 use jiff::Timestamp;
@@ -60,7 +60,12 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
 /// Returns the signed text of an object. If its name is still to be generated, the text has the prefix instead.
 pub(super) fn message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
     if resource == ACCESS_REQUESTS {
-        return message(namespace, &AccessRequestSpec::deserialize(&object["spec"]).ok()?);
+        let spec = &object["spec"];
+        return extended_message(
+            namespace,
+            &AccessRequestSpec::deserialize(spec).ok()?,
+            &AccessExtensions::deserialize(spec).ok()?,
+        );
     }
     let name = match metadata_text(object, "name") {
         "" => format!("{}*", metadata_text(object, "generateName")),
@@ -89,14 +94,15 @@ fn metadata_text<'a>(object: &'a Value, field: &str) -> &'a str {
     object["metadata"][field].as_str().unwrap_or_default()
 }
 
-/// Returns whether the request has a valid signature, or is too old to have one.
+/// Returns whether a folded request has a valid signature, or is too old to have one.
 pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool {
     if request.metadata.creation_timestamp.as_ref().is_some_and(|created| predates(key, created.0)) {
         return true;
     }
     let (namespace, annotations) = (request.metadata.namespace.as_deref().unwrap_or_default(), request.annotations());
     let verify = |text: Option<String>, signature: &str| text.is_some_and(|text| key.mac.verify(&text, signature));
-    annotations.get(ADMISSION_SIGNATURE).is_some_and(|it| verify(message(namespace, &request.spec), it))
+    let text = extended_message(namespace, &request.spec, &AccessExtensions::of(request));
+    annotations.get(ADMISSION_SIGNATURE).is_some_and(|it| verify(text, it))
         && annotations
             .get(MAY_USE_LOCAL_NODES)
             .is_none_or(|it| verify(local_nodes_message(namespace, &request.spec), it))
@@ -117,6 +123,12 @@ fn message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
     let mut spec = serde_json::to_value(spec).ok()?;
     spec.sort_all_objects();
     Some(format!("accessrequests/{namespace}/{spec}"))
+}
+
+/// Returns the signed text of an AccessRequest, followed by its `spec.secretFormat` if it has one.
+fn extended_message(namespace: &str, spec: &AccessRequestSpec, extensions: &AccessExtensions) -> Option<String> {
+    let suffix = extensions.secret_format.map(|format| format!("/{}", json!(format)));
+    Some(format!("{}{}", message(namespace, spec)?, suffix.unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -143,6 +155,10 @@ mod tests {
         assert!(!was_admitted(&key, &request(101, "team", "dev", "")));
         assert!(!was_admitted(&key, &request(101, "team", "admins", &signature)));
         assert!(!was_admitted(&key, &request(101, "other", "dev", &signature)));
+
+        let mut formatted = request(101, "team", "dev", &signature);
+        AccessExtensions::deserialize(&json!({"secretFormat": "ArgoCD"})).unwrap().attach(&mut formatted.metadata);
+        assert!(!was_admitted(&key, &formatted));
 
         let mut marked = request(101, "team", "dev", &signature);
         let valid = key.mac.sign(&local_nodes_message("team", &marked.spec).unwrap());

@@ -16,6 +16,7 @@ use crate::admission::local_nodes::LocalNodeMarks;
 use crate::admission::offers::Offers;
 use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
+use crate::admission::secret_formats::SecretFormats;
 use crate::admission::snapshots::SnapshotAdmission;
 use crate::error::LandscapeError;
 
@@ -41,12 +42,14 @@ pub(crate) const AREA: Area = Area {
         let rules = Box::new(RequestsAdmission::new(context.clone()));
         let limits = Box::new(RequestLimits::new(context.clone()));
         let lifetimes = Box::new(Lifetimes(context.clone()));
+        let formats = Box::new(SecretFormats(context.clone()));
         let marks = Box::new(LocalNodeMarks(context.clone()));
         let snapshots = Box::new(SnapshotAdmission(context.clone()));
         let offers = Box::new(Offers(context.clone()));
         Box::new(Chain::new(vec![
             rules,
             lifetimes,
+            formats,
             marks,
             snapshots,
             limits,

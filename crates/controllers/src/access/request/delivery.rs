@@ -41,7 +41,7 @@ impl AccessController {
         }
         let credential = Credential::Token(&token.token, token.expires);
         self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(Ok(Some(secret::digest(&admin.endpoint))))
+        Ok(Ok(Some(secret::digest(request, &admin.endpoint))))
     }
 
     /// Returns whether the cluster no longer accepts the delivered token, as after a second rotation of its signing key.
@@ -78,7 +78,7 @@ impl AccessController {
         let Some(admin) = admin else { return Ok(None) };
         let credential = Credential::Issuer(issuer);
         self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(Some(secret::digest(&admin.endpoint)))
+        Ok(Some(secret::digest(request, &admin.endpoint)))
     }
 
     /// Creates or replaces the Secret. Uses the fallback name if an unrelated Secret has the preferred one.
