@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::Next;
+use allotment_controllers::framework::{Next, is_conflict};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 
@@ -22,6 +22,17 @@ impl Scope<'_> {
             return Ok(Next::Change);
         }
         let service = self.read(source).await?;
+        if let Some(service) = service.as_ref().filter(|service| services::lacks_address(service)) {
+            return match self.with_backoff(source, service, self.assign_address(service)).await {
+                // The update causes the next reconcile.
+                Ok(_) => Ok(Next::Change),
+                Err(error) => {
+                    let message = self.rejection(error, &source.namespace, std::slice::from_ref(source))?;
+                    self.state.memory().waiting.insert(source.clone());
+                    Ok(self.report_rejection(source, service, &message).await)
+                }
+            };
+        }
         let exposure = service.as_ref().and_then(|service| services::exposure(self.cluster, service));
         if let Some(policy) = self.host.cached(Kind::NetworkPolicy, &source.host_name()).filter(|_| exposure.is_none())
         {
@@ -52,6 +63,34 @@ impl Scope<'_> {
         match created.map(|created| self.syncer.leader.env.until(created + ALLOCATION_TIMEOUT)) {
             Some(remaining) if !remaining.is_zero() => Ok(Next::After(remaining)),
             _ => Ok(self.host.delete(Kind::Service, &copy).await.map(|()| Next::Change)?),
+        }
+    }
+
+    /// Returns the Services of a namespace. Those from a snapshot get their addresses first, unless the host rejects
+    /// them, because a Pod's environment cannot change later.
+    pub(super) async fn addressed_services(&self, namespace: &str) -> Result<Vec<Object>> {
+        let mut all = self.list(Kind::Service, Some(namespace)).await?;
+        for service in all.iter_mut().filter(|service| services::lacks_address(service)) {
+            let source = Source::of(Kind::Service, service);
+            let result = self.with_backoff(&source, service, self.assign_address(service)).await;
+            match result {
+                Ok(updated) => *service = updated,
+                // The Service's own reconcile reports a rejection.
+                Err(error) => drop(self.rejection(error, namespace, &[])?),
+            }
+        }
+        Ok(all)
+    }
+
+    /// Writes a Service unchanged, so that admission gets its cluster IP and its node ports from the host.
+    async fn assign_address(&self, service: &Object) -> Result<Object> {
+        self.prepare().await?;
+        match self.tenant.update(Kind::Service, "", service.to_value()).await {
+            // Any other update has had the same effect.
+            Err(error) if is_conflict(&error) => {
+                Ok(self.read(&Source::of(Kind::Service, service)).await?.unwrap_or_else(|| service.clone()))
+            }
+            result => Ok(result?),
         }
     }
 

@@ -158,8 +158,7 @@ impl Scope<'_> {
         has_new_containers: bool,
     ) -> Result<std::result::Result<Value, TooManyVariables>> {
         let (api_server, dns) = (self.prepare().await?, self.prepare_dns().await?);
-        let services =
-            if has_new_containers { self.list(Kind::Service, Some(pod.namespace())).await? } else { Vec::new() };
+        let services = if has_new_containers { self.addressed_services(pod.namespace()).await? } else { Vec::new() };
         let network = Network { api_server, dns, services: &services };
         Ok(host_pod(pod, &Inputs { cluster: self.cluster, settings: self.settings, network }))
     }

@@ -33,6 +33,11 @@ pub(crate) fn has_selector(service: &Value) -> bool {
     entries(service, "spec.selector").next().is_some()
 }
 
+/// Returns whether a Service comes from a snapshot, and has not got its new addresses yet.
+pub(crate) fn lacks_address(service: &Value) -> bool {
+    service.text("spec.type") != "ExternalName" && service.text("spec.clusterIP").is_empty()
+}
+
 /// Returns whether clients outside the host can connect to a Service.
 pub(crate) fn is_exposed(service: &Value) -> bool {
     matches!(service.text("spec.type"), "NodePort" | "LoadBalancer")

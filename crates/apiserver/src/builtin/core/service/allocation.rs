@@ -208,7 +208,10 @@ fn allocate_cluster_ips(
     if string(spec, "type") == "ExternalName" || is_headless(spec) || old_spec.is_some_and(is_headless) {
         return Ok(());
     }
-    let held = old_spec.filter(|old| needs_cluster_ip(old)).map_or(0, |old| list(old, "clusterIPs").len().max(1));
+    // A Service in a copy of a virtual cluster is stored without an address.
+    let held = old_spec
+        .filter(|old| needs_cluster_ip(old) && is_set(old, "clusterIP"))
+        .map_or(0, |old| list(old, "clusterIPs").len().max(1));
     let range = allocator.pool.range;
     let networks: Vec<_> = strings(spec, "ipFamilies").map_while(|family| range.network(family)).collect();
     for (index, network) in networks.into_iter().enumerate().skip(held) {

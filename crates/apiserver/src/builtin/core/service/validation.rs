@@ -317,7 +317,7 @@ pub(crate) fn validate_update(old: &Map, new: &Map, errors: &mut Errors) {
     }
     if needs_health_check_port(old_spec)
         && needs_health_check_port(new_spec)
-        && int(old_spec, "healthCheckNodePort") != int(new_spec, "healthCheckNodePort")
+        && int(old_spec, "healthCheckNodePort").is_some_and(|port| Some(port) != int(new_spec, "healthCheckNodePort"))
     {
         errors
             .push(FieldError::forbidden(&path.child("healthCheckNodePort"), crate::builtin::rules::checks::IMMUTABLE));
