@@ -34,6 +34,7 @@ mod release_cluster;
 mod requests;
 mod restart;
 mod serve;
+mod snapshots;
 mod store;
 mod substitute;
 
@@ -81,6 +82,7 @@ pub(crate) use requests::{
 };
 pub(crate) use restart::restart_flags;
 pub(crate) use serve::{Controllers, Lifetimes, Up};
+pub(crate) use snapshots::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, GetSnapshots};
 pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
 pub(crate) use substitute::check_substitute_flags;
 

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
-use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
+use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
+use allotment_api::requests::{
+    Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ClusterSnapshot,
+};
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::has_local_nodes;
 use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_views::snapshot::copy_notes;
 use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
@@ -47,8 +50,13 @@ pub fn wait<'a>(
 /// Returns the status if it denies the current spec, or says that waiting does not help.
 pub fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> {
     let status = request.status.as_ref()?;
-    let is_refused = status.status == Some(Verdict::Denied) || status.is_blocked();
+    let is_refused = status.status == Some(Verdict::Denied) || status.is_blocked() || is_failed_copy(status);
     (is_refused && status.observed_generation == request.metadata.generation).then_some(status)
+}
+
+fn is_failed_copy(status: &ClusterRequestStatus) -> bool {
+    let ready = conditions::find(&status.conditions, ConditionType::Ready);
+    ready.is_some_and(|ready| ready.reason == CopyReason::CopyFailed.as_str())
 }
 
 /// Fails with [`Code::Denied`] and the reason if the request is denied or blocked.
@@ -109,6 +117,9 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
             ));
         }
         let Some(cluster) = cluster(platform, request).await else { return notes };
+        if let Some(snapshot) = cluster.annotations().get(ClusterSnapshot::COPY_OF) {
+            notes.extend(copy_notes(snapshot, is_virtual(&cluster)));
+        }
         notes.extend(node_notes(&cluster, &request.namespace().unwrap_or_default()));
         if is_workerless(platform, &cluster).await == Some(true) {
             notes.push(
@@ -172,6 +183,7 @@ fn readiness(request: &ClusterRequest) -> WaitStatus {
     match status.status {
         Some(Verdict::Denied) => WaitStatus::Done,
         Some(Verdict::Pending) if status.is_blocked() => WaitStatus::Done,
+        Some(Verdict::Granted) if is_failed_copy(&status) => WaitStatus::Done,
         Some(Verdict::Granted) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
         Some(Verdict::Granted) => WaitStatus::Pending(format!("Granted: {}", status.message)),
         Some(Verdict::Pending) => WaitStatus::Pending(format!("Pending: {}: {}", status.reason, status.message)),

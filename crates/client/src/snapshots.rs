@@ -1,13 +1,15 @@
 //! Lists, takes and deletes ClusterSnapshots.
 
 use allotment_api::reasons::SnapshotReason;
-use allotment_api::requests::{ClusterSnapshot, ObjectRef, SnapshotContent};
+use allotment_api::requests::{ClusterRequest, ClusterSnapshot, ObjectRef, SnapshotContent};
 use allotment_controllers::framework::is_conflict;
+use allotment_core::requests::named_snapshot;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_system::exit::{Code, Failure};
 use allotment_views::snapshot::SnapshotSummary;
 use anyhow::anyhow;
 
+use crate::errors;
 use crate::listing::{ListError, PAGE_SIZE};
 use crate::reader::Reader;
 use crate::scope::{Scope, post_params};
@@ -16,6 +18,25 @@ use crate::wait::{self, WaitStatus};
 /// Lists the snapshots in one namespace or all.
 pub async fn list(reader: &impl Reader, namespace: Option<&str>) -> Result<Vec<SnapshotSummary>, ListError> {
     Ok(reader.list::<ClusterSnapshot>(namespace, PAGE_SIZE).await?.iter().map(SnapshotSummary::of).collect())
+}
+
+/// Reads one snapshot. The caller must validate both names.
+pub async fn get(reader: &impl Reader, namespace: &str, name: &str) -> anyhow::Result<SnapshotSummary> {
+    match reader.get::<ClusterSnapshot>(Some(namespace), name).await {
+        Ok(snapshot) => Ok(SnapshotSummary::of(&snapshot)),
+        Err(kube::Error::Api(status)) if status.code == 404 && !errors::is_unknown_resource(&status.message) => {
+            Err(anyhow!(
+                "snapshot {name} does not exist in namespace {namespace}; run `allot get snapshots -n {namespace}`"
+            ))
+        }
+        Err(error) => Err(anyhow!("ClusterSnapshot {namespace}/{name}: {}", errors::explain(&error))),
+    }
+}
+
+/// Returns whether a folded request names this snapshot, with or without its namespace.
+pub fn is_named_by(request: &ClusterRequest, snapshot: &ObjectRef) -> bool {
+    let namespace = snapshot.namespace.as_ref().or(request.metadata.namespace.as_ref());
+    named_snapshot(request).is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
 }
 
 /// Parses `NAME` or `NAMESPACE/NAME`.

@@ -51,6 +51,31 @@ impl SnapshotSummary {
             format::age(self.created, now),
         ]
     }
+
+    /// Returns the text of `allot explain snapshot`.
+    pub fn explain(&self) -> String {
+        let SnapshotSummary { name, namespace, status, message, source, .. } = self;
+        let mut lines =
+            vec![format!("ClusterSnapshot {namespace}/{name}: {status}: {message}"), format!("Source:   {source}")];
+        if let Some(content) = &self.content {
+            lines.push(format!("Content:  {}", describe(content)));
+            lines.extend(
+                content.taken_at.as_ref().map(|at| format!("Taken:    {}, at revision {}", at.0, content.revision)),
+            );
+            lines.extend(notes(content));
+        }
+        format::lines(&lines)
+    }
+}
+
+/// Returns the table of `allot get snapshots`.
+pub fn table(snapshots: &[SnapshotSummary], with_namespace: bool, wide: bool, now: Timestamp) -> String {
+    let heading = with_namespace.then_some("NAMESPACE").into_iter().chain(COLUMNS).chain(wide.then_some("MESSAGE"));
+    let row = |snapshot: &SnapshotSummary| -> Vec<String> {
+        let namespace = with_namespace.then(|| snapshot.namespace.clone());
+        namespace.into_iter().chain(snapshot.cells(now)).chain(wide.then(|| snapshot.message.clone())).collect()
+    };
+    format::table(&heading.collect::<Vec<_>>(), &snapshots.iter().map(row).collect::<Vec<_>>())
 }
 
 /// Describes a snapshot's data in a few words.

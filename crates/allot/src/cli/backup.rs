@@ -12,12 +12,12 @@ use clap::Args;
 Examples:
   allot controlplane backup demo ./before-upgrade -n team-a")]
 pub(crate) struct CpBackup {
-    /// Name of the NestedControlPlane
+    /// Name of the NestedControlPlane, or of a cluster that has one
     #[arg(value_parser = super::object_name)]
     pub(crate) name: String,
     /// Directory to create for the backup; it will hold private keys
     pub(crate) dir: PathBuf,
-    /// Namespace of the NestedControlPlane [default: the context's namespace]
+    /// Namespace of the NestedControlPlane or the cluster [default: the context's namespace]
     #[arg(short, long, value_parser = super::namespace)]
     pub(crate) namespace: Option<String>,
     /// URL of an etcd member [default: its Pods, or the addresses in the NestedEtcd's status]

@@ -3,8 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allotment_api::requests::ObjectRef;
 use allotment_client::role_access::{Ttl, parse_ttl};
 use allotment_client::roles::Role;
+use allotment_client::snapshots::parse_reference;
 use allotment_core::nodes::MAX_LOCAL_NODES;
 use allotment_system::duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -20,6 +22,8 @@ use super::{
 pub(crate) enum Create {
     /// Request a cluster and access to it, and write a kubeconfig
     Cluster(Box<CreateCluster>),
+    /// Save a cluster's objects, so that new clusters can start from them
+    Snapshot(super::CreateSnapshot),
     /// Write the manifests that a release profile includes to a directory
     #[command(alias = "manifest")]
     Manifests(CreateManifests),
@@ -36,6 +40,9 @@ pub(crate) enum Get {
     /// List the requested clusters
     #[command(aliases = ["cluster", "request", "requests"])]
     Clusters(GetClusters),
+    /// List the snapshots of clusters
+    #[command(alias = "snapshot")]
+    Snapshots(super::GetSnapshots),
     /// Print the kubeconfig of a cluster
     Kubeconfig(GetKubeconfig),
     /// List the well-known traits
@@ -60,6 +67,9 @@ pub(crate) enum Delete {
     /// Revoke access to a cluster, release it and remove its kubeconfig
     #[command(aliases = ["clusters", "request", "requests"])]
     Cluster(DeleteCluster),
+    /// Delete a snapshot, and keep its copies
+    #[command(alias = "snapshots")]
+    Snapshot(super::DeleteSnapshot),
     /// Drain a node and remove it, like `allot node remove`
     #[command(alias = "nodes", after_help = "Examples:\n  allot delete node worker-3 --cluster edge")]
     Node(NodeRemove),
@@ -87,6 +97,7 @@ Examples:
   allot create cluster dev
   allot create cluster dev --pods
   allot create cluster real --nodes 2
+  allot create cluster pr-123 --from golden
   allot create cluster dev --merge
   allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
@@ -102,6 +113,9 @@ pub(crate) struct CreateCluster {
     pub(crate) object: ObjectArgs,
     #[command(flatten)]
     pub(crate) spec_args: SpecArgs,
+    /// Start with the objects of this snapshot, given as NAME or NAMESPACE/NAME
+    #[arg(long, value_name = "SNAPSHOT", value_parser = parse_reference, conflicts_with = "nodes")]
+    pub(crate) from: Option<ObjectRef>,
     /// Give the cluster this many nodes on the platform's machine, or scale it. The platform must run as root
     #[arg(long, value_name = "NUMBER", value_parser = node_count, allow_negative_numbers = true)]
     pub(crate) nodes: Option<i32>,

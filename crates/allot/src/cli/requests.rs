@@ -126,6 +126,9 @@ pub(crate) enum Explain {
     /// Explain the scheduling decision for a cluster, or preview one with --dry-run
     #[command(name = "cluster", aliases = ["clusters", "request"])]
     Request(ExplainRequest),
+    /// Show what a snapshot holds, or why it is not ready
+    #[command(alias = "snapshots")]
+    Snapshot(super::ExplainSnapshot),
     /// Show a NestedControlPlane's components, their restarts, and what they wait for
     #[command(name = "controlplane", visible_alias = "ncp", aliases = ["cp", "nestedcontrolplane"])]
     Ncp(super::ExplainNcp),

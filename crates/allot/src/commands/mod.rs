@@ -31,6 +31,7 @@ mod release;
 mod request;
 mod request_spec;
 mod simulate;
+mod snapshots;
 mod store;
 mod substitutes;
 mod top;
@@ -81,6 +82,14 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         }
         Command::Create(Create::Manifests(arguments)) => {
             Box::pin(async move { release::create_manifests(&arguments).await })
+        }
+        Command::Create(Create::Snapshot(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(snapshots::create(target, arguments))))
+        }
+        Command::Get(Get::Snapshots(arguments)) => Box::pin(snapshots::get(target, arguments)),
+        Command::Explain(Explain::Snapshot(arguments)) => Box::pin(snapshots::explain(target, arguments)),
+        Command::Delete(Delete::Snapshot(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(snapshots::delete(target, arguments))))
         }
         Command::Release(command) => Box::pin(release::run(target, command)),
         Command::Get(Get::Clusters(arguments)) | Command::List(arguments) => {

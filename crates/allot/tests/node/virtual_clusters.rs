@@ -1,5 +1,6 @@
-//! Virtual clusters whose host is the test node. The submodules have the tests of the soak run.
+//! Virtual clusters whose host is the test node. Most submodules have the tests of the soak run.
 
+mod copies;
 mod faults;
 mod hosts;
 mod isolation;

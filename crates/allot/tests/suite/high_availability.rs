@@ -22,6 +22,7 @@ use crate::harness::{
     LEADER_MESSAGE, STANDBY_MESSAGE, Server, TestEnv, allot, client, code, create, embedded_only, eventually,
     external_only, is_external, wait_for, wait_for_deletion,
 };
+use crate::snapshots;
 
 /// The host of the public URL, which no replica listens on.
 const PUBLIC_HOST: &str = "127.0.0.2";
@@ -110,7 +111,7 @@ async fn add_host(admin: &Client, kubeconfig: &Path) -> String {
     address(&wait_for(&configs, "lab", |host| address(host).is_some()).await).expect("an address")
 }
 
-/// Grants, uses and revokes access across two replicas. Then kills the leader and grants again.
+/// Grants, uses and revokes access across two replicas. Then copies that cluster before and after killing the leader.
 async fn check_failover(admin: &Client, admin_kubeconfig: &Path, leader: Replica, standby: &Replica) {
     let for_pods = add_host(admin, admin_kubeconfig).await;
     let (access, kubeconfig) = setup_access(admin, "revoked").await;
@@ -118,6 +119,7 @@ async fn check_failover(admin: &Client, admin_kubeconfig: &Path, leader: Replica
     let maps = clients.clone().map(|client| Api::<ConfigMap>::namespaced(client, "default"));
     create(&maps[0], json!({"metadata": {"name": "m"}})).await;
     assert_eq!(code(maps[1].get("m").await), 200);
+    snapshots::take(admin, "revoked").await;
     access.delete("a", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for_deletion(&access, "a").await;
     assert_eq!([list(&clients[0]).await, list(&clients[1]).await], [401, 401]);
@@ -128,6 +130,7 @@ async fn check_failover(admin: &Client, admin_kubeconfig: &Path, leader: Replica
     wait_for_code(&clients[0], 404).await;
     assert_eq!(list(&clients[1]).await, 404);
 
+    snapshots::use_by_default(admin, "revoked").await;
     let kept = standby.connect(&setup_access(admin, "kept").await.1).await;
     standby.server.wait_for_log("serving virtual clusters to the Pods of a host").await;
     leader.server.kill();
@@ -139,7 +142,9 @@ async fn check_failover(admin: &Client, admin_kubeconfig: &Path, leader: Replica
         standby.server.wait_for_log(LEADER_MESSAGE).await;
     }
     let (_, kubeconfig) = setup_access(admin, "after").await;
-    assert_eq!([list(&standby.connect(&kubeconfig).await).await, list(&kept).await], [200, 200]);
+    for copy in [standby.connect(&kubeconfig).await, kept] {
+        assert_eq!(code(Api::<ConfigMap>::namespaced(copy, "default").get("m").await), 200);
+    }
 }
 
 /// Makes the Lease of a killed leader expire soon.

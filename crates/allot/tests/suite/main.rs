@@ -63,6 +63,7 @@ mod replicas;
 mod requests;
 mod revocation;
 mod shares;
+mod snapshots;
 mod steady_state;
 mod strict_defaults;
 mod tenancy;

@@ -15,7 +15,7 @@ string_enums! {
         Deleting,
     }
 
-    /// Further values of `status.reason` in a ClusterRequest for a copy of a ClusterSnapshot.
+    /// Further reasons in a ClusterRequest for a copy of a ClusterSnapshot.
     CopyReason [non_exhaustive] {
         /// Denied: the ClusterSnapshot does not exist. List the snapshots with `allot get snapshots`.
         SnapshotNotFound,
@@ -27,5 +27,7 @@ string_enums! {
         SnapshotVersionMismatch,
         /// Denied: the request and its Purposes name different snapshots. Remove one of them.
         ConflictingSnapshots,
+        /// In the `Ready` condition: the provider could not copy the snapshot. Remove the cause, then recreate the request.
+        CopyFailed,
     }
 }

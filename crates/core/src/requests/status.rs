@@ -1,6 +1,6 @@
 //! Computes the status of a ClusterRequest.
 
-use allotment_api::reasons::{ConditionType, PrefixReason, RequestReadyReason, RequestReason};
+use allotment_api::reasons::{ConditionType, CopyReason, PrefixReason, RequestReadyReason, RequestReason};
 use allotment_api::requests::{
     Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, Extensions as _, GrantedCluster, ObjectRef,
     RequestStatusExtensions,
@@ -173,7 +173,8 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             let (ready, reason, message) = readiness(cluster, bound);
             status.message = message.clone();
             status.cluster_ref = Some(reference(bound));
-            let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, ready, reason.as_str(), message)];
+            let reason = copy_failure(cluster).map_or(reason.as_str(), |_| CopyReason::CopyFailed.as_str());
+            let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, ready, reason, message)];
             conditions.extend(prefix_condition(request, grant, Some(cluster)));
             conditions.extend(
                 requirements.as_ref().and_then(|requirements| version_condition(snapshot, cluster, requirements)),

@@ -5,6 +5,7 @@ mod access;
 mod agent;
 mod catalog;
 mod clusters;
+mod copies;
 mod enqueue;
 mod fleet;
 mod limits;

@@ -13,7 +13,7 @@ use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
-use allotment_client::{access, local_nodes, request_status, requests};
+use allotment_client::{access, local_nodes, request_status, requests, snapshots};
 use allotment_core::conditions;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
@@ -128,6 +128,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
 fn extensions(arguments: &CreateCluster) -> RequestExtensions {
     let mut extensions = RequestExtensions::default();
     extensions.nodes = arguments.nodes;
+    extensions.snapshot_ref.clone_from(&arguments.from);
     extensions
 }
 
@@ -161,7 +162,12 @@ pub(crate) async fn ensure_request(
             scope.wait_for_deletion(&existing).await?;
         }
         Some(existing)
-            if (existing.spec != desired.spec && has_flags) || (nodes.is_some() && nodes_of(&existing).is_none()) =>
+            if (existing.spec != desired.spec && has_flags)
+                || (nodes.is_some() && nodes_of(&existing).is_none())
+                || extensions
+                    .snapshot_ref
+                    .as_ref()
+                    .is_some_and(|wanted| !snapshots::is_named_by(&existing, wanted)) =>
         {
             bail!(request_status::conflict(&scope.namespace, name))
         }

@@ -6,16 +6,20 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::explain_transfer;
+use allotment_client::control_planes::{explain_transfer, get_control_plane};
+use allotment_client::request_status;
 use allotment_controllers::controlplanes::transfer::{Backup, Location};
 use allotment_controllers::framework::ObjectKey;
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
+use kube::Api;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::CpBackup;
+use crate::commands::load::find_control_plane;
 use crate::output::note;
 
 pub(super) const MANIFEST: &str = "control-plane.json";
@@ -37,8 +41,8 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
     let CpBackup { name, dir, namespace, etcd_endpoint } = arguments;
     ensure!(!dir.exists(), "{} already exists; choose a new directory for the backup", dir.display());
     let platform = PlatformClient::connect(target).await?;
-    let namespace = namespace.unwrap_or(platform.namespace);
-    let location = Location { client: platform.client, key: ObjectKey::new(&namespace, &name) };
+    let namespace = namespace.unwrap_or_else(|| platform.namespace.clone());
+    let location = Location { key: find_key(&platform, &namespace, &name).await?, client: platform.client };
     let objects = Backup::read(&location).await.map_err(explain_transfer)?;
     ensure!(
         objects.plane().runtime != RuntimeKind::Logical,
@@ -65,6 +69,24 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
     File::open(parent)?.sync_all()?;
     note(&format!("saved {namespace}/{name} to {}; it holds the CA keys, so keep it private", dir.display()));
     Ok(())
+}
+
+/// Returns the key of the control plane `name`, or else of the control plane of the cluster `name`.
+async fn find_key(platform: &PlatformClient, namespace: &str, name: &str) -> Result<ObjectKey> {
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let request = match requests.get(name).await {
+        Ok(request) if get_control_plane(&platform.client, namespace, name).await.is_err() => request,
+        _ => return Ok(ObjectKey::new(namespace, name)),
+    };
+    ensure!(
+        !request_status::cluster(platform, &request).await.as_ref().is_some_and(request_status::is_logical),
+        "cluster {namespace}/{name} has no etcd of its own; save its objects with `allot create snapshot NAME --cluster \
+         {name} -n {namespace}`"
+    );
+    let plane = find_control_plane(platform, namespace, name).await?.with_context(|| {
+        format!("cluster {namespace}/{name} has no NestedControlPlane; use the backup tools of its provider")
+    })?;
+    Ok(ObjectKey::of(&plane.metadata))
 }
 
 /// Checks the SHA-256 hash with which etcd ends a snapshot.

@@ -1,0 +1,81 @@
+//! Arguments of `create snapshot`, `get snapshots`, `explain snapshot` and `delete snapshot`.
+
+use std::time::Duration;
+
+use allotment_system::duration;
+use clap::Args;
+
+use super::{ExplainFormat, Format, ObjectArgs, namespace, object_name};
+
+/// `allot create snapshot`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot create snapshot golden --cluster base
+  allot create cluster pr-123 --from golden
+
+The cluster must be a dedicated logical or virtual cluster to which you can get full access. The snapshot includes its \
+Secrets, but not the data in its volumes. It never changes, and outlives the cluster.")]
+pub(crate) struct CreateSnapshot {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// Name of the cluster, in the same namespace
+    #[arg(long, value_name = "CLUSTER", value_parser = object_name)]
+    pub(crate) cluster: String,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}
+
+/// `allot get snapshots`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot get snapshots
+  allot get snapshots -A -o wide")]
+pub(crate) struct GetSnapshots {
+    /// Show only this snapshot
+    #[arg(value_name = "NAME", value_parser = object_name)]
+    pub(crate) name: Option<String>,
+    /// Namespace to list [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    /// List all namespaces
+    #[arg(short = 'A', long, conflicts_with_all = ["name", "namespace"])]
+    pub(crate) all_namespaces: bool,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// `allot explain snapshot`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot explain snapshot golden")]
+pub(crate) struct ExplainSnapshot {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
+    pub(crate) output: ExplainFormat,
+}
+
+/// `allot delete snapshot`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot delete snapshot golden
+
+The snapshot's copies keep all their objects. It is not an error if the snapshot does not exist.")]
+pub(crate) struct DeleteSnapshot {
+    /// Names of the snapshots
+    #[arg(value_name = "NAME", value_parser = object_name, required = true)]
+    pub(crate) names: Vec<String>,
+    /// Namespace of the snapshots [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}

@@ -1,0 +1,167 @@
+//! ClusterSnapshots and their copies, in both modes.
+
+use allotment_api::names::{API_VERSION, FORCE_DELETE};
+use allotment_api::requests::ClusterSnapshot;
+use kube::Client;
+use serde_json::{Value, json};
+
+use crate::create_cluster::check_command;
+use crate::garden::Verb::{Create, Delete, Get, Merge, MergeStatus};
+use crate::garden::{User, builtin};
+use crate::harness::{Server, TestEnv, allot, client, client_from, client_with_token, code, eventually, impersonate};
+use crate::permissions::restricted_kubeconfig;
+
+fn object(kind: &str, key: &str, spec: Value) -> Value {
+    let mut object = builtin(kind, key);
+    (object["apiVersion"], object["spec"]) = (json!(API_VERSION), spec);
+    object
+}
+
+fn snapshot(key: &str, source: &str) -> Value {
+    object("ClusterSnapshot", key, json!({"clusterRequestRef": {"name": source}}))
+}
+
+async fn bind(admin: &User, namespace: &str, user: &str, role: &str) {
+    let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
+        "metadata": {"generateName": "member-", "namespace": namespace}, "subjects": [{"kind": "User", "name": user}],
+        "roleRef": {"kind": "ClusterRole", "name": role}});
+    admin.can(Create, &binding).await;
+}
+
+/// Takes the snapshot `golden` of the ClusterRequest `r` in a namespace.
+pub(crate) async fn take(admin: &Client, namespace: &str) {
+    let admin = User(admin.clone());
+    let golden = admin.can(Create, &snapshot(&format!("{namespace}/golden"), "r")).await;
+    admin.wait_for_reason(&golden, "Ready", "Taken").await;
+}
+
+/// Makes all new clusters of the Purpose `mcp` copies of that snapshot.
+pub(crate) async fn use_by_default(admin: &Client, namespace: &str) {
+    let admin = User(admin.clone());
+    let patch = json!({"spec": {"snapshotRef": {"namespace": namespace, "name": "golden"}}});
+    let purpose = admin.can(Merge(patch), &object("Purpose", "mcp", json!({}))).await;
+    admin.wait_for(&purpose, |it| it["status"]["observedGeneration"] == purpose["metadata"]["generation"]).await;
+}
+
+#[tokio::test]
+async fn team_copies_a_snapshot_that_outlives_its_source() {
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let admin = User(client(&env.kubeconfig()).await);
+    admin.can(Create, &builtin("Namespace", "team")).await;
+    for role in ["allotment:requests-view", "allotment:requests-edit", "allotment:snapshots-use"] {
+        bind(&admin, "team", "system:serviceaccount:team:few", role).await;
+    }
+    let secrets = json!([{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]);
+    let member = restricted_kubeconfig(&env, &admin.0, "team", secrets).await;
+    let run = |line: &str, code: i32, expect: &str| {
+        check_command(allot(&env).env("KUBECONFIG", &member), &format!("{line} -n team"), code, expect)
+    };
+    let create =
+        |flags: &str, expect: &str| run(&format!("create cluster {flags} --static --write-kubeconfig -"), 0, expect);
+
+    let base_config = create("base --version 1.35", "Created cluster");
+    let (base, later) = (User(client_from(&base_config).await), builtin("ConfigMap", "default/later"));
+    let fixture = base.can(Create, &builtin("Secret", "default/fixture")).await;
+    let check_copy = async |kubeconfig: &str| {
+        let copy = User(client_from(kubeconfig).await);
+        let found = eventually(async || copy.send(&Get, &fixture).await).await;
+        assert_eq!(found["metadata"]["uid"], fixture["metadata"]["uid"]);
+        assert_eq!(code(copy.send(&Get, &later).await), 404);
+        assert_eq!(copy.0.apiserver_version().await.expect("a version").minor, "35");
+    };
+    run("create cluster first --from golden", 2, "SnapshotNotFound");
+    run("explain request first", 0, "ClusterSnapshot team/golden does not exist");
+    run("create snapshot golden --cluster typo", 1, "ClusterRequest team/typo does not exist");
+    run("create snapshot golden --cluster base", 0, "contains 1 Secret,");
+    run("create snapshot golden --cluster base", 1, "never changes");
+    base.can(Create, &later).await;
+    let first = create("first --from golden", "a copy of snapshot team/golden");
+    check_copy(&first).await;
+    let token = base_config.split("token: ").nth(1).and_then(|rest| rest.lines().next()).expect("a token");
+    for (kubeconfig, expected) in [(&base_config, 200), (&first, 401)] {
+        let holder = User(client_with_token(kubeconfig, token.trim_matches('"')).await);
+        assert_eq!(code(holder.send(&Get, &fixture).await), expected);
+    }
+    run("create cluster base --from golden", 1, "different spec");
+    run("create cluster newer --from golden --version 1.36", 2, "SnapshotVersionMismatch");
+    run("cp backup base unused", 1, "allot create snapshot");
+    check_other_teams(&env, &admin).await;
+
+    // Neither a new source with the same name, a restart nor a wiped status changes the snapshot.
+    let golden = admin.can(Get, &snapshot("team/golden", "base")).await;
+    admin.cannot(Merge(json!({"spec": {"clusterRequestRef": {"name": "first"}}})), &golden, &["immutable"]).await;
+    run("delete cluster base", 0, "");
+    create("base", "Created cluster");
+    server.kill();
+    env.shorten_lease().await;
+    let _server = Server::start(&env).await;
+    let admin = User(client(&env.kubeconfig()).await);
+    eventually(async || admin.send(&MergeStatus(Value::Null), &golden).await).await;
+    assert_eq!(
+        admin.wait_for_reason(&golden, "Ready", "Taken").await["status"]["content"],
+        golden["status"]["content"]
+    );
+    let second = create("second --from team/golden", "a copy of snapshot team/golden");
+
+    run("delete snapshot golden", 0, "Deleted snapshot golden");
+    run("get snapshots", 0, "No snapshots found");
+    check_copy(&first).await;
+    check_copy(&second).await;
+}
+
+/// Checks that only the verb `use` opens `team/golden` to a user who can write all kinds that name a snapshot.
+async fn check_other_teams(env: &TestEnv, admin: &User) {
+    admin.can(Create, &builtin("Namespace", "other")).await;
+    bind(admin, "other", "guest", "cluster-admin").await;
+    bind(admin, "team", "guest", "allotment:requests-edit").await;
+    let rbac = "rbac.authorization.k8s.io/v1";
+    let role = json!({"apiVersion": rbac, "kind": "ClusterRole", "metadata": {"name": "purposes"},
+        "rules": [{"apiGroups": ["*"], "resources": ["purposes"], "verbs": ["create"]}]});
+    let binding = json!({"apiVersion": rbac, "kind": "ClusterRoleBinding", "metadata": {"name": "purposes"},
+        "subjects": [{"kind": "User", "name": "guest"}], "roleRef": {"kind": "ClusterRole", "name": "purposes"}});
+    admin.can(Create, &role).await;
+    admin.can(Create, &binding).await;
+    let guest = User(impersonate(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig"), "guest").await);
+    guest.cannot(Create, &snapshot("team/mine", "base"), &["needs full access", "get secrets"]).await;
+
+    let users = |name: &str| {
+        let reference = json!({"namespace": "team", "name": name});
+        let mut cluster =
+            object("Cluster", "other/direct", json!({"clusterProviderRef": {"name": "local", "profile": "local"}}));
+        cluster["metadata"]["annotations"][ClusterSnapshot::COPY_OF] = json!(format!("team/{name}"));
+        let request = object("ClusterRequest", "other/copy", json!({"purposes": ["mcp"], "snapshotRef": reference}));
+        [request, object("Purpose", "ci", json!({"snapshotRef": reference})), cluster]
+    };
+    for object in ["golden", "missing"].into_iter().flat_map(users) {
+        guest.cannot(Create, &object, &["needs the verb use"]).await;
+    }
+    bind(admin, "team", "guest", "allotment:snapshots-use").await;
+    let [request, purpose, mut cluster] = users("golden");
+    guest.wait_for_reason(&guest.can(Create, &request).await, "Ready", "ClusterReady").await;
+    guest.can(Create, &purpose).await;
+    guest.cannot(Create, &cluster, &["spec.kubernetes.version", "must be \"1.35."]).await;
+    let golden = admin.can(Get, &snapshot("team/golden", "base")).await;
+    cluster["spec"]["kubernetes"]["version"] = golden["status"]["content"]["version"].clone();
+    let direct = guest.wait_for_reason(&guest.can(Create, &cluster).await, "ClusterHealthy", "AllGood").await;
+    assert_eq!(direct["metadata"]["annotations"][ClusterSnapshot::COPY_OF_UID], golden["metadata"]["uid"]);
+
+    check_late_copy(admin, cluster).await;
+}
+
+/// Checks that a copy fails if its snapshot is deleted before its profile is published.
+async fn check_late_copy(admin: &User, mut cluster: Value) {
+    let mut brief = snapshot("team/brief", "base");
+    brief["metadata"]["annotations"][FORCE_DELETE] = json!("true");
+    admin.wait_for_reason(&admin.can(Create, &brief).await, "Ready", "Taken").await;
+    cluster["metadata"]["name"] = json!("late");
+    cluster["metadata"]["annotations"][ClusterSnapshot::COPY_OF] = json!("team/brief");
+    cluster["spec"]["clusterProviderRef"]["profile"] = json!("late");
+    admin.can(Create, &cluster).await;
+    admin.can(Delete, &brief).await;
+    admin.wait_for(&brief, Value::is_null).await;
+    let mut config = object("ProviderConfig", "late", json!({"providerRef": "local"}));
+    config["apiVersion"] = json!(format!("local.{API_VERSION}"));
+    admin.can(Create, &config).await;
+    admin.wait_for_reason(&cluster, "ClusterHealthy", "Failed").await;
+}

@@ -1,0 +1,146 @@
+//! Tests for the scheduling of copies of ClusterSnapshots.
+
+use std::sync::Arc;
+
+use allotment_api::requests::ClusterSnapshot;
+use allotment_api::traits::{COMPUTE, VIRTUAL};
+use allotment_core::cluster_snapshots::check_source;
+use allotment_core::write::ObjectKey;
+use serde_json::{Value, json};
+
+use crate::store::{Names, Scheduler, Store, converge, landscape, provider, purpose, request};
+
+struct Fixture {
+    store: Store,
+    scheduler: Scheduler,
+    names: Names,
+}
+
+impl Fixture {
+    /// Creates a landscape with a host, and a provider whose clusters cannot be copies.
+    fn new() -> Self {
+        let mut fixture = Fixture { store: landscape(), scheduler: Scheduler::default(), names: Names::default() };
+        for (name, traits) in [("virtual", [COMPUTE, VIRTUAL]), ("kind", [COMPUTE, "example.com/real"])] {
+            let traits = traits.map(|name| json!({"trait": name}));
+            let profile =
+                json!({"name": "lab", "supportedVersions": [{"version": "1.35.1"}], "supportedTraits": traits});
+            fixture.put(provider(name, json!([profile])));
+        }
+        fixture
+    }
+
+    fn put(&mut self, object: Value) {
+        self.store.put(object);
+        self.converge();
+    }
+
+    fn converge(&mut self) {
+        converge(&mut self.store, &mut self.scheduler, &mut self.names);
+    }
+
+    /// Replaces the snapshot `team/golden`. It is unfinished unless it has a provider.
+    fn set_snapshot(&mut self, uid: &str, provider: Option<&str>) {
+        let content = provider.map(|name| {
+            json!({"clusterProviderRef": {"name": name, "profile": "gone"}, "virtual": name == "virtual",
+                "version": "1.35.1", "revision": "1", "objects": 1, "secrets": 0, "bytes": 1})
+        });
+        let snapshot = json!({"metadata": {"uid": uid}, "spec": {"clusterRequestRef": {"name": "base"}},
+            "status": {"content": content}});
+        let snapshot = Arc::new(serde_json::from_value(snapshot).expect("a snapshot"));
+        self.scheduler.snapshot.set_cluster_snapshot(ObjectKey::new("team", "golden"), Some(snapshot));
+        self.converge();
+    }
+
+    fn request(&mut self, name: &str, spec: Value) -> String {
+        self.put(request("team", name, spec));
+        self.outcome(name)
+    }
+
+    /// Returns the namespace, provider, version and snapshot of a request's Cluster, or the request's reason.
+    fn outcome(&self, name: &str) -> String {
+        let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
+        let status = &self.store.get("ClusterRequest", "team", name).expect("the request")["status"];
+        let [namespace, name] = ["namespace", "name"].map(|field| text(&status["clusterRef"][field]));
+        let Some(cluster) = self.store.get("Cluster", &namespace, &name) else { return text(&status["reason"]) };
+        let (spec, uid) = (&cluster["spec"], &cluster["metadata"]["annotations"][ClusterSnapshot::COPY_OF_UID]);
+        [namespace, text(&spec["clusterProviderRef"]["name"]), text(&spec["kubernetes"]["version"]), text(uid)]
+            .join(" ")
+    }
+}
+
+fn copy(purpose: &str) -> Value {
+    json!({"purposes": [purpose], "snapshotRef": {"name": "golden"}})
+}
+
+#[test]
+fn copy_is_a_new_dedicated_cluster_of_the_sources_kind_and_version() {
+    let mut fixture = Fixture::new();
+    fixture.put(purpose("warm", json!({"dedicated": true, "warm": 1, "profiles": ["kind/lab"]})));
+    fixture.request("shared", json!({"purposes": ["workload"], "kubernetes": {"version": "1.35"}}));
+    fixture.set_snapshot("one", Some("local"));
+    assert_eq!(fixture.request("a", copy("warm")), "team local 1.35.1 one");
+    assert_eq!(fixture.request("b", copy("workload")), "team local 1.35.1 one");
+    fixture.set_snapshot("two", Some("virtual"));
+    assert_eq!(fixture.request("c", copy("mcp")), "team virtual 1.35.1 two");
+    assert_eq!(fixture.outcome("a"), "team local 1.35.1 one");
+}
+
+#[test]
+fn request_is_denied_until_its_snapshot_can_be_copied() {
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.request("a", copy("mcp")), "SnapshotNotFound");
+    fixture.set_snapshot("one", None);
+    assert_eq!(fixture.outcome("a"), "SnapshotNotReady");
+    fixture.set_snapshot("one", Some("local"));
+    assert_eq!(fixture.outcome("a"), "team local 1.35.1 one");
+
+    let (mut newer, mut with_pods) = (copy("mcp"), copy("mcp"));
+    newer["kubernetes"] = json!({"version": "1.36"});
+    with_pods["traits"] = json!([{"trait": COMPUTE}]);
+    assert_eq!(fixture.request("newer", newer), "SnapshotVersionMismatch");
+    assert_eq!(fixture.request("pods", with_pods), "NoProfileWithTrait");
+    fixture.put(purpose("other", json!({"snapshotRef": {"namespace": "team", "name": "other"}})));
+    assert_eq!(fixture.request("both", copy("other")), "ConflictingSnapshots");
+    fixture.scheduler.snapshot.set_copy_admitted(&ObjectKey::new("team", "unchecked"), false);
+    assert_eq!(fixture.request("unchecked", copy("mcp")), "SnapshotNotAllowed");
+}
+
+#[test]
+fn spares_serve_only_the_requests_for_their_snapshot() {
+    let (mut fixture, plain) = (Fixture::new(), || json!({"purposes": ["ci"]}));
+    let reference = json!({"namespace": "team", "name": "golden"});
+    fixture.put(purpose("ci", json!({"dedicated": true, "warm": 1, "profiles": ["local"], "snapshotRef": reference})));
+    assert_eq!(fixture.store.all("Cluster").count(), 0);
+    fixture.set_snapshot("one", Some("local"));
+    assert_eq!(fixture.request("a", plain()), "allot-clusters local 1.35.1 one");
+    fixture.set_snapshot("two", Some("local"));
+    assert_eq!(fixture.request("b", plain()), "allot-clusters local 1.35.1 two");
+    fixture.store.edit("Purpose", "", "ci", &json!({"spec": {"snapshotRef": null, "warm": 0}}));
+    assert_eq!(fixture.request("c", plain()), "team local 1.36.3 -");
+}
+
+#[test]
+fn source_is_dedicated_logical_and_fully_accessible() {
+    let mut fixture = Fixture::new();
+    let ceiling = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"], "requesterGroups": ["owners"]}]);
+    fixture.put(purpose("limited", json!({"dedicated": true, "profiles": ["local"], "permissionCeiling": ceiling})));
+    fixture.request("limited", json!({"purposes": ["limited"]}));
+    fixture.request("shared", json!({"purposes": ["workload"]}));
+    fixture.request("real", json!({"purposes": ["mcp"], "traits": [{"trait": "example.com/real"}]}));
+    fixture.store.provision();
+    fixture.request("new", json!({"purposes": ["mcp"]}));
+    let check = |name: &str, group: &str| {
+        check_source(&fixture.scheduler.snapshot, &ObjectKey::new("team", name), &[group.to_owned()]).map(drop)
+    };
+    assert_eq!(check("limited", "owners"), Ok(()));
+    for (name, cause) in [
+        ("limited", "permission ceiling of Purpose \"limited\""),
+        ("shared", "is shared"),
+        ("real", "allot cp backup real"),
+        ("new", "still being created"),
+        ("missing", "does not exist"),
+    ] {
+        let message = check(name, "guests").expect_err(name);
+        assert!(message.contains(cause), "{message}");
+    }
+}
