@@ -284,4 +284,9 @@ async fn request_bodies_follow_the_same_rules() {
     assert!(code == 201 && text.contains("has no effect; use expirationDate"), "{text}");
     let (code, text) = send("POST", profiles, PROFILE.replace("1.29.1", "1.29").into()).await;
     assert!(code == 422 && text.contains("quote the version"), "{text}");
+    let private = "{apiVersion: core.gardener.cloud/v1beta1, kind: PrivateCloudProfile, metadata: {name: own}, spec: {\
+        parent: absent, machineImages: [{name: os, versions: [{version: 16.4, expirationDate: '2023-08-8T23:59:59Z'}]}]}}";
+    let url = "/apis/core.gardener.cloud/v1beta1/namespaces/default/privatecloudprofiles";
+    let (_, text) = send("POST", url, format!("---\n{private}").into()).await;
+    assert!(["quote the version", "RFC 3339", "in the past"].iter().all(|error| text.contains(error)), "{text}");
 }

@@ -27,6 +27,12 @@ impl Correction {
         &self.corrected
     }
 
+    /// Returns whether the value is a malformed date instead of an unquoted version.
+    #[doc(hidden)]
+    pub fn is_date(&self) -> bool {
+        self.original.starts_with('"')
+    }
+
     /// Returns the field error for callers that reject the input instead of correcting it.
     pub fn error(&self) -> FieldError {
         FieldError::invalid(&self.path, BadValue::raw(self.original.as_str()), &*self.detail)

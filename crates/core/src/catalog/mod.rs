@@ -55,7 +55,9 @@ pub use node_limit::node_limit_warnings;
 pub use parent::Parent;
 pub use parts::{Part, dropped_in_use};
 pub use plan::{PendingEvent, ProfilePlan, ProfileWrite, StatusBody, StatusWrite, decide_profile};
-pub use private::{PrivateWrite, expired_entries, removed_by_write, validate_private_profile, without_expired};
+pub use private::{
+    PrivateWrite, expired_entries, past_date_errors, removed_by_write, validate_private_profile, without_expired,
+};
 pub use profile::validate_cloud_profile;
 pub use reference::{
     ProfileKind, Reference, SwitchError, TerminatingProfile, check_switch, reference, reference_fields, used_profile,

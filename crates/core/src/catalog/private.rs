@@ -15,6 +15,8 @@ use super::render::render;
 use super::versions::{VersionKey, date_field, dedup_versions, versions_with_dates, without_versions};
 use super::{capabilities, internal_refs, namespaced, profile};
 
+const PAST_DATE: &str = "is in the past: choose a future date or remove the version";
+
 /// The context for admitting a write to a private profile.
 #[derive(Clone, Copy)]
 pub struct PrivateWrite<'a> {
@@ -200,6 +202,18 @@ fn check_only_dates_set(spec: &PrivateCloudProfileSpec, result: &mut ValidationR
     }
 }
 
+/// Returns an error for each date of a new profile that has passed. Unlike validation, it needs no parent.
+#[doc(hidden)]
+pub fn past_date_errors(spec: &PrivateCloudProfileSpec, now: Timestamp) -> Vec<FieldError> {
+    let (kubernetes, images) = (spec.kubernetes.as_ref(), &spec.machine_images);
+    let errors = versions_with_dates(kubernetes, images).filter_map(|(key, date)| {
+        let date = date.filter(|_| has_passed(date, now))?;
+        let path = Path::new(&key.to_string()).child(date_field(kubernetes, images, &key));
+        Some(FieldError::invalid(&path, date.text(), PAST_DATE))
+    });
+    errors.collect()
+}
+
 /// Checks that new dates are in the future and do not shorten the parent's dates.
 fn check_dates(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut ValidationResult) {
     let stored = write.stored();
@@ -235,8 +249,7 @@ fn check_dates(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result:
             Some(Some(_)) | None => {}
         }
         if at <= write.now {
-            let detail = "is in the past: choose a future date or remove the version";
-            result.error(FieldError::invalid(&path(), date.text(), detail));
+            result.error(FieldError::invalid(&path(), date.text(), PAST_DATE));
         }
     }
 }

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_admission::catalog::{
-    DependentShoots, Dependents, Found, Lookup, LookupResults, ParsedRequest, RequiredLocks, dependent_shoots,
+    DependentShoots, Dependents, Found, Lookup, LookupResults, ParsedRequest, RequiredLocks, check_formatting,
+    dependent_shoots,
 };
 use allotment_admission::{Denial, Stage};
 use allotment_api::catalog::{CachedProfile, CloudProfile, GROUP, Shoot, Stored};
@@ -69,6 +70,7 @@ impl InProcessAdmission for CatalogAdmission {
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let caller = caller(request.user);
         let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
+        check_formatting(&write).map_err(|denial| denial_error(denial, request))?;
         let parsed = ParsedRequest::parse_for_mutation(&self.context.config, &write);
         let Some(parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
         let changes = parsed.changes(&self.look_up(request, &parsed, Stage::Mutate).await?);

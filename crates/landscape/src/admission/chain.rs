@@ -1,5 +1,6 @@
 //! The ordered chain of admission plugins for the platform API.
 
+use allotment_admission::catalog::is_profile;
 use allotment_admission::check_quoted_versions;
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
@@ -68,7 +69,7 @@ impl InProcessAdmission for Chain {
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let (plugins, mut warnings) = (self.matching(request), Vec::new());
-        if !plugins.is_empty() && request.subresource.is_empty() {
+        if !plugins.is_empty() && request.subresource.is_empty() && !is_profile(request.group, request.kind) {
             check_quoted_versions(request.group, request.kind, request.object, request.old)
                 .map_err(|denial| denial_error(denial, request))?;
         }
