@@ -11,6 +11,7 @@ mod console;
 mod controller_manager;
 mod controlplane_flags;
 mod controlplanes;
+mod discovery;
 mod encryption;
 mod envtest;
 mod etcd;
@@ -59,6 +60,7 @@ pub(crate) use console::Console;
 pub(crate) use controller_manager::ControllerManager;
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
+pub(crate) use discovery::{ExplainPurpose, GetPurposes, GetTeams};
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
@@ -71,14 +73,15 @@ pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove}
 pub(crate) use objects::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
 pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
 pub(crate) use overview::root;
-pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootMigrate};
+pub(crate) use placement::{MapFormat, PlacementCommand, PlacementMap, ShootCommand, ShootKubeconfig, ShootMigrate};
 pub(crate) use release::{
     CreateManifests, PayloadArg, Release, ReleaseDiff, ReleaseExplain, ReleaseLint, ReleaseList, ReleaseRender,
     SelectorArgs,
 };
 pub(crate) use release_cluster::{InstallArgs, ReleaseApply, ReleaseRun, ReleaseStatus};
 pub(crate) use requests::{
-    Access, Credential, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request, SpecArgs,
+    Access, Credential, DecisionFormat, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request,
+    SpecArgs,
 };
 pub(crate) use restart::restart_flags;
 pub(crate) use serve::{Controllers, Lifetimes, Up};

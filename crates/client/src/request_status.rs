@@ -4,22 +4,20 @@ use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
-use allotment_api::requests::{
-    Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ClusterSnapshot,
-};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ClusterSnapshot};
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::has_local_nodes;
 use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_views::denial::Denial;
 use allotment_views::snapshot::copy_notes;
 use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
-use crate::hosts;
 use crate::wait::{WaitStatus, until_with};
+use crate::{hosts, offers};
 
-const WORKERLESS: &str = "cluster.openmcp.cloud/workerless";
 pub const LOCAL_FINALIZER: &str = allotment_api::names::LOCAL_FINALIZER;
 
 /// Waits until the request is ready or denied, or `give_up` returns true. Shows why its Cluster is not ready.
@@ -61,23 +59,26 @@ fn is_failed_copy(status: &ClusterRequestStatus) -> bool {
 
 /// Fails with [`Code::Denied`] and the reason if the request is denied or blocked.
 pub fn check_not_denied(request: &ClusterRequest) -> Outcome {
-    let Some(status) = denial(request) else { return Ok(()) };
-    let (namespace, name) = (request.namespace().unwrap_or_default(), request.name_any());
-    let hint = format!("for details, run `allot explain request {name} -n {namespace}`");
-    let verdict = status.status.unwrap_or(Verdict::Denied);
-    let message =
-        format!("ClusterRequest {namespace}/{name} is {verdict}: {}: {}\nhint: {hint}", status.reason, status.message);
-    Err(Failure::new(Code::Denied, message))
+    check(request, &[])
 }
 
-/// Works like [`check_not_denied`]. If the request needs Pods, the error also says what is wrong with the hosts.
+/// Works like [`check_not_denied`]. If the request needs Pods, the next step says what is wrong with the hosts.
 pub fn check_with_advice<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Outcome> {
     Box::pin(async move {
-        let (Err(failure), Some(status)) = (check_not_denied(request), denial(request)) else { return Ok(()) };
-        let advice = hosts::advice(platform, &request.spec, &status.reason).await;
-        let advice: String = advice.iter().map(|line| format!("\nhint: {line}")).collect();
-        Err(Failure::new(failure.code, format!("{}{advice}", failure.error)))
+        let Some(status) = denial(request) else { return Ok(()) };
+        check(request, &hosts::advice(platform, &request.spec, &status.reason).await)
     })
+}
+
+fn check(request: &ClusterRequest, advice: &[String]) -> Outcome {
+    let Some(status) = denial(request) else { return Ok(()) };
+    let subject = format!("ClusterRequest {}/{} is", request.namespace().unwrap_or_default(), request.name_any());
+    let message = match Denial::of(status) {
+        Some(denial) => denial.with_advice(advice).as_error(&subject),
+        // A failed copy is granted, but never becomes ready.
+        None => format!("{subject} {}", status.message),
+    };
+    Err(Failure::new(Code::Denied, message))
 }
 
 /// Returns the error message for a request that exists with another spec.
@@ -116,12 +117,13 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
                 grant.spec.prefix
             ));
         }
-        let Some(cluster) = cluster(platform, request).await else { return notes };
-        if let Some(snapshot) = cluster.annotations().get(ClusterSnapshot::COPY_OF) {
-            notes.extend(copy_notes(snapshot, is_virtual(&cluster)));
+        if let Some(cluster) = cluster(platform, request).await {
+            if let Some(snapshot) = cluster.annotations().get(ClusterSnapshot::COPY_OF) {
+                notes.extend(copy_notes(snapshot, is_virtual(&cluster)));
+            }
+            notes.extend(node_notes(&cluster, &request.namespace().unwrap_or_default()));
         }
-        notes.extend(node_notes(&cluster, &request.namespace().unwrap_or_default()));
-        if is_workerless(platform, &cluster).await == Some(true) {
+        if is_workerless(platform, request).await {
             notes.push(
                 "This cluster has no nodes and runs no Pods. For workloads, use `allot create cluster NAME --pods`, or as root `--nodes 1`.".to_owned(),
             );
@@ -164,15 +166,13 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
     cluster.finalizers().iter().any(|finalizer| finalizer == VIRTUAL_FINALIZER)
 }
 
-/// Returns whether the Cluster's profile has no nodes, if the profile is published.
-pub async fn is_workerless(platform: &PlatformClient, cluster: &Cluster) -> Option<bool> {
-    let reference = &cluster.spec.cluster_provider_ref;
-    let Ok(provider) = Api::<ClusterProvider>::all(platform.client.clone()).get(&reference.name).await else {
-        // Requesters cannot read providers, but the default one has a known name.
-        return Some(reference.name == "local");
-    };
-    let profile = provider.status?.profiles.into_iter().find(|profile| profile.name == reference.profile)?;
-    Some(profile.supported_traits.iter().any(|supported| supported.key() == Some(WORKERLESS)))
+/// Returns whether a granted request's cluster is known to run no Pods.
+pub async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> bool {
+    match offers::granted(platform, request).await {
+        Some(granted) => granted.runs_pods == Some(false),
+        // A platform of version 0.2 does not report it.
+        None => cluster(platform, request).await.is_some_and(|cluster| is_logical(&cluster) && !is_virtual(&cluster)),
+    }
 }
 
 fn readiness(request: &ClusterRequest) -> WaitStatus {

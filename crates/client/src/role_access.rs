@@ -13,7 +13,7 @@ use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::daemon::Daemon;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure};
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -64,27 +64,55 @@ impl RoleAccess<'_> {
         &'a self,
         scope: &'a Scope,
     ) -> LocalBoxFuture<'a, anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)>> {
-        Box::pin(async move {
-            let grant = scope.grant(self.request).await?;
-            let desired = self.desired(scope, &grant).await;
-            // Read first, because admission checks a create and charges it to a quota even if the name is taken.
-            let previous = scope.get::<AccessRequest>(self.name).await.ok().flatten();
-            let existing = match previous.clone() {
-                Some(existing) => existing,
-                None => scope.ensure(&desired).await?,
-            };
-            self.apply(scope, existing, desired, &grant.spec.prefix).await?;
-            Ok((grant, previous))
-        })
+        Box::pin(self.submit_in(scope, &[]))
+    }
+
+    async fn submit_in(
+        &self,
+        scope: &Scope,
+        added: &[String],
+    ) -> anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)> {
+        let grant = scope.grant(self.request).await?;
+        let prefix = grant.spec.prefix.as_str();
+        // Read first, because admission checks a create and charges it to a quota even if the name is taken.
+        let previous = scope.get::<AccessRequest>(self.name).await.ok().flatten();
+        let current = previous.as_ref().filter(|it| !self.is_obsolete(it)).map(|it| it.spec.permissions.as_slice());
+        let current_role = current.and_then(|permissions| roles::role_of(permissions, prefix));
+        let added: &[String] = if prefix.is_empty() { &[] } else { added };
+        let access = RoleAccess { role: self.role.or(current_role), ..*self };
+        if !added.is_empty() && current.is_some() && access.role.is_none() {
+            return Err(self.custom_permissions_error(scope));
+        }
+        let mut desired = access.desired(scope, &grant).await;
+        let kept = roles::namespaces(current_role.and(current).unwrap_or_default());
+        roles::add_namespaces(&mut desired.spec.permissions, prefix, kept.chain(added.iter().cloned()));
+        let existing = match previous.clone() {
+            Some(existing) => existing,
+            None => scope.ensure(&desired).await?,
+        };
+        // Without a role, `apply` keeps the stored permissions.
+        let access = if added.is_empty() { self } else { &access };
+        access.apply(scope, existing, desired, prefix).await?;
+        Ok((grant, previous))
     }
 
     /// Submits the AccessRequest, and waits for its credentials.
     pub fn ensure<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Granted, Failure>> {
+        self.ensure_in(scope, &[])
+    }
+
+    /// Works like [`Self::ensure`]. On a shared cluster, the role also applies in the `added` namespaces from now on.
+    pub fn ensure_in<'a>(
+        &'a self,
+        scope: &'a Scope,
+        added: &'a [String],
+    ) -> LocalBoxFuture<'a, Result<Granted, Failure>> {
         Box::pin(async move {
-            let (grant, previous) = self.submit(scope).await.map_err(|error| match error.is::<DeniedChange>() {
-                true => Failure::new(Code::Denied, error.to_string()),
-                false => error.into(),
-            })?;
+            let (grant, previous) =
+                self.submit_in(scope, added).await.map_err(|error| match error.is::<DeniedChange>() {
+                    true => Failure::new(Code::Denied, error.to_string()),
+                    false => error.into(),
+                })?;
             let access =
                 access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
             if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
@@ -142,10 +170,7 @@ impl RoleAccess<'_> {
                 self.name
             );
         }
-        // The garbage collector may not have removed the access to an earlier cluster with this name yet.
-        let is_orphan = existing.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()))
-            && !is_owned_by(&existing, self.request);
-        let is_obsolete = is_orphan || existing.metadata.deletion_timestamp.is_some();
+        let is_obsolete = self.is_obsolete(&existing);
         let spec = &mut desired.spec;
         if !is_obsolete {
             if self.role.is_none() {
@@ -161,11 +186,7 @@ impl RoleAccess<'_> {
         }
         // The caller becomes the requester, and may have a higher ceiling than the author of these permissions.
         if !is_obsolete && self.role.is_none() && roles::name_of(&spec.permissions, prefix) == "custom" {
-            bail!(
-                "AccessRequest {}/{} has custom permissions; pass --role to replace them",
-                scope.namespace,
-                self.name
-            );
+            return Err(self.custom_permissions_error(scope));
         }
         let mut renewed = ExtendedAccessRequest::new(self.name, ExtendedAccessRequestSpec::default());
         (renewed.metadata, renewed.spec.base) = (desired.metadata, desired.spec);
@@ -174,6 +195,16 @@ impl RoleAccess<'_> {
         }
         scope.delete(&existing).await?;
         scope.ensure(&renewed).await.map(drop)
+    }
+
+    /// Returns whether the access is ending, or belongs to an earlier cluster with this name.
+    fn is_obsolete(&self, access: &AccessRequest) -> bool {
+        let has_owner = access.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()));
+        (has_owner && !is_owned_by(access, self.request)) || access.metadata.deletion_timestamp.is_some()
+    }
+
+    fn custom_permissions_error(&self, scope: &Scope) -> anyhow::Error {
+        anyhow!("AccessRequest {}/{} has custom permissions; pass --role to replace them", scope.namespace, self.name)
     }
 
     /// Changes access that may be in use. It keeps its identity, and so its tokens.
@@ -242,9 +273,21 @@ impl Granted {
 
     /// Describes the access, such as `role edit in namespace shop-default, TTL 8h`.
     pub fn describe(&self) -> String {
-        let namespace = self.namespace().map(|name| format!(" in namespace {name}")).unwrap_or_default();
+        let namespace = match self.namespaces().as_slice() {
+            [] => String::new(),
+            [name] => format!(" in namespace {name}"),
+            names => format!(" in namespaces {}", names.join(", ")),
+        };
         let ttl = requested_ttl(&self.access).map(|ttl| format!(", TTL {ttl}")).unwrap_or_default();
-        format!("role {}{namespace}{ttl}", self.role())
+        match self.role() {
+            "cluster-admin" if !namespace.is_empty() => format!("full access{namespace}{ttl}"),
+            role => format!("role {role}{namespace}{ttl}"),
+        }
+    }
+
+    /// Returns all namespaces in the target cluster that the access names.
+    pub fn namespaces(&self) -> Vec<String> {
+        roles::namespaces(&self.access.spec.permissions).collect()
     }
 
     /// Returns the namespace in the target cluster, unless the access is only cluster-wide.

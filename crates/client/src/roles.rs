@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use allotment_api::requests::Permission;
 use allotment_apiserver::auth::bootstrap_policy;
+use allotment_core::requests::owns;
 use allotment_store::TemplateEntry;
 use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
 
@@ -19,14 +20,35 @@ pub(crate) fn permissions(role: Role, prefix: &str, with_urls: bool) -> Vec<Perm
     vec![Permission { namespace, rules }]
 }
 
+/// Gives a tenant's role in further namespaces. A name without the tenant's prefix gets it.
+pub(crate) fn add_namespaces(permissions: &mut Vec<Permission>, prefix: &str, names: impl Iterator<Item = String>) {
+    let Some(rules) = permissions.first().map(|first| first.rules.clone()) else { return };
+    for name in names {
+        let namespace = Some(if owns(prefix, &name) { name } else { format!("{prefix}{name}") });
+        if permissions.iter().all(|permission| permission.namespace != namespace) {
+            permissions.push(Permission { namespace, rules: rules.clone() });
+        }
+    }
+}
+
+/// Returns the namespaces in which the permissions apply.
+pub(crate) fn namespaces(granted: &[Permission]) -> impl Iterator<Item = String> {
+    granted.iter().filter_map(|permission| permission.namespace.clone())
+}
+
 /// Returns the name of the role that has these permissions, or `custom`.
 pub fn name_of(granted: &[Permission], prefix: &str) -> &'static str {
     role_of(granted, prefix).map_or("custom", Role::as_str)
 }
 
-/// Returns the role that has exactly these permissions.
+/// Returns the role that has exactly these permissions, possibly in further namespaces of the tenant.
 pub(crate) fn role_of(granted: &[Permission], prefix: &str) -> Option<Role> {
-    let matches = |role: &Role| [true, false].into_iter().any(|urls| permissions(*role, prefix, urls) == granted);
+    let (first, others) = granted.split_at_checked(1)?;
+    let is_own = |other: &Permission| other.namespace.as_ref().is_some_and(|name| owns(prefix, name));
+    if !others.iter().all(|other| is_own(other) && other.rules == first[0].rules) {
+        return None;
+    }
+    let matches = |role: &Role| [true, false].into_iter().any(|urls| permissions(*role, prefix, urls) == first);
     // Try `cluster-admin` first, which avoids building the default policy.
     Role::ALL.into_iter().rev().find(matches)
 }
@@ -94,5 +116,15 @@ mod tests {
             }
         }
         assert_eq!(name_of(&[], ""), "custom");
+    }
+
+    #[test]
+    fn role_extends_only_to_the_tenants_namespaces() {
+        let mut granted = permissions(Role::Edit, "shop-", false);
+        add_namespaces(&mut granted, "shop-", ["web", "shop-web", "default"].map(str::to_owned).into_iter());
+        assert_eq!(namespaces(&granted).collect::<Vec<_>>(), ["shop-default", "shop-web"]);
+        assert_eq!(name_of(&granted, "shop-"), "edit");
+        granted[1].namespace = Some("kube-system".to_owned());
+        assert_eq!(name_of(&granted, "shop-"), "custom");
     }
 }

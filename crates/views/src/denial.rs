@@ -19,6 +19,8 @@ pub struct Denial {
     pub next_step: Option<String>,
     /// Whether the request misspells a Purpose or a trait.
     pub is_typo: bool,
+    /// Whether the next step comes from the scheduler, instead of being the general one for the reason.
+    is_specific: bool,
 }
 
 impl Denial {
@@ -36,13 +38,20 @@ impl Denial {
             fix => Some(sentence(fix)),
         };
         let is_typo = fix.starts_with(SUGGESTION);
-        Some(Denial { verdict, reason: reason.to_owned(), cause: sentence(cause), next_step, is_typo })
+        Some(Denial {
+            verdict,
+            reason: reason.to_owned(),
+            cause: sentence(cause),
+            next_step,
+            is_typo,
+            is_specific: !fix.is_empty(),
+        })
     }
 
-    /// Prefers the first line of [`crate::host::advice`], which knows why no host runs the request's Pods.
+    /// Replaces a general next step with the first line of [`crate::host::advice`].
     #[must_use]
     pub fn with_advice(self, advice: &[String]) -> Self {
-        let advice = advice.first().filter(|_| !self.is_typo).cloned();
+        let advice = advice.first().filter(|_| !self.is_specific).cloned();
         Denial { next_step: advice.or(self.next_step), ..self }
     }
 

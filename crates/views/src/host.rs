@@ -223,7 +223,8 @@ impl HostDetails {
         for (label, line) in host.chain(problem).chain(quota) {
             text += &format!("\n  {label:<11}{}", sanitize(&line));
         }
-        if !self.advice.is_empty() {
+        // The next step of a denial may already be the only advice.
+        if !self.advice.iter().all(|line| text.contains(line)) {
             text += "\n\nHosts:";
             text.extend(self.advice.iter().map(|line| format!("\n  {}", sanitize(line))));
         }

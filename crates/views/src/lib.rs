@@ -21,5 +21,6 @@ pub mod profile;
 pub mod rejection;
 pub mod shoot;
 pub mod snapshot;
+pub mod team;
 pub mod tree;
 pub mod versions;

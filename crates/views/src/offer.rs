@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use allotment_api::requests::{GrantedCluster, Offer, OfferReview};
 use allotment_api::traits::{COMPUTE, KNOWN_TRAITS};
 use allotment_core::requests::Version;
+use allotment_machinery::printable::sanitize;
 use serde::Serialize;
 
 use crate::denial::sentence;
@@ -146,7 +147,8 @@ pub fn table(purposes: &[PurposeOffer], wide: bool) -> String {
 /// Formats a granted cluster as lines of an explanation.
 pub fn granted_lines(granted: &GrantedCluster) -> Vec<String> {
     let version = (!granted.version.is_empty()).then(|| format!("  version    {}", granted.version));
-    version.into_iter().chain(properties(granted.runs_pods, &granted.traits)).collect()
+    let lines = version.into_iter().chain(properties(granted.runs_pods, &granted.traits));
+    lines.map(|line| sanitize(&line).into_owned()).collect()
 }
 
 /// Summarizes versions by their minor versions, such as `1.30,1.33-1.36`.

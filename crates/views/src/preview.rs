@@ -102,22 +102,27 @@ impl Preview {
         })
     }
 
-    pub fn as_text(&self, namespace: &str, name: Option<&str>, purposes: &Value) -> String {
+    pub fn as_text(
+        &self,
+        namespace: &str,
+        name: Option<&str>,
+        purposes: &Value,
+        advice: &[String],
+        wide: bool,
+    ) -> String {
         let purposes: Vec<&str> = purposes.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         let mut lines = vec![format!("{} (dry run)", describe(namespace, name))];
         lines.push(format!("  purposes   {}", purposes.join(", ")));
         lines.push(format!("  answer     {}", self.summary));
-        let details = [("why", &self.message), ("prefix", &self.prefix)];
-        for (label, text) in details.into_iter().filter_map(|(label, text)| text.as_ref().map(|text| (label, text))) {
-            let text = if label == "prefix" {
-                format!("the requested prefix would not be honored: {text}")
-            } else {
-                text.clone()
-            };
-            lines.push(format!("  {label:<8}   {text}"));
+        match self.denial() {
+            Some(denial) => lines.extend(denial.with_advice(advice).as_lines()),
+            None => lines.extend(self.message.iter().map(|message| format!("  why        {message}"))),
         }
+        lines.extend(
+            self.prefix.iter().map(|it| format!("  prefix     the requested prefix would not be honored: {it}")),
+        );
         lines.extend(self.warnings.iter().map(|warning| format!("  warning    {warning}")));
-        lines.extend(self.rejections().as_lines());
+        lines.extend(self.rejections().as_lines(wide));
         lines.join("\n")
     }
 }

@@ -7,6 +7,7 @@ use allotment_api::requests::{ClusterRequestStatus, Finding};
 
 use crate::format;
 
+const NO_CANDIDATE: &str = "-";
 const MISMATCH: &str = "Change the request to match the existing cluster, or ask an operator to raise maxClusters.";
 const NEEDS_OPERATOR: &str = "Ask an operator to request a cluster with this Purpose, which your request then joins.";
 const OPT_IN: &str = "Add the trait that the profile needs as an opt-in.";
@@ -55,8 +56,15 @@ impl Rejections {
         Rejections { candidates: findings.iter().map(Candidate::new).collect(), omitted, remedies }
     }
 
-    pub fn as_lines(&self) -> Vec<String> {
+    /// Formats the candidates and remedies if `wide` is set, and otherwise says how to see them.
+    pub fn as_lines(&self, wide: bool) -> Vec<String> {
         let mut lines = Vec::new();
+        if !wide {
+            if self.omitted > 0 || self.candidates.iter().any(|candidate| candidate.name != NO_CANDIDATE) {
+                lines.extend([String::new(), "To see the rejected candidates, add `-o wide`.".to_owned()]);
+            }
+            return lines;
+        }
         if !self.candidates.is_empty() {
             let row = |it: &Candidate| vec![it.name.clone(), it.reason.clone(), it.detail.clone()];
             let rows: Vec<Vec<String>> = self.candidates.iter().map(row).collect();
@@ -76,7 +84,7 @@ impl Rejections {
 impl Candidate {
     fn new(finding: &Finding) -> Self {
         let name = match (finding.cluster.as_str(), finding.provider.as_str()) {
-            ("", "") => "-".to_owned(),
+            ("", "") => NO_CANDIDATE.to_owned(),
             ("", provider) if finding.profile.is_empty() => format!("provider {provider}"),
             ("", provider) => format!("profile {provider}/{}", finding.profile),
             (cluster, _) => format!("cluster {cluster}"),
@@ -115,7 +123,7 @@ fn remedy(reason: &str) -> Option<&'static str> {
         FindingReason::NamespaceNotAllowed => "Use an allowed namespace, or ask an operator to allow this one.",
         FindingReason::NoReadyProvider => "Ask an operator to repair the provider.",
         FindingReason::NoProfileWithTrait => {
-            "Remove the unmet traits or make them optional, or ask an operator for a profile that has them."
+            "Remove the unmet traits, or choose some that `allot get purposes -o wide` lists."
         }
         FindingReason::VersionNotOffered => "Request one of the supported versions, or omit the version.",
         FindingReason::OnlyDeprecatedVersions => "Request another version, or give the deprecated version in full.",

@@ -45,6 +45,15 @@ pub(crate) enum Get {
     Snapshots(super::GetSnapshots),
     /// Print the kubeconfig of a cluster
     Kubeconfig(GetKubeconfig),
+    /// List the Purposes, with the versions and traits that you can request
+    #[command(alias = "purpose")]
+    Purposes(super::GetPurposes),
+    /// List your Projects
+    #[command(alias = "project")]
+    Projects(super::GetTeams),
+    /// List your ProjectGroups
+    #[command(name = "projectgroups", alias = "projectgroup")]
+    ProjectGroups(super::GetTeams),
     /// List the well-known traits
     #[command(alias = "trait", after_help = "Examples:\n  allot get traits")]
     Traits(Traits),
@@ -122,6 +131,9 @@ pub(crate) struct CreateCluster {
     /// Your role. On a shared cluster, it applies in the namespace `PREFIX-default` [default: cluster-admin]
     #[arg(long, value_name = "ROLE", value_parser = role())]
     pub(crate) role: Option<Role>,
+    /// On a shared cluster, create this namespace under your prefix and apply your role there too (repeatable)
+    #[arg(long = "add-namespace", value_name = "NAME", value_parser = namespace)]
+    pub(crate) add_namespaces: Vec<String>,
     /// Revoke the access after this time. The cluster is kept [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Ttl>,

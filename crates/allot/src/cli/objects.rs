@@ -55,7 +55,7 @@ pub(crate) struct ExplainObject {
 }
 
 impl Verb for ExplainObject {
-    const NOUNS: &'static str = "access host nodepool provider purpose project projectgroup seed seedbinding";
+    const NOUNS: &'static str = "access host nodepool provider project projectgroup seed seedbinding";
     const HELP: [&'static str; 2] = ["Show the state of the named NOUN", "allot explain NOUN example"];
 }
 

@@ -1,5 +1,8 @@
 //! Arguments of `allot placement` and `allot shoot`.
 
+use std::time::Duration;
+
+use allotment_system::duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::{ObjectArgs, namespace, object_name};
@@ -50,6 +53,32 @@ pub(crate) enum MapFormat {
 pub(crate) enum ShootCommand {
     /// Move a Shoot's control plane to another Seed
     Migrate(ShootMigrate),
+    /// Print an admin kubeconfig for a Shoot
+    Kubeconfig(ShootKubeconfig),
+}
+
+/// `allot shoot kubeconfig`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot shoot kubeconfig web -n garden-shop > web.kubeconfig
+
+Requires permission to create shoots/adminkubeconfig, which a project's owners and admins have. A platform in \
+external mode does not serve it.")]
+pub(crate) struct ShootKubeconfig {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// Lifetime of the kubeconfig, from 10m to 24h
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = kubeconfig_lifetime)]
+    pub(crate) ttl: Duration,
+}
+
+fn kubeconfig_lifetime(text: &str) -> Result<Duration, String> {
+    let lifetime = duration::parse(text)?;
+    (600..=86_400)
+        .contains(&lifetime.as_secs())
+        .then_some(lifetime)
+        .ok_or_else(|| "must be between 10m and 24h".to_owned())
 }
 
 /// `allot shoot migrate`

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_system::duration;
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use super::{ExplainFormat, Format, ReadFlags, namespace, object_name};
 
@@ -33,7 +33,7 @@ pub(crate) struct WaitArgs {
 /// The flags that make up a ClusterRequest spec.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SpecArgs {
-    /// Purpose of the cluster (repeatable, most important first). To list them, run `allot top purposes`
+    /// Purpose of the cluster (repeatable, most important first). To list them, run `allot get purposes`
     #[arg(short, long = "purpose", value_name = "PURPOSE")]
     pub(crate) purposes: Vec<String>,
     /// Kubernetes version, such as 1.33 or 1.33.2
@@ -129,6 +129,8 @@ pub(crate) enum Explain {
     /// Show what a snapshot holds, or why it is not ready
     #[command(alias = "snapshots")]
     Snapshot(super::ExplainSnapshot),
+    /// Show the types of cluster that a Purpose offers you, and how to request each
+    Purpose(super::ExplainPurpose),
     /// Show a NestedControlPlane's components, their restarts, and what they wait for
     #[command(name = "controlplane", visible_alias = "ncp", aliases = ["cp", "nestedcontrolplane"])]
     Ncp(super::ExplainNcp),
@@ -226,5 +228,18 @@ pub(crate) struct ExplainRequest {
     pub(crate) spec_args: SpecArgs,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
-    pub(crate) output: ExplainFormat,
+    pub(crate) output: DecisionFormat,
+}
+
+/// The output format for a scheduling decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DecisionFormat {
+    /// The decision, its cause and the next step
+    Text,
+    /// Also the rejected candidates
+    Wide,
+    /// JSON
+    Json,
+    /// YAML
+    Yaml,
 }

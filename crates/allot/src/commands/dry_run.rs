@@ -9,13 +9,13 @@ use allotment_system::exit::Outcome;
 use allotment_views::host::HostDetails;
 
 use super::{explain, request_spec};
-use crate::cli::{ExplainFormat, ExplainRequest};
+use crate::cli::{DecisionFormat, ExplainRequest};
 use crate::output;
 
 /// Previews the request described by the flags or the file.
 pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
     let mut manifest = request_spec::manifest(arguments.file.as_deref(), arguments.read, &arguments.spec_args)?;
-    if !matches!(arguments.output, ExplainFormat::Text) {
+    if !matches!(arguments.output, DecisionFormat::Text) {
         ask_for_all_findings(&mut manifest);
     }
     let received = Arc::default();
@@ -33,14 +33,21 @@ pub(super) async fn run(target: &Target, arguments: ExplainRequest) -> Outcome {
     let advice = hosts::advice(&platform, &spec, preview.reason.as_deref().unwrap_or_default()).await;
     let hosts = HostDetails { advice, ..HostDetails::default() };
     match arguments.output {
-        ExplainFormat::Json => {
+        DecisionFormat::Json => {
             output::data(&output::json(&hosts.add_to_value(preview.as_value(&namespace, name, purposes)))?)
         }
-        ExplainFormat::Yaml => {
+        DecisionFormat::Yaml => {
             output::data(&output::yaml(&hosts.add_to_value(preview.as_value(&namespace, name, purposes)))?)
         }
-        ExplainFormat::Text => {
-            output::data(&hosts.add_to_text(preview.as_text(&namespace, name.as_deref(), &purposes)))
+        DecisionFormat::Text | DecisionFormat::Wide => {
+            let wide = arguments.output == DecisionFormat::Wide;
+            output::data(&hosts.add_to_text(preview.as_text(
+                &namespace,
+                name.as_deref(),
+                &purposes,
+                &hosts.advice,
+                wide,
+            )))
         }
     }
 }

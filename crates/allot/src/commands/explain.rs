@@ -7,18 +7,21 @@ mod input;
 pub(crate) mod profile;
 pub(crate) mod shoot;
 
-use allotment_api::reasons::RequestReason;
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{
+    ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, Extensions as _, RequestStatusExtensions,
+};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
 use allotment_client::{errors, hosts};
 use allotment_system::exit::Outcome;
+use allotment_views::denial::Denial;
+use allotment_views::offer::granted_lines;
 use allotment_views::rejection::Rejections;
 use anyhow::anyhow;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use crate::cli::{ExplainFormat, ExplainRequest};
+use crate::cli::{DecisionFormat, ExplainRequest};
 use crate::output;
 
 /// Explains one request.
@@ -33,13 +36,13 @@ pub(super) async fn explain_existing(
     platform: &PlatformClient,
     namespace: &str,
     name: &str,
-    format: ExplainFormat,
+    format: DecisionFormat,
 ) -> Outcome {
-    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
     let grants = Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), namespace);
     let (request, grant) = futures::future::join(requests.get(name), grants.get_opt(name)).await;
     let mut request =
-        request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?;
+        request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?.fold();
     // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -52,17 +55,16 @@ pub(super) async fn explain_existing(
             return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", errors::explain(&error)).into());
         }
     };
-    // The status hides a restricted or reserved profile, which an operator needs in order to allow the namespace.
-    let hides_profile =
-        request.status.as_ref().is_some_and(|status| status.reason == RequestReason::NamespaceNotAllowed.as_str());
-    if hides_profile || !matches!(format, ExplainFormat::Text) {
+    if format != DecisionFormat::Text {
         complete_findings(platform, &mut request).await;
     }
     let hosts = hosts::explain(platform, &request).await;
     match format {
-        ExplainFormat::Json => output::data(&output::json(&hosts.add_to_value(as_value(&request, &grant)))?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&hosts.add_to_value(as_value(&request, &grant)))?),
-        ExplainFormat::Text => output::data(&hosts.add_to_text(as_text(&request, &grant))),
+        DecisionFormat::Json => output::data(&output::json(&hosts.add_to_value(as_value(&request, &grant)))?),
+        DecisionFormat::Yaml => output::data(&output::yaml(&hosts.add_to_value(as_value(&request, &grant)))?),
+        DecisionFormat::Text | DecisionFormat::Wide => {
+            output::data(&hosts.add_to_text(as_text(&request, &grant, &hosts.advice, format == DecisionFormat::Wide)))
+        }
     }
 }
 
@@ -105,20 +107,25 @@ fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Value 
         "cluster": grant.cluster(request),
         "prefix": grant.grant().map(|grant| &grant.spec.prefix),
         "resolved": grant.grant().map(|grant| &grant.spec.resolved),
+        "granted": RequestStatusExtensions::of(request).granted,
         "conditions": status.conditions,
         "findings": status.findings,
         "findingsOmitted": status.findings_omitted.unwrap_or(0),
     })
 }
 
-fn as_text(request: &ClusterRequest, grant: &GrantLookup) -> String {
+fn as_text(request: &ClusterRequest, grant: &GrantLookup, advice: &[String], wide: bool) -> String {
     let status = request.status.clone().unwrap_or_default();
     let mut lines = vec![format!("ClusterRequest {}/{}", request.namespace().unwrap_or_default(), request.name_any())];
     lines.push(format!("  purposes   {}", request.spec.purposes.join(", ")));
     let verdict = status.status.map_or("not decided yet", |verdict| verdict.as_str());
-    match status.reason.as_str() {
-        "" => lines.push(format!("  status     {verdict}")),
-        reason => lines.push(format!("  status     {verdict} ({reason}): {}", status.message)),
+    match (status.reason.as_str(), Denial::of(&status)) {
+        ("", _) => lines.push(format!("  status     {verdict}")),
+        (reason, Some(denial)) => {
+            lines.push(format!("  status     {verdict} ({reason})"));
+            lines.extend(denial.with_advice(advice).as_lines());
+        }
+        (reason, None) => lines.push(format!("  status     {verdict} ({reason}): {}", status.message)),
     }
     if status.observed_generation != request.metadata.generation {
         lines.push("             this status is outdated; the latest spec has not been scheduled yet".to_owned());
@@ -139,10 +146,11 @@ fn as_text(request: &ClusterRequest, grant: &GrantLookup) -> String {
         }
         GrantLookup::NotFound => {}
     }
+    lines.extend(RequestStatusExtensions::of(request).granted.iter().flat_map(granted_lines));
     for condition in &status.conditions {
         let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);
         lines.push(format!("  condition  {}", text.trim_end()));
     }
-    lines.extend(Rejections::of(&status).as_lines());
+    lines.extend(Rejections::of(&status).as_lines(wide));
     lines.join("\n")
 }

@@ -27,6 +27,7 @@ mod objects;
 mod orphans;
 mod placement;
 mod profile_files;
+mod purposes;
 mod release;
 mod request;
 mod request_spec;
@@ -34,6 +35,7 @@ mod simulate;
 mod snapshots;
 mod store;
 mod substitutes;
+mod teams;
 mod top;
 mod traits;
 mod tree;
@@ -45,6 +47,7 @@ use std::time::Duration;
 use allotment_client::connection::Target;
 use allotment_client::wait::with_timeout;
 use allotment_client::watch::{self, Output};
+use allotment_core::tenancy::TeamKind;
 use allotment_processes::control_planes::relay;
 use allotment_processes::providers::guard;
 use allotment_server::standalone::etcd;
@@ -107,6 +110,10 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(clusters::nodes::run(target, NodeCommand::Remove(arguments)))
         }
         Command::Get(Get::Kubeconfig(arguments)) => Box::pin(clusters::kubeconfig::run(target, arguments)),
+        Command::Get(Get::Purposes(arguments)) => Box::pin(purposes::get(target, arguments)),
+        Command::Explain(Explain::Purpose(arguments)) => Box::pin(purposes::explain(target, arguments)),
+        Command::Get(Get::Projects(arguments)) => Box::pin(teams::get(target, TeamKind::Project, arguments)),
+        Command::Get(Get::ProjectGroups(arguments)) => Box::pin(teams::get(target, TeamKind::Group, arguments)),
         Command::Get(Get::Objects(command)) => Box::pin(objects::get(target, command)),
         Command::Explain(Explain::Object(command)) => Box::pin(objects::explain(target, command)),
         Command::Delete(Delete::Objects(command)) => Box::pin(objects::delete(target, command)),
@@ -160,6 +167,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Console(arguments) => Box::pin(console::run(target, arguments)),
         Command::Placement(PlacementCommand::Map(arguments)) => Box::pin(placement::map::run(target, arguments)),
         Command::Shoot(ShootCommand::Migrate(arguments)) => Box::pin(placement::migrate::run(target, arguments)),
+        Command::Shoot(ShootCommand::Kubeconfig(arguments)) => Box::pin(placement::kubeconfig::run(target, arguments)),
         Command::Simulate(arguments) => Box::pin(simulate::run(target, arguments)),
         Command::Catalog(Catalog::Render(arguments)) => Box::pin(async move { catalog::render(&arguments) }),
         Command::Catalog(Catalog::Lint(arguments)) => Box::pin(async move { catalog::lint(target, &arguments).await }),

@@ -48,6 +48,7 @@ mod local_platform;
 mod login;
 mod merge;
 mod monitoring;
+mod offers;
 mod oidc;
 mod operators;
 mod payloads;

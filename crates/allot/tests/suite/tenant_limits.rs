@@ -102,7 +102,7 @@ async fn shipped_example_keeps_other_projects_off_the_reserved_seed() {
     let opted_in = outsider.can(Create, &request("garden-blog/opted-in", sandbox)).await;
     let status = wait_for_reason(&garden, &opted_in, "NamespaceNotAllowed").await["status"].to_string();
     assert!(["ledger", "finance", "allot-clusters"].iter().all(|name| !status.contains(name)), "{status}");
-    let explained = run(&env, &["explain", "request", "opted-in", "-n", "garden-blog"]);
+    let explained = run(&env, &["explain", "request", "opted-in", "-n", "garden-blog", "-o", "wide"]);
     assert!(String::from_utf8_lossy(&explained.stdout).contains("profile gardener/ledger"), "{explained:?}");
     let flags = ["-n", "garden-blog", "-p", "workload", "--trait", "infrastructure/vendor/sandbox"];
     let simulated = run(&env, &[&["simulate"], &flags[..]].concat());

@@ -3,6 +3,7 @@
 use allotment_api::catalog::GROUP;
 use allotment_api::names::GROUP as REQUESTS_GROUP;
 use allotment_api::placement::GARDEN_NAMESPACE;
+use allotment_api::requests::ClusterSnapshot;
 use allotment_api::tenancy::names;
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use kube::api::ObjectMeta;
@@ -77,6 +78,11 @@ fn roles() -> Roles {
     let viewer: &[Rule] = &[(GROUP, PROJECT_RESOURCES, READ), ("", &["configmaps", "serviceaccounts"], READ)];
     let events: &[Rule] = &[("", &["events"], READ)];
     let kubeconfigs: &[Rule] = &[(GROUP, &["shoots/adminkubeconfig"], &["create"])];
+    let requester: &[Rule] = &[
+        (REQUESTS_GROUP, REQUESTS, MANAGE),
+        (REQUESTS_GROUP, OUTCOMES, READ),
+        (REQUESTS_GROUP, &["clustersnapshots"], &[ClusterSnapshot::USE_VERB]),
+    ];
     let operator: &[Rule] = &[
         (GROUP, &["projects", "projectgroups", "seeds"], MANAGE),
         (GROUP, PROJECT_RESOURCES, MANAGE),
@@ -89,7 +95,7 @@ fn roles() -> Roles {
         cluster_roles: vec![
             role(names::ADMIN_ROLE, &[admin, events, kubeconfigs].concat()),
             role(names::VIEWER_ROLE, &[viewer, events].concat()),
-            role(names::REQUESTER_ROLE, &[(REQUESTS_GROUP, REQUESTS, MANAGE), (REQUESTS_GROUP, OUTCOMES, READ)]),
+            role(names::REQUESTER_ROLE, requester),
             role(names::REQUEST_VIEWER_ROLE, &[(REQUESTS_GROUP, REQUESTS, READ), (REQUESTS_GROUP, OUTCOMES, READ)]),
             role(names::OPERATOR_ROLE, &[operator, events].concat()),
             cluster_role(CREATE_GROUPS, None, GROUP, &["projectgroups"], &["create"]),

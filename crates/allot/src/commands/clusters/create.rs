@@ -13,7 +13,7 @@ use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
-use allotment_client::{access, local_nodes, request_status, requests, snapshots};
+use allotment_client::{access, local_nodes, request_status, requests, snapshots, typos};
 use allotment_core::conditions;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
@@ -58,6 +58,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let platform = local::connect_or_start(target, arguments.nodes.is_some()).await?;
     let remaining = arguments.timeout.saturating_sub(started.elapsed());
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), remaining);
+    typos::check(&scope, &arguments.object.name, request_spec::spec(&arguments.spec_args)).await?;
     super::kind::ensure_provider(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     simulation::ensure_profile(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     let name = arguments.object.name.as_str();
@@ -75,7 +76,10 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         default_role: Role::ClusterAdmin,
         ttl: arguments.ttl,
     };
-    let (granted, notes) = tokio::join!(desired.ensure(&scope), request_status::notes(&scope.platform, &request));
+    let (granted, notes) = tokio::join!(
+        desired.ensure_in(&scope, &arguments.add_namespaces),
+        request_status::notes(&scope.platform, &request)
+    );
     let granted = granted?;
     let path = write_kubeconfig(&scope, &arguments, &granted)?;
 
@@ -96,8 +100,16 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         );
     }
     notes.iter().for_each(|line| note(line));
-    if let Some(namespace) = granted.namespace().filter(|_| granted.role() != "custom") {
-        note(&format!("Your role applies only in {namespace}. To get more namespaces, list them in an AccessRequest."));
+    if granted.namespace().is_some() && granted.role() != "custom" {
+        note(&format!(
+            "Your role applies only in {}. To add a namespace, run `allot create cluster {} --add-namespace NAME`.",
+            granted.namespaces().join(", "),
+            scope.arguments(name)
+        ));
+    } else if !arguments.add_namespaces.is_empty() {
+        note(
+            "warning: --add-namespace has no effect, because the cluster is dedicated. Use `kubectl create namespace`.",
+        );
     }
     let release = match installation {
         Some(mut installation) => {

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{
+    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, Extensions as _,
+    RequestStatusExtensions,
+};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::listing::{self, ListError};
 use allotment_client::person;
@@ -36,6 +39,8 @@ struct Row {
     message: String,
     purposes: Vec<String>,
     version: Option<String>,
+    traits: Vec<String>,
+    runs_pods: Option<bool>,
     /// The role of the AccessRequest with the same name, or the reason why it is not granted.
     access: Option<String>,
     /// The names passed to `allot share cluster --with` whose access is granted.
@@ -58,7 +63,8 @@ struct Related {
 pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let namespace = (!arguments.all_namespaces).then(|| arguments.namespace.as_deref().unwrap_or(&platform.namespace));
-    let mut requests = listing::all::<ClusterRequest>(&platform, namespace).await?;
+    let requests = listing::all::<ExtendedClusterRequest>(&platform, namespace).await?;
+    let mut requests: Vec<ClusterRequest> = requests.into_iter().map(ExtendedClusterRequest::fold).collect();
     let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
     if let Some(name) = &arguments.name {
         requests.retain(|request| request.name_any() == *name);
@@ -107,6 +113,7 @@ impl Related {
         let prefix = grant.map(|grant| grant.prefix.clone()).unwrap_or_default();
         let cluster = grant.map(|grant| format!("{}/{}", grant.cluster_ref.namespace, grant.cluster_ref.name));
         let version = cluster.as_ref().and_then(|key| self.clusters.get(key)?.status.as_ref()?.kubernetes.clone());
+        let granted = RequestStatusExtensions::of(request).granted.unwrap_or_default();
         let is_granted =
             |access: &AccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
         let access = self.access.get(&key).filter(|access| refers_to(access, request)).and_then(|access| {
@@ -125,7 +132,11 @@ impl Related {
             status: request_state(request).to_owned(),
             message: request.status.as_ref().map(|status| status.message.clone()).unwrap_or_default(),
             purposes: request.spec.purposes.clone(),
-            version: version.and_then(|kubernetes| kubernetes.version),
+            version: version
+                .and_then(|kubernetes| kubernetes.version)
+                .or(Some(granted.version).filter(|it| !it.is_empty())),
+            traits: granted.traits,
+            runs_pods: granted.runs_pods,
             access,
             shared_with: shares.map(|(encoded, _)| person::decode(encoded)).collect(),
             prefix: (!prefix.is_empty()).then_some(prefix),
@@ -164,19 +175,25 @@ fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {
         "MESSAGE",
     ];
     let columns = usize::from(!with_namespace)..heading.len() - if wide { 0 } else { 3 };
-    let has_pods = rows.iter().any(|row| row.host_usage.is_some());
+    let has_pods = wide || rows.iter().any(|row| row.host_usage.is_some());
     let columns: Vec<usize> = columns.filter(|column| has_pods || heading[*column] != "PODS").collect();
     let now = Timestamp::now();
     let cells = |row: &Row| {
+        let runs_pods = row.runs_pods.map(|runs| if runs { "yes" } else { "no" }.to_owned());
+        let access = match row.access.as_deref() {
+            // On a shared cluster, this role applies only in the tenant's namespaces.
+            Some("cluster-admin") if row.prefix.is_some() => "own-namespaces",
+            access => access.unwrap_or_default(),
+        };
         let cells = [
             row.namespace.clone(),
             row.name.clone(),
             row.status.clone(),
             row.purposes.join(","),
             row.version.clone().unwrap_or_default(),
-            row.access.clone().unwrap_or_default(),
+            access.to_owned(),
             row.prefix.clone().unwrap_or_default(),
-            row.host_usage.as_ref().map(|usage| usage.ratio("pods")).unwrap_or_default(),
+            row.host_usage.as_ref().map(|usage| usage.ratio("pods")).or(runs_pods).unwrap_or_default(),
             age(row.created, now),
             row.shared_with.join(","),
             row.cluster.clone().unwrap_or_default(),

@@ -36,8 +36,7 @@ pub(super) async fn ensure_profile(scope: &Scope, request: &ClusterRequestSpec) 
 
 /// Returns whether the cluster's workloads are known to never become ready.
 pub(super) async fn lacks_rollouts(scope: &Scope, request: &ClusterRequest, client: &Client) -> bool {
-    let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return false };
-    request_status::is_workerless(&scope.platform, &cluster).await == Some(true) && !is_simulated(client).await
+    request_status::is_workerless(&scope.platform, request).await && !is_simulated(client).await
 }
 
 async fn create_profile(scope: &Scope) -> kube::Result<()> {

@@ -9,11 +9,10 @@ use kube::Api;
 use kube::api::Patch;
 use serde_json::json;
 
-use super::fixture::{
-    Garden, admin_kubeconfig, apply, condition, example, migrate, request_kubeconfig, store_kubeconfig, wait_until_on,
-};
+use super::fixture::{Garden, apply, condition, example, migrate, request_kubeconfig, store_kubeconfig, wait_until_on};
+use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, embedded_only, eventually, impersonate, retry_forbidden,
+    Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually, impersonate, retry_forbidden,
     wait_for, wait_for_deletion,
 };
 
@@ -35,7 +34,9 @@ async fn shoot_outlasts_an_outage_of_its_seed() {
     let clusters = Api::<Cluster>::namespaced(garden.admin.clone(), "allot-clusters");
     assert_eq!(code(clusters.delete("vault", &Default::default()).await), 403, "a Seed refers to the Cluster");
 
-    let maps = Api::<ConfigMap>::default_namespaced(client_from(&admin_kubeconfig(&shoots).await).await);
+    let line = "shoot kubeconfig web -n garden-blog --ttl 30m";
+    let kubeconfig = check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), line, 0, "full access until");
+    let maps = Api::<ConfigMap>::default_namespaced(client_from(&kubeconfig).await);
     create(&maps, json!({"metadata": {"name": "kept"}})).await;
     seed_server.kill();
     wait_for(&shoots, "web", |shoot| condition(shoot, "APIServerAvailable", "status") == "Unknown").await;
