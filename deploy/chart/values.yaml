@@ -67,6 +67,36 @@ features:
 # Makes this cluster the host `in-cluster`, so that `allot create cluster --pods` works. Users' Pods then share its nodes.
 inClusterHost: false
 
+# A web console for all users, with OIDC login. The cluster's API server must accept the issuer's ID tokens.
+console:
+  enabled: false
+  # The URL at which browsers reach it, such as https://allot.example.com. Register URL/auth/callback at the issuer.
+  url: ""
+  oidc:
+    issuerURL: ""
+    # The API server must accept this ID as an audience.
+    clientID: ""
+    # A Secret with the client's secret. A public client needs none.
+    clientSecret: {secretName: "", key: client-secret}
+    # A ConfigMap with the CAs that verify the issuer. Defaults to the image's CAs.
+    ca: {configMapName: "", key: ca.crt}
+    # Scopes in addition to openid. Many issuers need `groups` for groups, and `offline_access` to renew tokens.
+    scopes: [email]
+  # Without the Ingress, route HTTPS traffic for the URL to port 80 of the Service allot-console yourself.
+  ingress:
+    enabled: true
+    className: ""
+    annotations: {}
+    # A Secret with the certificate. Defaults to that of the ingress controller.
+    tlsSecretName: ""
+  # Further flags of `allot console`, such as --session-lifetime=8h.
+  extraArgs: []
+  extraEnv: []
+  podAnnotations: {}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 2Gi}
+
 # On a new platform, /metrics needs the token of a user who may get that path.
 metrics:
   # ServiceAccounts that get this permission, such as {namespace: monitoring, name: prometheus-k8s}.

@@ -14,12 +14,14 @@ const RBAC: &str = include_str!("../../../../deploy/controllers/rbac.yaml");
 const DEPLOYMENT: &str = include_str!("../../../../deploy/controllers/deployment.yaml");
 const ON_ETCD: &str = "replicas=3,storage.type=etcd,storage.etcd.servers={https://a:2379,https://b:2379},\
     storage.etcd.prefix=/p,storage.etcd.tls.secretName=client,encryption.secretName=keys";
+const CONSOLE: &str = "console.enabled=true,console.url=https://allot.example:8443,console.oidc.clientID=allot,\
+    console.oidc.issuerURL=https://id.example,console.oidc.clientSecret.secretName=s,console.oidc.ca.configMapName=c";
 
 #[test]
 #[ignore = "needs Helm"]
 fn chart_passes_lint_and_names_this_version() {
     embedded_only!("it needs no API server");
-    for values in ["", ON_ETCD, "inClusterHost=true", "enabled=true,uninstallHooks=false"] {
+    for values in ["", ON_ETCD, CONSOLE, "inClusterHost=true", "enabled=true,uninstallHooks=false"] {
         for result in helm(&["lint", "--strict"], values) {
             result.expect(values);
         }
@@ -146,6 +148,27 @@ fn service_monitor_selects_the_webhooks_and_its_reader_may_get_metrics() {
 
 #[test]
 #[ignore = "needs Helm"]
+fn console_gets_its_files_and_no_credential() {
+    embedded_only!("it needs no API server");
+    let (added, others): (Vec<_>, Vec<_>) =
+        render(CONSOLE).into_iter().partition(|object| object["metadata"]["name"] == "allot-console");
+    assert_eq!((added.len(), others), (3, render("console=null")));
+    assert_eq!(find(&added, "Ingress")["spec"]["tls"][0]["hosts"][0], "allot.example");
+    let pod = &find(&added, "Deployment")["spec"]["template"]["spec"];
+    assert_eq!(pod["automountServiceAccountToken"], false);
+
+    let args: Vec<&str> = items(&pod["containers"][0]["args"]).iter().filter_map(Value::as_str).collect();
+    let named: Vec<_> = args.iter().filter_map(|arg| Some(arg.split_once("=/etc/allot/console/")?.1)).collect();
+    let sources = items(&pod["volumes"][0]["projected"]["sources"]).iter();
+    let mounted = sources.filter_map(|source| source.as_object()?.values().next()?["items"][0]["path"].as_str());
+    assert_eq!((named.len(), named), (3, mounted.collect()));
+    // The command rejects --context after it has parsed the chart's flags, and before it connects.
+    let output = Command::new(env!("CARGO_BIN_EXE_allot")).args(args).arg("--context=a").output().expect("allot runs");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("acts only with its users' tokens"), "{output:?}");
+}
+
+#[test]
+#[ignore = "needs Helm"]
 fn invalid_values_are_rejected() {
     embedded_only!("it needs no API server");
     for (values, message) in [
@@ -153,6 +176,8 @@ fn invalid_values_are_rejected() {
         ("leaseSeconds=1", "leaseSeconds"),
         ("clusters.url=http://plain", "url"),
         ("inClusterHost=true,features.virtualClusters=false", "needs features.virtualClusters"),
+        ("console.enabled=true", "console.url: set"),
+        (&format!("{CONSOLE},console.oidc.clientID="), "console.oidc.clientID: set"),
         ("replicas=2", "only one replica can use a volume"),
         ("storage.type=etcd", "needs at least one client URL"),
         ("storage.etcd.servers={https://a}", "has no effect on a volume"),
