@@ -55,6 +55,7 @@ const END_TO_END: &[&str] = &[
     "files",
     "landscape",
     "console",
+    "shared-console",
 ];
 
 /// The benchmarks in `crates/bench/src/components`, with their arguments.

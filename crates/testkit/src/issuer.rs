@@ -1,7 +1,7 @@
 //! An OpenID Connect issuer for tests. It serves discovery metadata and keys over TLS on loopback, and signs tokens for
-//! any user.
+//! any user. Its token endpoint redeems the codes of [`Issuer::code`], and it has no login page.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use allotment_pki::{
 use anyhow::{Context as _, Result};
 use rustls::ServerConfig;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -21,12 +21,12 @@ use tokio_rustls::TlsAcceptor;
 /// Lifetime of certificates and tokens in seconds; longer than any test run.
 const LIFETIME: i64 = 24 * 60 * 60;
 const MAX_REQUEST_BYTES: usize = 16 << 10;
+const TOKEN_PATH: &str = "/token";
 
 /// A running issuer. It stops when dropped.
 #[derive(Debug)]
 pub struct Issuer {
-    address: SocketAddr,
-    keys: ServiceAccountKeys,
+    endpoints: Arc<Endpoints>,
     ca_pem: String,
     /// The audience of the issued tokens.
     pub client_id: &'static str,
@@ -42,26 +42,24 @@ impl Issuer {
         let keys = ServiceAccountKeys::new(RandomKeys.generate()?, &[])?;
         let (tls, ca_pem) = certificates()?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("cannot bind a loopback port")?;
-        let address = listener.local_addr()?;
-        let url = url(address);
-        let metadata = issuer_metadata(&url, &format!("{url}{JWKS_PATH}"), keys.verifying());
-        let documents = Arc::new([(ISSUER_DISCOVERY_PATH, metadata), (JWKS_PATH, jwks(keys.verifying()))]);
+        let endpoints = Arc::new(Endpoints { url: format!("https://{}", listener.local_addr()?), client_id, keys });
+        let served = endpoints.clone();
         let mut serving = JoinSet::new();
         serving.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                let (tls, documents) = (tls.clone(), documents.clone());
+                let (tls, endpoints) = (tls.clone(), served.clone());
                 // Ignore client disconnects.
-                connections.spawn(async move { serve_request(&tls, stream, &*documents).await.ok() });
+                connections.spawn(async move { serve_request(&tls, stream, &endpoints).await.ok() });
                 while connections.try_join_next().is_some() {}
             }
         });
-        Ok(Issuer { address, keys, ca_pem, client_id, _serving: serving })
+        Ok(Issuer { endpoints, ca_pem, client_id, _serving: serving })
     }
 
     /// Returns the issuer URL.
     pub fn url(&self) -> String {
-        url(self.address)
+        self.endpoints.url.clone()
     }
 
     /// Writes the CA certificate to `file` and returns the flags that make kube-apiserver trust this issuer.
@@ -86,7 +84,7 @@ impl Issuer {
     /// # Errors
     /// Fails if signing fails.
     pub fn token(&self, user: &str) -> Result<String> {
-        self.signed_by(&self.keys, user)
+        Ok(self.endpoints.keys.sign(&self.endpoints.claims(user))?.to_string())
     }
 
     /// Returns a token like [`Issuer::token`], but signed with an unknown key.
@@ -94,19 +92,50 @@ impl Issuer {
     /// # Errors
     /// Fails if signing fails.
     pub fn forged(&self, user: &str) -> Result<String> {
-        self.signed_by(&ServiceAccountKeys::new(RandomKeys.generate()?, &[])?, user)
+        Ok(ServiceAccountKeys::new(RandomKeys.generate()?, &[])?.sign(&self.endpoints.claims(user))?.to_string())
     }
 
-    fn signed_by(&self, keys: &ServiceAccountKeys, user: &str) -> Result<String> {
-        let now = jiff::Timestamp::now().as_second();
-        let claims = json!({"iss": self.url(), "aud": self.client_id, "sub": user, "groups": ["everybody"], "iat": now,
-            "exp": now + LIFETIME});
-        Ok(keys.sign(&claims)?.to_string())
+    /// Returns an authorization code. The arguments must need no escaping in a URL.
+    pub fn code(user: &str, nonce: &str) -> String {
+        format!("{user}.{nonce}")
     }
 }
 
-fn url(address: SocketAddr) -> String {
-    format!("https://{address}")
+#[derive(Debug)]
+struct Endpoints {
+    url: String,
+    client_id: &'static str,
+    keys: ServiceAccountKeys,
+}
+
+impl Endpoints {
+    fn claims(&self, user: &str) -> Value {
+        let now = jiff::Timestamp::now().as_second();
+        json!({"iss": self.url, "aud": self.client_id, "sub": user, "groups": ["everybody"], "iat": now,
+            "exp": now + LIFETIME})
+    }
+
+    fn respond(&self, path: &str, form: &str) -> Option<String> {
+        let Endpoints { url, keys, .. } = self;
+        match path {
+            JWKS_PATH => Some(jwks(keys.verifying())),
+            ISSUER_DISCOVERY_PATH => {
+                let metadata = issuer_metadata(url, &format!("{url}{JWKS_PATH}"), keys.verifying());
+                let mut metadata: Value = serde_json::from_str(&metadata).ok()?;
+                metadata["authorization_endpoint"] = json!(format!("{url}/auth"));
+                metadata["token_endpoint"] = json!(format!("{url}{TOKEN_PATH}"));
+                Some(metadata.to_string())
+            }
+            TOKEN_PATH => {
+                let (user, nonce) = form.split('&').find_map(|pair| pair.strip_prefix("code="))?.rsplit_once('.')?;
+                let mut claims = self.claims(user);
+                claims["nonce"] = json!(nonce);
+                let token = keys.sign(&claims).ok()?.to_string();
+                Some(json!({"token_type": "Bearer", "access_token": "unused", "id_token": token}).to_string())
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Returns a serving certificate for 127.0.0.1 and its CA certificate as PEM.
@@ -135,19 +164,27 @@ fn certificates() -> Result<(TlsAcceptor, String)> {
     Ok((TlsAcceptor::from(Arc::new(config)), ca_pem))
 }
 
+/// Returns the body of a request once all of it has arrived.
+fn complete_body(request: &str) -> Option<&str> {
+    let (head, body) = request.split_once("\r\n\r\n")?;
+    let length =
+        head.to_lowercase().lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
+    body.get(..length.unwrap_or(0))
+}
+
 /// Serves one request and closes the connection.
-async fn serve_request(tls: &TlsAcceptor, stream: TcpStream, documents: &[(&str, String)]) -> std::io::Result<()> {
+async fn serve_request(tls: &TlsAcceptor, stream: TcpStream, endpoints: &Endpoints) -> std::io::Result<()> {
     let mut stream = tls.accept(stream).await?;
     let mut request = Vec::new();
-    while !request.ends_with(b"\r\n\r\n") && request.len() < MAX_REQUEST_BYTES {
+    while complete_body(&String::from_utf8_lossy(&request)).is_none() && request.len() < MAX_REQUEST_BYTES {
         if stream.read_buf(&mut request).await? == 0 {
             return Ok(());
         }
     }
     let request = String::from_utf8_lossy(&request);
     let path = request.split(' ').nth(1).unwrap_or_default();
-    let found = documents.iter().find(|(known, _)| *known == path);
-    let (status, body) = found.map_or(("404 Not Found", ""), |(_, document)| ("200 OK", document));
+    let found = endpoints.respond(path, complete_body(&request).unwrap_or_default());
+    let (status, body) = found.as_deref().map_or(("404 Not Found", ""), |document| ("200 OK", document));
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
         body.len()
@@ -155,4 +192,19 @@ async fn serve_request(tls: &TlsAcceptor, stream: TcpStream, documents: &[(&str,
     stream.write_all(head.as_bytes()).await?;
     stream.write_all(body.as_bytes()).await?;
     stream.shutdown().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn token_endpoint_redeems_a_complete_request() {
+        let form = format!("grant_type=authorization_code&code={}&code_verifier=v", Issuer::code("a", "n"));
+        let request = format!("POST /token HTTP/1.1\r\nContent-Length: {}\r\nhost: a\r\n\r\n{form}", form.len());
+        assert_eq!((complete_body(&request), complete_body(&request[..request.len() - 1])), (Some(&*form), None));
+        let issuer = Issuer::start("allot").await.unwrap();
+        assert!(issuer.endpoints.respond(ISSUER_DISCOVERY_PATH, "").unwrap().contains(TOKEN_PATH));
+        assert!(issuer.endpoints.respond(TOKEN_PATH, &form).unwrap().contains("id_token"));
+    }
 }

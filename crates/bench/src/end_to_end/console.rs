@@ -16,7 +16,8 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::{
-    MAX_CONCURRENCY, NAMESPACE, SAMPLES, api, object, report, resident, start_platform, status_field, wait_for_clusters,
+    MAX_CONCURRENCY, NAMESPACE, SAMPLES, api, api_in, object, report, resident, start_platform, status_field,
+    wait_for_clusters,
 };
 
 const CLUSTERS: usize = 10_000;
@@ -33,7 +34,7 @@ const VIEWS: [(&str, &str); 5] = [
 pub(super) async fn run(binary: &Path) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
-    let creates = futures::stream::iter(0..CLUSTERS).map(|number| create(&client, number));
+    let creates = futures::stream::iter(0..CLUSTERS).map(|number| create(&client, NAMESPACE, number));
     creates.buffer_unordered(MAX_CONCURRENCY).try_collect::<Vec<()>>().await?;
     wait_for_clusters(&client, NAMESPACE, CLUSTERS).await?;
 
@@ -42,17 +43,19 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
     let mut console = command.kill_on_drop(true).spawn()?;
     let stdout = console.stdout.take().context("no stdout")?;
     let url = BufReader::new(stdout).lines().next_line().await?.context("allot console printed no URL")?;
+    let (host, token) = url.trim_start_matches("http://").split_once("/#token=").context("no token")?;
+    let header = format!("authorization: Bearer {token}");
     for (path, text) in VIEWS {
         let mut times = Vec::new();
         for _ in 0..=SAMPLES {
             let started = Instant::now();
-            Events::open(&url, path).await?.wait_for(text).await?;
+            Events::open(host, path, &header).await?.wait_for(text).await?;
             times.push(started.elapsed());
         }
         report(&format!("view {path} (first time: {:.2?})", times.remove(0)), &mut times);
     }
 
-    let mut events = Events::open(&url, "/requests").await?;
+    let mut events = Events::open(host, "/requests", &header).await?;
     events.wait_for("Requests").await?;
     let mut times = Vec::new();
     for number in 0..SAMPLES {
@@ -70,30 +73,34 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn create(client: &Client, number: usize) -> Result<()> {
+pub(super) async fn create(client: &Client, namespace: &str, number: usize) -> Result<()> {
     let (name, params) = (format!("r{number}"), PostParams::default());
     let request = object("v1alpha1", "ClusterRequest", &name, json!({"purposes": ["figures"]}))?;
-    api(client, "v1alpha1", "ClusterRequest").create(&params, &request).await?;
+    api_in(client, namespace, "v1alpha1", "ClusterRequest").create(&params, &request).await?;
     let rules = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]);
     let spec = json!({"requestRef": {"name": name}, "ttl": "8h", "permissions": [{"rules": rules}]});
-    api(client, "v1", "AccessRequest").create(&params, &object("v1", "AccessRequest", &name, spec)?).await?;
+    api_in(client, namespace, "v1", "AccessRequest")
+        .create(&params, &object("v1", "AccessRequest", &name, spec)?)
+        .await?;
     Ok(())
 }
 
+/// Sends a request with one further header. It uses HTTP/1.0, whose responses are not chunked.
+pub(super) async fn get(host: &str, path: &str, header: &str) -> Result<TcpStream> {
+    let mut socket = TcpStream::connect(host).await?;
+    socket.write_all(format!("GET {path} HTTP/1.0\r\nhost: {host}\r\n{header}\r\n\r\n").as_bytes()).await?;
+    Ok(socket)
+}
+
 /// The event stream of one view.
-struct Events(Lines<BufReader<TcpStream>>);
+pub(super) struct Events(Lines<BufReader<TcpStream>>);
 
 impl Events {
-    async fn open(url: &str, path: &str) -> Result<Self> {
-        let (host, token) = url.trim_start_matches("http://").split_once("/#token=").context("no token")?;
-        let mut socket = TcpStream::connect(host).await?;
-        // HTTP/1.0 responses are not chunked.
-        let request = format!("GET /api/views{path} HTTP/1.0\r\nhost: {host}\r\nauthorization: Bearer {token}\r\n\r\n");
-        socket.write_all(request.as_bytes()).await?;
-        Ok(Events(BufReader::new(socket).lines()))
+    pub(super) async fn open(host: &str, path: &str, header: &str) -> Result<Self> {
+        Ok(Events(BufReader::new(get(host, &format!("/api/views{path}"), header).await?).lines()))
     }
 
-    async fn wait_for(&mut self, text: &str) -> Result<()> {
+    pub(super) async fn wait_for(&mut self, text: &str) -> Result<()> {
         let started = Instant::now();
         while !timeout(TIMEOUT, self.0.next_line()).await??.context("the stream ended")?.contains(text) {
             ensure!(started.elapsed() < TIMEOUT, "the view never contained {text:?}");

@@ -25,6 +25,7 @@ mod pods;
 mod process;
 mod requests;
 mod rest;
+mod shared_console;
 mod sizing;
 mod spare;
 mod steady;
@@ -78,6 +79,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "backup" => backup::run(binary).await,
         "completion" => completion::run(binary).await,
         "console" => console::run(binary).await,
+        "shared-console" => shared_console::run(binary).await,
         "create" => create::create(binary).await,
         "files" => files::run(binary),
         "fleet" => fleet::run(binary).await,
@@ -205,8 +207,12 @@ async fn client(kubeconfig: Kubeconfig) -> Result<Client> {
 }
 
 fn api(client: &Client, version: &str, kind: &str) -> Api<DynamicObject> {
+    api_in(client, NAMESPACE, version, kind)
+}
+
+fn api_in(client: &Client, namespace: &str, version: &str, kind: &str) -> Api<DynamicObject> {
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("cluster.openmcp.cloud", version, kind));
-    Api::namespaced_with(client.clone(), NAMESPACE, &resource)
+    Api::namespaced_with(client.clone(), namespace, &resource)
 }
 
 fn object(version: &str, kind: &str, name: &str, spec: serde_json::Value) -> Result<DynamicObject> {
