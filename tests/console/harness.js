@@ -17,11 +17,11 @@ import { chromium } from "playwright-core";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** The timeout for every wait. */
-const TIMEOUT_MS = 60_000;
+export const TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 50;
 
 /** @param {string} name */
-function program(name) {
+export function program(name) {
   const value = process.env[name];
   if (!value) throw new Error(`${name} is not set; run these tests with \`cargo xtask console\``);
   return value;
@@ -95,12 +95,15 @@ export class Platform {
     return new Platform(await mkdtemp(path.join(tmpdir(), "allot-console-")));
   }
 
-  /** Starts the server. After a restart, it has the same address. */
-  async start() {
+  /**
+   * Starts the server. After a restart, it has the same address.
+   * @param {string[]} settings
+   */
+  async start(settings = []) {
     const pidFile = path.join(this.dir, "pid");
     await rm(pidFile, { force: true });
     const flags = ["--data-dir", path.join(this.dir, "data"), "--kubeconfig", this.kubeconfig, "--pid-file", pidFile];
-    const server = spawn(program("ALLOT"), ["up", "--listen", "127.0.0.1:0", ...flags], { env: this.env });
+    const server = spawn(program("ALLOT"), ["up", "--listen", "127.0.0.1:0", ...flags, ...settings], { env: this.env });
     this.server = server;
     let log = "";
     server.stderr.on("data", (data) => (log += data));

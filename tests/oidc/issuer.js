@@ -1,14 +1,23 @@
 // An OpenID Connect issuer on a loopback port. Prints its URL, and exits when stdin closes.
-// Usage: node issuer.js CERTIFICATE KEY
+// Usage: node issuer.js CERTIFICATE KEY [CONSOLE_URL]
+//
+// Each line on stdin disables the account with that name. The ID tokens of names that start with `short` expire soon,
+// and only names that end with `renewable` get a refresh token.
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import process from "node:process";
+import { createInterface } from "node:readline";
 
 import Provider from "oidc-provider";
 
-const [cert, key] = process.argv.slice(2).map((path) => readFileSync(path));
+const SHORT_LIFETIME_SECONDS = 12;
+
+/** @type {Set<string>} */
+const disabled = new Set();
+const consoleUrl = process.argv[4] ?? "https://localhost";
+const [cert, key] = process.argv.slice(2, 4).map((path) => readFileSync(path));
 const server = createServer({ cert, key }).listen(0, "127.0.0.1");
 await once(server, "listening");
 const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
@@ -16,15 +25,29 @@ const url = `https://127.0.0.1:${port}`;
 
 const provider = new Provider(url, {
   jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
-  clients: [{ client_id: "allot", token_endpoint_auth_method: "none", redirect_uris: ["http://localhost:8000"] }],
+  clients: [
+    { client_id: "allot", token_endpoint_auth_method: "none", redirect_uris: ["http://localhost:8000"] },
+    {
+      client_id: "console",
+      client_secret: "console-secret",
+      grant_types: ["authorization_code", "refresh_token"],
+      redirect_uris: [`${consoleUrl}/auth/callback`],
+    },
+  ],
+  pkce: { required: () => true },
+  ttl: { IdToken: ({ oidc }) => (oidc.account?.accountId.startsWith("short") ? SHORT_LIFETIME_SECONDS : 3600) },
+  issueRefreshToken: (_, __, { accountId }) => accountId?.endsWith("renewable") ?? false,
+  rotateRefreshToken: true,
   claims: { email: ["email", "email_verified"], groups: ["groups"] },
   // Put the claims in the ID token, as Dex does, and not only in the UserInfo response.
   conformIdTokenClaims: false,
-  findAccount: (_, sub) => ({
-    accountId: sub,
-    claims: () => ({ sub, email: `${sub}@example.com`, email_verified: sub !== "unverified", groups: ["team-a"] }),
-  }),
+  findAccount: (_, sub) => {
+    const claims = { sub, email: `${sub}@example.com`, email_verified: sub !== "unverified", groups: ["team-a"] };
+    return disabled.has(sub) ? undefined : { accountId: sub, claims: () => claims };
+  },
 });
 server.on("request", provider.callback());
-process.stdin.on("end", () => process.exit()).resume();
+createInterface(process.stdin)
+  .on("line", (name) => disabled.add(name))
+  .on("close", () => process.exit());
 process.stdout.write(`${url}\n`);

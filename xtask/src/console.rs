@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use crate::npm::Package;
+use crate::npm::{OIDC, Package};
 use crate::run::{info, output, root, run, target_dir};
 use crate::{artifacts, assets};
 
@@ -29,6 +29,8 @@ pub(crate) fn lint() -> Result<()> {
 pub(crate) fn test(screenshots: bool) -> Result<()> {
     let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
     let dir = target_dir().join("screenshots");
+    // The users of the shared console sign in at this issuer.
+    Package::install(OIDC)?;
     let mut command = Package::install(DIR)?.npm();
     command.env("ALLOT", artifacts::program("allot")?).env("KUBECTL", kubectl).env("CHROMIUM", chromium()?);
     run(command.envs(screenshots.then_some(("SCREENSHOTS", &dir))).args(["run", "--silent", "test"]))?;
