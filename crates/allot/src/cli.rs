@@ -33,8 +33,8 @@ mod reference;
 mod release;
 mod release_cluster;
 mod requests;
-mod restart;
 mod serve;
+mod settings;
 mod snapshots;
 mod store;
 mod substitute;
@@ -83,8 +83,8 @@ pub(crate) use requests::{
     Access, Credential, DecisionFormat, Explain, ExplainProfile, ExplainRequest, ExplainShoot, ObjectArgs, Request,
     SpecArgs,
 };
-pub(crate) use restart::restart_flags;
 pub(crate) use serve::{Controllers, Lifetimes, Up};
+pub(crate) use settings::Settings;
 pub(crate) use snapshots::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, GetSnapshots};
 pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
 pub(crate) use substitute::check_substitute_flags;

@@ -12,14 +12,18 @@ use allotment_system::exit::{Code, Failure};
 use allotment_system::{color, terminal};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::cli::{Cli, Command, Line};
+use crate::cli::{Cli, Command, Line, Settings};
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let (cli, line) = match Line::parse(std::env::args_os().collect()).and_then(|line| Ok((line.cli()?, line))) {
+    let words = match Settings::complete(std::env::args_os().collect()) {
+        Ok(words) => words,
+        Err(failure) => return report(&failure),
+    };
+    let (cli, line) = match Line::parse(words).and_then(|line| Ok((line.cli()?, line))) {
         Ok(parsed) => parsed,
         Err(error) => {
             // clap also returns --help and --version as errors. They go to stdout and exit with 0.

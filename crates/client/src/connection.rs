@@ -11,6 +11,7 @@ use std::time::Duration;
 use allotment_controllers::client::{
     ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry, Section,
 };
+use allotment_system::daemon::{Daemon, start_command};
 use allotment_system::net::is_loopback;
 use allotment_system::{paths, terminal};
 use anyhow::anyhow;
@@ -72,8 +73,9 @@ impl PlatformClient {
     pub fn connect_with_warnings(target: &Target, on_warning: OnWarning) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let platform = PlatformClient::open(&discovery::follow(target), on_warning)?;
-            check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), "start it with `allot up`")
-                .await?;
+            let command = Daemon::of_kubeconfig(&platform.kubeconfig).as_ref().map(start_command);
+            let hint = format!("start it with `{}`", command.as_deref().unwrap_or("allot up --detach"));
+            check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), &hint).await?;
             Ok(platform)
         })
     }
@@ -209,6 +211,7 @@ fn unreachable(server: &str, kubeconfig: Option<&Path>, cause: &str, hint: &str)
     let source = kubeconfig.map(|path| format!(" (from kubeconfig {})", path.display())).unwrap_or_default();
     // After a certificate error, advice to start the server would be misleading.
     let hint = match cause.contains("certificate") {
+        true if kubeconfig.is_none() => "check that the configured CA signed the server's certificate",
         true => "check that the kubeconfig's CA signed the server's certificate",
         false => hint,
     };

@@ -33,6 +33,9 @@ const FIRST_NON_STDIO_FD: i32 = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The start of the recorded flag that names the configuration file.
+pub const CONFIG_FLAG: &str = "--config=";
+
 /// The platform's cluster name in kubeconfigs.
 pub const CLUSTER_NAME: &str = "allotment";
 
@@ -90,7 +93,10 @@ impl Daemon {
     pub fn flags(&self) -> Result<Vec<String>, Failure> {
         // Another command may be creating the directory. `start` inspects it again, under the lock.
         let Ok(dir) = DataDir::inspect(&self.root) else { return Ok(Vec::new()) };
-        Ok(dir.url()?.map(|url| format!("--url={url}")).into_iter().chain(dir.flags()?).collect())
+        let flags = dir.flags()?;
+        // The last URL may have come from the configuration file, and must not override a change there.
+        let url = dir.url()?.filter(|_| !flags.iter().any(|flag| flag.starts_with(CONFIG_FLAG)));
+        Ok(url.map(|url| format!("--url={url}")).into_iter().chain(flags).collect())
     }
 
     /// Records the flags of the current process, which must be the server.
@@ -251,7 +257,7 @@ pub fn address_change(previous: SocketAddr, current: SocketAddr) -> String {
 
 /// Returns the command that starts the platform as it last ran.
 pub fn start_command(daemon: &Daemon) -> String {
-    format!("allot up --detach{}{}", data_dir_flag(daemon), quote_flags(&daemon.flags().unwrap_or_default()))
+    format!("allot up --detach{}", data_dir_flag(daemon))
 }
 
 /// Quotes flags for the shell, with a space before each.

@@ -18,12 +18,14 @@ use super::{ControlPlaneFlags, EtcdFlags, address, limits, namespace, service, u
 Examples:
   allot up
   allot up --detach
+  allot up --config allot.yaml
+  allot up --keep --audit-log-path audit.log
   allot up --data-dir ./platform --kubeconfig platform.kubeconfig --listen 127.0.0.1:7443
   allot up --leaf-lifetime 7d --access-token-lifetime 1h
   allot up --etcd-servers http://127.0.0.1:2379 --listen 0.0.0.0:7443 --url https://allot.example.com
 
 Runs until you press Ctrl-C or run `allot down`. A restart with the same data directory keeps all clusters and the \
-address.")]
+address. Without settings, it also keeps the previous flags. With settings, it replaces them unless you pass --keep.")]
 pub(crate) struct Up {
     /// Run in the background, and return when the platform is ready
     #[arg(short, long)]
@@ -34,6 +36,18 @@ pub(crate) struct Up {
     /// Directory for the store, keys and kubeconfig [default: `allot` in the user's data directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// YAML file that maps the names of flags to values. Flags override it [default: the previous file]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Add the other flags to those of the previous start
+    #[arg(long)]
+    keep: bool,
+    /// Keep the flags of the previous start except this one, such as `audit-log-path`. Repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    unset: Vec<String>,
+    /// Forget the flags and the configuration file of the previous start
+    #[arg(long, conflicts_with_all = ["keep", "unset"])]
+    reset: bool,
     /// Address to listen on. Port 0 reuses the previous port if it is free, and otherwise picks another [default: the
     /// previous address, or 127.0.0.1:7443]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]

@@ -9,7 +9,7 @@ use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::doctor::{Finding, Status, render};
 
 use super::local;
-use crate::cli::{Doctor, ExplainFormat};
+use crate::cli::{Doctor, ExplainFormat, Settings};
 use crate::output;
 
 const CHECK: &str = "programs";
@@ -41,7 +41,7 @@ fn in_path(program: &str, fix: &str) -> Finding {
 
 /// Checks the programs that a platform on this machine runs.
 fn server_programs(daemon: &Daemon) -> Vec<Finding> {
-    let flags = daemon.flags().unwrap_or_default();
+    let flags = Settings::after_restart(daemon);
     let assets = local::assets(&flags);
     let mut missing = vec!["etcd", "kube-apiserver", "kube-controller-manager"];
     missing.retain(|program| assets.installed(program).next().is_none());

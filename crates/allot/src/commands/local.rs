@@ -18,16 +18,15 @@ use allotment_system::paths;
 use allotment_system::shell::quote_path;
 use anyhow::anyhow;
 use serde::Serialize;
-use tracing::warn;
 
-use crate::cli::{self, Down, ExplainFormat, Logs, Status};
+use crate::cli::{Down, ExplainFormat, Logs, Settings, Status};
 use crate::output::{self, note};
 
 pub(super) const LOCAL_NODES_FLAG: &str = "--local-nodes";
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the current `allot up` command again in the background.
-pub(super) async fn detach(daemon: &Daemon) -> Outcome {
+pub(super) async fn detach(daemon: &Daemon, settings: &Settings) -> Outcome {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let has_settings = arguments
         .iter()
@@ -41,7 +40,10 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
             return Err(Failure::new(Code::DataDirInUse, message));
         }
         Start::AlreadyRunning => note(&format!("The platform is already running at {url}.")),
-        Start::Started => note(&format!("Started the platform at {url}. To stop it, run `allot down{flag}`.\n")),
+        Start::Started => {
+            report_settings(daemon, settings);
+            note(&format!("Started the platform at {url}. To stop it, run `allot down{flag}`.\n"));
+        }
     }
     if !flag.is_empty() {
         note(&format!("  export KUBECONFIG={}", quote_path(&daemon.kubeconfig())));
@@ -56,7 +58,7 @@ pub(super) async fn detach(daemon: &Daemon) -> Outcome {
 pub(super) async fn connect_or_start(target: &Target, needs_local_nodes: bool) -> Result<PlatformClient, Failure> {
     let discovered = connection::discover(target).await?;
     if let Discovered::Local(daemon) = &discovered {
-        let flags = daemon.flags()?;
+        let flags = Settings::after_restart(daemon);
         let lacks_flag = needs_local_nodes && !flags.iter().any(|flag| flag == LOCAL_NODES_FLAG);
         if needs_local_nodes {
             check_machine(&flags)?;
@@ -64,7 +66,7 @@ pub(super) async fn connect_or_start(target: &Target, needs_local_nodes: bool) -
         }
         if lacks_flag && daemon.is_in_use() {
             let restart =
-                format!("allot down{} && {} {LOCAL_NODES_FLAG}", data_dir_flag(daemon), start_command(daemon));
+                format!("allot down{} && {} --keep {LOCAL_NODES_FLAG}", data_dir_flag(daemon), start_command(daemon));
             return Err(anyhow!("the platform runs without {LOCAL_NODES_FLAG}; restart it with `{restart}`").into());
         }
         ensure_running(daemon, lacks_flag.then_some(LOCAL_NODES_FLAG)).await?;
@@ -86,14 +88,15 @@ pub(super) fn assets(flags: &[String]) -> Assets {
 
 /// Starts the default platform with the flags of its last start and `extra_flag`, unless it is running.
 async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
-    let flags = daemon.flags()?;
-    let mut arguments: Vec<OsString> = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
-    arguments.extend(flags.iter().map(String::as_str).chain(extra_flag).map(OsString::from));
+    let flags = Settings::after_restart(daemon);
+    let mut arguments: Vec<OsString> =
+        vec!["up".into(), "--keep".into(), "--data-dir".into(), daemon.data_dir().into()];
+    arguments.extend(extra_flag.map(OsString::from));
     let previous = daemon.address();
     let is_new = previous.is_none();
     let ip = previous.map_or(Ipv4Addr::LOCALHOST.into(), |address| address.ip());
     // The default or previous port may belong to another user or CI job. An address that other machines use must stay.
-    if ip.is_loopback() {
+    if ip.is_loopback() && !flags.iter().any(|flag| flag.starts_with("--listen=")) {
         arguments.push(format!("--listen={}", SocketAddr::new(ip, 0)).into());
     }
     match start(daemon, arguments).await {
@@ -110,15 +113,21 @@ async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
         // An older server does not report that it is ready.
         Err(failure) if failure.code == Code::DataDirInUse && daemon.kubeconfig().exists() => Ok(()),
         Err(failure) if failure.code == Code::AddressInUse => {
-            let hint = format!("to change the address, run `{} --listen IP:PORT`", start_command(daemon));
+            let hint = format!("to change the address, run `{} --keep --listen IP:PORT`", start_command(daemon));
             Err(with_hint(&failure, &hint))
         }
-        Err(failure) if !flags.is_empty() => {
-            let hint =
-                format!("the previous flags were used; to change them, edit and run `{}`", start_command(daemon));
-            Err(with_hint(&failure, &hint))
+        Err(failure) => {
+            let hint = Settings::of(&["allot".into(), "up".into()]).ok().and_then(|settings| settings.hint());
+            Err(with_settings_hint(failure, hint))
         }
-        Err(failure) => Err(failure),
+    }
+}
+
+/// Adds a hint about the settings to a failure that they can have caused.
+pub(super) fn with_settings_hint(failure: Failure, hint: Option<String>) -> Failure {
+    match (failure.code, hint) {
+        (Code::Failed | Code::Usage, Some(hint)) => with_hint(&failure, &hint),
+        _ => failure,
     }
 }
 
@@ -126,31 +135,22 @@ fn with_hint(failure: &Failure, hint: &str) -> Failure {
     Failure::new(failure.code, format!("{:#}\nhint: {hint}", failure.error))
 }
 
-/// Records the flags of a server that has started, and warns if it lacks any of the `previous` ones.
-pub(super) fn record_flags(daemon: &Daemon, previous: &[String]) {
-    let flags = cli::restart_flags(std::env::args_os()).map_err(Failure::from);
-    if let Err(failure) = flags.and_then(|flags| daemon.record_flags(&flags)) {
-        warn!(error = %format!("{:#}", failure.error), "failed to record the flags, restart only with `allot up`");
-    } else if let Some(message) = dropped_flags(daemon, previous) {
-        warn!("{message}");
+/// Names the previous flags that a server has started with, and warns about those that it lacks.
+pub(super) fn report_settings(daemon: &Daemon, settings: &Settings) {
+    if !settings.kept.is_empty() {
+        note(&format!("Kept the previous flags{}", quote_flags(&settings.kept)));
+    }
+    if !settings.dropped.is_empty() {
+        let (flags, command) = (quote_flags(&settings.dropped), start_command(daemon));
+        note(&format!("warning: the platform now runs without its previous flags{flags}"));
+        note(&format!("hint: to restore them, stop it and run `{command} --keep{flags}`"));
     }
 }
 
-/// Describes the `previous` flags that the running server lacks. A flag with another value does not count.
-fn dropped_flags(daemon: &Daemon, previous: &[String]) -> Option<String> {
-    let current = daemon.flags().ok()?;
-    let is_kept = |flag: &String| current.iter().any(|other| other.split('=').next() == flag.split('=').next());
-    let dropped: Vec<String> = previous.iter().filter(|flag| !is_kept(flag)).cloned().collect();
-    (!dropped.is_empty()).then(|| format!("the platform now runs without its previous flags{}", quote_flags(&dropped)))
-}
-
-/// Starts the platform in the background, and warns if its address has changed or it has lost flags.
+/// Starts the platform in the background, and warns if its address has changed.
 async fn start(daemon: &Daemon, arguments: Vec<OsString>) -> Result<Start, Failure> {
-    let (previous, previous_flags) = (daemon.address(), daemon.flags().unwrap_or_default());
+    let previous = daemon.address();
     let start = daemon.start(arguments).await?;
-    if let Some(message) = dropped_flags(daemon, &previous_flags) {
-        note(&format!("warning: {message}"));
-    }
     if let Some((previous, current)) = previous.zip(daemon.address()).filter(|(previous, current)| previous != current)
     {
         note(&format!("warning: {}", address_change(previous, current)));
@@ -230,6 +230,9 @@ struct Report {
     kubeconfig: Option<PathBuf>,
     data_dir: Option<PathBuf>,
     pid: Option<i32>,
+    /// The flags that a restart keeps.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    flags: Vec<String>,
 }
 
 /// Shows the platform's location and health.
@@ -241,6 +244,7 @@ pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
     let mut report = Report { status: "Stopped", ..Report::default() };
     if let Discovered::Local(daemon) = &discovered {
         (report.data_dir, report.pid) = (Some(daemon.data_dir().to_owned()), daemon.pid());
+        report.flags = daemon.flags().unwrap_or_default();
         let hint = || format!("start the platform with `{}`", start_command(daemon));
         report.message = (!daemon.is_in_use()).then(hint);
     }
@@ -268,6 +272,7 @@ impl Report {
             ("kubeconfig", path(&self.kubeconfig)),
             ("data", path(&self.data_dir)),
             ("pid", self.pid.map(|pid| pid.to_string())),
+            ("flags", quote_flags(&self.flags).strip_prefix(' ').map(str::to_owned)),
         ];
         let lines = fields.into_iter().filter_map(|(name, value)| Some(format!("{name:<12}{}", value?)));
         output::lines(&lines.collect::<Vec<_>>())

@@ -17,7 +17,7 @@ use allotment_system::{duration, paths};
 use anyhow::anyhow;
 
 use super::local;
-use crate::cli::{Lifetimes, Up};
+use crate::cli::{Lifetimes, Settings, Up};
 use crate::output::note;
 
 const MAX_TOKEN_LIFETIME_SECS: u64 = 24 * 3600;
@@ -36,7 +36,13 @@ const MAX_LEASE_DURATION: Duration = Duration::from_secs(600);
 
 /// Runs the platform until it receives a stop signal.
 pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
-    let started = tokio::time::Instant::now();
+    let settings = Settings::of(&std::env::args_os().collect::<Vec<_>>())?;
+    // The command that waits for a background process adds the hint.
+    let hint = settings.hint().filter(|_| !arguments.daemon);
+    start(target, arguments, &settings).await.map_err(|failure| local::with_settings_hint(failure, hint))
+}
+
+async fn start(target: &Target, arguments: Up, settings: &Settings) -> Outcome {
     check_lifetimes(arguments.server.lifetimes)?;
     check_lease_duration(arguments.lease_duration)?;
     if arguments.provider_dir.is_some() && !arguments.etcd.etcd_servers.is_empty() {
@@ -56,7 +62,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
         // Leave the terminal's session, so that closing the terminal does not stop the platform.
         rustix::process::setsid()?;
     } else if arguments.detach {
-        return local::detach(&daemon).await;
+        return local::detach(&daemon, settings).await;
     }
     let stop = stop_signal()?;
     let (oidc, audit_log) = (arguments.server.login.authenticator()?, arguments.server.audit.open(Some(&data_dir))?);
@@ -85,7 +91,7 @@ pub(crate) async fn run(target: &Target, arguments: Up) -> Outcome {
     };
     let failure_signal = FailureSignal::default();
     let serving =
-        serve(options, &failure_signal, stop, &daemon, arguments.daemon, arguments.pid_file.as_ref(), started);
+        serve(options, &failure_signal, stop, &daemon, arguments.daemon, arguments.pid_file.as_ref(), settings);
     let result = run_supervised(&failure_signal, serving).await;
     if let Some(path) = &arguments.pid_file {
         remove_own_pid_file(path);
@@ -100,16 +106,19 @@ async fn serve(
     daemon: &Daemon,
     in_background: bool,
     pid_file: Option<&PathBuf>,
-    started: tokio::time::Instant,
+    settings: &Settings,
 ) -> Outcome {
+    let started = tokio::time::Instant::now();
     let mut stop = std::pin::pin!(stop);
-    let previous_flags = daemon.flags().unwrap_or_default();
     let platform = tokio::select! {
         biased;
         platform = PlatformServer::start(options, failure_signal.clone()) => platform?,
         () = &mut stop => return Err(Failure::new(Code::Interrupted, "interrupted during startup")),
     };
-    local::record_flags(daemon, &previous_flags);
+    if let Err(failure) = daemon.record_flags(&settings.to_record()) {
+        tracing::warn!(error = %format!("{:#}", failure.error), "failed to record the flags, repeat them at a restart");
+    }
+    local::report_settings(daemon, settings);
     if let Some(path) = pid_file {
         let written = write_private(path, format!("{}\n", std::process::id()).as_bytes());
         if let Err(error) = written {

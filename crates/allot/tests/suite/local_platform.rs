@@ -88,7 +88,12 @@ fn restart_repeats_the_flags_of_the_last_start() {
     let home = Home(TestEnv::new());
     home.check("store new-key keys", 0, "Added key");
     home.check("up -d --listen 127.0.0.1:0 --audit-log-path audit.log --encryption-key-file keys", 0, "Started");
-    home.check("down", 0, "/audit.log`");
+    home.check("down", 0, "`allot up --detach`");
+    for command in ["status", "get clusters", "tree"] {
+        home.check(command, 1, "`allot up --detach`");
+    }
+    home.check("up --detach", 0, "Kept the previous flags");
+    home.check("down", 0, "Stopped");
 
     // Relative paths keep their meaning in another working directory.
     let elsewhere = home.0.path().join("elsewhere");
@@ -101,7 +106,20 @@ fn restart_repeats_the_flags_of_the_last_start() {
     home.check("create cluster audited", 1, "hint: the previous flags were used");
     let dropped = "warning: the platform now runs without its previous flags --audit-log-path=";
     home.check("up -d --listen 127.0.0.1:0 --encryption-key-file moved", 0, dropped);
-    home.check("down", 0, "/moved`");
+    home.check("status", 0, "/moved");
+    home.check("down", 0, "Stopped");
+
+    // Every restart reads the configuration file again.
+    let configure = |text: &str| std::fs::write(elsewhere.join("allot.yaml"), text).expect("a file");
+    configure("encryption-key-file: ../moved");
+    home.check("up -d --listen 127.0.0.1:0 --config elsewhere/allot.yaml", 0, "Started");
+    home.check("down", 0, "Stopped");
+    configure("encryption-key-file: ../moved\naudit-log-pth: second.log");
+    home.check("up -d", 64, "allot.yaml: audit-log-pth: unknown setting; did you mean");
+    configure("encryption-key-file: ../moved\naudit-log-path: second.log");
+    home.check("create cluster configured", 0, "Restarted");
+    home.check("down", 0, "Stopped");
+    assert!(home.read("elsewhere/second.log").contains(r#""name":"configured""#));
 }
 
 #[test]

@@ -25,7 +25,7 @@ impl DataDir {
         let Some(text) = self.read_setting(FLAGS)? else { return Ok(Vec::new()) };
         serde_json::from_str(&text).map_err(|error| {
             let path = self.root().join(FLAGS);
-            let message = format!("{}: {error}; run `allot up --detach` with your flags to replace it", path.display());
+            let message = format!("{}: {error}; run `allot up --reset` with your flags to replace it", path.display());
             Failure::new(Code::DataDirUnusable, message)
         })
     }

@@ -16,6 +16,7 @@ use anyhow::{Context as _, anyhow};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
+use crate::cli::Settings;
 use crate::commands::clusters::create::{ensure_request, wait_until_ready};
 use crate::commands::load::find_control_plane;
 use crate::commands::local;
@@ -58,7 +59,7 @@ pub(crate) fn find_busybox(flags: &[String]) -> anyhow::Result<PathBuf> {
 /// Builds [`BUSYBOX_IMAGE`] and loads it into the nodes.
 pub(crate) async fn load_busybox(scope: &Scope) -> Result<(), Failure> {
     let daemon = Daemon::of_kubeconfig(&scope.platform.kubeconfig).map_or_else(|| Daemon::new(None), Ok)?;
-    let (programs, entry_point) = (vec![find_busybox(&daemon.flags()?)?], vec!["busybox".to_owned()]);
+    let (programs, entry_point) = (vec![find_busybox(&Settings::after_restart(&daemon))?], vec!["busybox".to_owned()]);
     let dir = private_temp_dir("allot-image-").context("cannot create a temporary directory")?;
     let archive = dir.path().join("busybox.tar");
     ProgramImage { name: BUSYBOX_IMAGE.to_owned(), programs, entry_point, user: NOBODY }.write(&archive)?;
