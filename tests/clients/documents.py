@@ -35,6 +35,7 @@ GROUPS = {
         "README.md": 12,
         "docs/tasks/create-a-cluster.md": 9,
         "docs/tasks/use-the-command-line.md": 7,
+        "docs/operations/settings.md": 6,
         "docs/operations/apply-releases.md": 7,
     },
     # These pages start their own platform on the default address, so they take turns, also between runs.
