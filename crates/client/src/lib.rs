@@ -24,6 +24,7 @@ pub mod orphans;
 pub mod overview;
 pub mod person;
 pub mod placement;
+pub mod pods;
 pub mod reader;
 pub mod request_spec;
 pub mod request_status;
