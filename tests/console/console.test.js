@@ -1,6 +1,6 @@
 // Drives the console in Chromium. The tests share one platform and run in order.
 //
-// With SCREENSHOTS set to a directory, the accessibility test saves every view there in both themes and widths.
+// With SCREENSHOTS set to a directory, the tests save every view there in both themes and widths.
 
 import assert from "node:assert/strict";
 import path from "node:path";
@@ -19,8 +19,8 @@ const VISUAL_RULES = ["color-contrast", "scrollable-region-focusable"];
 /** @typedef {{colorScheme: "light" | "dark", width: number, rules?: string[]}} Variant */
 /** @type {Variant[]} */
 const VARIANTS = [
-  { colorScheme: "light", width: 1280 },
   { colorScheme: "dark", width: 390, rules: VISUAL_RULES },
+  { colorScheme: "light", width: 1280 },
 ];
 /** @type {Variant[]} */
 const SCREENSHOT_VARIANTS = [
@@ -31,6 +31,7 @@ const SCREENSHOT_VARIANTS = [
 const platform = await Platform.create();
 const browser = await launchBrowser();
 let adminUrl = "";
+let tenantUrl = "";
 /** @type {{page: Page, errors: string[]}[]} */
 const opened = [];
 
@@ -38,6 +39,7 @@ before(async () => {
   await platform.start();
   await populate(platform);
   adminUrl = (await platform.startConsole()).url;
+  tenantUrl = (await platform.startConsole(await platform.createTenant("team"))).url;
 });
 
 afterEach(async () => {
@@ -72,7 +74,7 @@ function see(scope, text) {
  * @param {string} command
  */
 async function confirm(page, label, command) {
-  await page.getByRole("button", { name: label }).click();
+  await page.getByRole("button", { name: label, exact: true }).last().click();
   await see(page.getByRole("dialog"), `${command} --kubeconfig ${platform.dir}`);
   await page.getByRole("dialog").getByRole("button", { name: label }).click();
 }
@@ -94,110 +96,143 @@ async function checkAccessibility(page, rules) {
 }
 
 /**
- * Takes a request from its denial to its deletion.
+ * Checks the current view in each theme and width, and saves it if screenshots are on.
  * @param {Page} page
- * @param {string} namespace
+ * @param {string} name
  */
-async function requestLifecycle(page, namespace) {
-  const purpose = `for-${namespace}`;
-  await platform.apply("Purpose", purpose, {
-    dedicated: true,
-    allowedNamespaces: { matchLabels: { approved: "true" } },
-  });
-  await page.getByRole("link", { name: "Request a cluster" }).first().click();
-  await page.getByLabel("Name", { exact: true }).fill("app");
-  await page.getByLabel("Namespace").fill(namespace);
-  assert.equal(await page.getByLabel("Purpose", { exact: true }).inputValue(), "mcp");
-  await see(page, "would create a Cluster from local/local");
-  await page.getByLabel("Purpose", { exact: true }).selectOption(purpose);
-  await see(page, "would be Denied: NamespaceNotAllowed");
-  await see(page, `allot request app -n ${namespace} --purpose ${purpose}`);
-  assert.equal(await platform.kubectl("get", "clusterrequests", "-n", namespace, "-o", "name"), "");
+async function inspect(page, name) {
+  const directory = process.env.SCREENSHOTS;
+  assert.deepEqual(await page.locator(".problem").allTextContents(), [], name);
+  for (const { colorScheme, width, rules } of directory ? [...SCREENSHOT_VARIANTS, ...VARIANTS] : VARIANTS) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    if (directory) {
+      await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
+    }
+    assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${name} at ${width}`);
+    await checkAccessibility(page, rules);
+  }
+}
 
-  await page.getByRole("button", { name: "Create request" }).click();
-  await page.waitForURL(`/requests/${namespace}/app`);
-  await see(page, "ClusterRequest in namespace");
-  await see(page, "Denied: NamespaceNotAllowed");
-  await eventually(async () => {
-    const shown = await page.locator(".notice > div, .remedies span").allTextContents();
-    const printed = await platform.run("ALLOT", ["explain", "request", "app", "-n", namespace]);
-    assert.ok(shown.length >= 3 && shown.every((text) => printed.includes(text)), `${shown}\n${printed}`);
-  });
+/**
+ * Submits the visible form, and returns a function that runs kubectl with the downloaded kubeconfig.
+ * @param {Page} page
+ * @param {string} name the expected name of the file
+ */
+async function download(page, name) {
+  const [file] = await Promise.all([page.waitForEvent("download"), page.locator("[type=submit]:visible").click()]);
+  assert.equal(file.suggestedFilename(), `${name}.kubeconfig`);
+  const kubeconfig = path.join(platform.dir, file.suggestedFilename());
+  await file.saveAs(kubeconfig);
+  return (/** @type {string} */ command) => platform.kubectl("--kubeconfig", kubeconfig, ...command.split(" "));
+}
 
-  await platform.kubectl("label", "namespace", namespace, "approved=true");
-  await see(page.locator(".page-header"), "Ready");
-  await page.getByRole("button", { name: "Request access" }).click();
-  await page.getByLabel("Role").selectOption("view");
-  await page.getByLabel("Duration").fill("soon");
-  await page.keyboard.press("Enter");
-  await see(page, '"soon" is not a valid duration');
-  await page.getByLabel("Duration").fill("8h");
-  await see(page, `allot create cluster app -n ${namespace} --role view --ttl 8h`);
-  await checkAccessibility(page);
-  await page.getByRole("dialog").getByRole("button", { name: "Request access" }).click();
-
-  const [download] = await Promise.all([
-    page.waitForEvent("download"),
-    confirm(page, "Download kubeconfig", `allot access app -n ${namespace} --static`),
-  ]);
-  assert.equal(download.suggestedFilename(), "app.kubeconfig");
-  const kubeconfig = path.join(platform.dir, `${namespace}-app.kubeconfig`);
-  await download.saveAs(kubeconfig);
-  const get = (/** @type {string} */ resource) => platform.kubectl("--kubeconfig", kubeconfig, "get", resource);
-  assert.match(await eventually(() => get("namespaces")), /kube-system/);
-  await assert.rejects(get("secrets"), /Forbidden/);
-
-  await confirm(page, "Revoke", `kubectl delete accessrequest app -n ${namespace}`);
-  await see(page, "No access");
-  await eventually(() => assert.rejects(get("namespaces"), /Unauthorized|logged in/));
-
-  await page.getByRole("button", { name: "Delete request" }).click();
-  await page.getByRole("button", { name: "Cancel" }).click();
-  assert.match(await platform.kubectl("get", "clusterrequests", "-n", namespace), /Granted/);
-  await confirm(page, "Delete request", `allot delete cluster app -n ${namespace}`);
-  await page.waitForURL("/requests");
-  assert.equal(await platform.kubectl("get", "clusterrequests", "-n", namespace, "-o", "name"), "");
+/**
+ * Opens the page of one of the tenant's clusters from the navigation.
+ * @param {Page} page
+ * @param {string} name
+ */
+async function openCluster(page, name) {
+  await page.locator("#sections").getByText("My clusters").click();
+  await page.locator(`a[href="/requests/team/${name}"]`).click();
+  await page.getByRole("heading", { name, exact: true }).waitFor();
 }
 
 test("every view is accessible in both themes, and fits a narrow screen", async () => {
   const page = await open();
-  const directory = process.env.SCREENSHOTS;
-  const variants = directory ? [...VARIANTS, ...SCREENSHOT_VARIANTS] : VARIANTS;
+  await see(page, "Max clusters reached: 1");
+  await see(page.locator("[data-key=Providers]"), "Not ready");
+  await see(page, "garden-records/archive");
   for (const [name, view] of Object.entries(await views(platform))) {
     // Staying in the document saves loading axe again.
     await page.evaluate((url) => {
       history.pushState(null, "", url);
       dispatchEvent(new PopStateEvent("popstate"));
     }, view);
-    await page.locator("main:not([aria-busy], :has(.preview:empty))").waitFor();
-    assert.deepEqual(await page.locator(".problem").allTextContents(), [], view);
-    for (const { colorScheme, width, rules } of variants) {
-      await page.emulateMedia({ colorScheme });
-      await page.setViewportSize({ width, height: 900 });
-      if (directory) {
-        await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
-      }
-      assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${view} at ${width}`);
-      await checkAccessibility(page, rules);
-    }
+    await page.locator("main:not([aria-busy], :has(.pad > .preview:empty))").waitFor();
+    await inspect(page, name);
   }
+  await page.setViewportSize({ width: 390, height: 900 });
+  await page.getByRole("button", { name: "Menu" }).click();
+  await see(page.locator("#sections"), "Providers");
+  await inspect(page, "menu");
 });
 
-test("an administrator takes a request from denial to deletion", async () => {
-  await platform.kubectl("create", "namespace", "ops");
-  const page = await open();
-  await see(page, "1 MaxClustersReached");
-  await requestLifecycle(page, "ops");
-});
-
-test("a tenant does the same, and sees only its namespace", async () => {
-  const page = await open((await platform.startConsole(await platform.createTenant("team"))).url);
-  await see(page, /This page covers [^;]*ClusterRequests[^;]* in team\./);
+test("a tenant starts on My clusters, and gets a cluster with Pods from one form", async () => {
+  const page = await open(tenantUrl);
+  await page.getByRole("heading", { name: "My clusters" }).waitFor();
+  assert.deepEqual(await page.locator("#sections a").allTextContents(), ["My clusters", "Snapshots"]);
   assert.doesNotMatch(await page.locator("main").innerText(), /payments|storefront/);
-  await requestLifecycle(page, "team");
+  await page.getByRole("link", { name: "Request a cluster" }).first().click();
+  await page.getByLabel("Name", { exact: true }).fill("shop");
+  await page.getByLabel("The cluster must run Pods").check();
+  await page.getByLabel("Delete after").selectOption("8 hours");
+  await see(page, "--purpose mcp --trait kubernetes.io/apis/compute --lifetime 8h --role edit --ttl 8h");
+  await see(page, "This request would be granted");
+  assert.equal(await platform.kubectl("get", "clusterrequests", "-n", "team", "-o", "name"), "");
+  const kubectl = await download(page, "shop");
+  await eventually(() => kubectl("run web --image=web"));
+  await see(page.locator(".page-header"), "Runs Pods");
+  await page.getByRole("button", { name: "Extend" }).click();
+  await page.getByLabel("Extend by").selectOption("30 days");
+  await page.getByRole("dialog").getByRole("button", { name: "Extend" }).click();
+  await see(page.locator("main .facts"), "in 30d");
+  await see(page.locator("[data-key=Pods]"), "default/web");
+  await inspect(page, "tenant-cluster");
+
   await page.goto("/requests/payments/ledger");
   await page.getByRole("heading", { name: "You do not have access" }).waitFor();
   await checkAccessibility(page);
+});
+
+test("a tenant corrects a denied request, shares and copies the cluster, and cleans up", async () => {
+  await platform.apply("ClusterRequest", "team/app", { purposes: ["mcp"], kubernetes: { version: "1.12" } });
+  const page = await open(tenantUrl);
+  await see(page, "VersionNotOffered");
+  await inspect(page, "tenant-clusters");
+  await openCluster(page, "app");
+  const cause = await page.locator(".notice p").first().innerText();
+  assert.ok((await platform.run("ALLOT", ["explain", "request", "app", "-n", "team"])).includes(cause), cause);
+  await page.getByRole("link", { name: "Edit and retry" }).click();
+  await see(page, "This request would be denied");
+  await page.getByLabel("Kubernetes version").selectOption({ index: 1 });
+  await page.getByLabel("Role", { exact: true }).selectOption("cluster-admin");
+  const own = await download(page, "app");
+  await own("create namespace fixtures");
+  await see(page, "This cluster runs no Pods");
+
+  await page.getByRole("button", { name: "Share" }).click();
+  await page.getByLabel("Colleague").fill("a b");
+  await page.keyboard.press("Enter");
+  await see(page, "Colleague: expected an email address");
+  await page.getByLabel("Colleague").fill("reviewer@example.com");
+  await inspect(page, "share");
+  const shared = await download(page, "app.reviewer--at-example.com");
+  assert.match(await shared("get namespaces"), /fixtures/);
+  await assert.rejects(shared("get secrets"), /Forbidden/);
+  await see(page, "Shared with reviewer@example.com");
+  await confirm(page, "Revoke", "kubectl delete accessrequest app.reviewer--at-example.com -n team");
+  await eventually(() => assert.rejects(shared("get namespaces"), /Unauthorized|logged in/));
+
+  await confirm(page, "Copy cluster", "allot create snapshot NAME --cluster app -n team");
+  await see(page, "This request would be granted");
+  const copy = await download(page, "app-copy");
+  assert.match(await copy("get namespaces"), /fixtures/);
+  await page.getByRole("button", { name: "Change access" }).click();
+  await page.getByRole("dialog").getByLabel("Role").selectOption("view");
+  await see(page, "allot create cluster app-copy -n team --role view");
+  await download(page, "app-copy");
+  await assert.rejects(copy("get secrets"), /Forbidden/);
+
+  for (const name of ["app", "app-copy"]) {
+    await openCluster(page, name);
+    await confirm(page, "Delete", `allot delete cluster ${name} -n team`);
+    await page.waitForURL("/requests");
+  }
+  await page.getByRole("link", { name: "Snapshots" }).click();
+  await confirm(page, "Delete snapshot", "-n team");
+  await see(page, "No snapshots");
+  assert.doesNotMatch(await platform.kubectl("get", "clusterrequests,clustersnapshots", "-n", "team"), /app/);
 });
 
 test("hostile text stays text", async () => {
@@ -228,7 +263,8 @@ test("hostile text stays text", async () => {
     await check();
   }
   await page.goto("/requests/new");
-  await page.getByLabel("Kubernetes version").fill(HOSTILE);
+  await page.getByText("More options").click();
+  await page.getByLabel("Name prefix").fill(HOSTILE);
   await check();
 });
 
@@ -268,12 +304,13 @@ test("an update keeps the focus, typed text and open details", async () => {
 
   await page.keyboard.press("n");
   await page.getByText("More options").click();
-  await page.getByLabel("Purpose", { exact: true }).selectOption("workload");
+  await page.locator("[name=purpose][value=workload]").check();
+  await see(page, "--purpose workload");
   await page.getByLabel("Name prefix").fill("shop-");
   await platform.apply("Purpose", "added", { dedicated: true });
-  await page.locator("option[value=added]").waitFor({ state: "attached" });
+  await page.locator("[name=purpose][value=added]").waitFor({ state: "attached" });
   assert.equal(await page.locator("details[open] :focus").inputValue(), "shop-");
-  assert.equal(await page.getByLabel("Purpose", { exact: true }).inputValue(), "workload");
+  assert.equal(await page.locator("[name=purpose]:checked").inputValue(), "workload");
 });
 
 test("a page recovers from restarts of the platform and the console", async () => {

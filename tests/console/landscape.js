@@ -26,7 +26,7 @@ export async function populate(platform) {
   await platform.apply("Purpose", "preview", { dedicated: false, maxTenants: 2, maxClusters: 1 });
   /** @type {[string, string[]][]} */
   const granted = [
-    ["payments/ledger", ["--purpose", "mcp", "--ttl", "72h"]],
+    ["payments/ledger", ["--purpose", "mcp", "--ttl", "72h", "--lifetime", "168h"]],
     ["storefront/checkout", ["--purpose", "preview", "--role", "edit", "--ttl", "8h"]],
     ["storefront/catalog", ["--purpose", "preview", "--role", "view"]],
   ];
@@ -50,6 +50,44 @@ export async function populate(platform) {
       "--timeout=60s",
     );
   }
+  await platform.run("ALLOT", ["create", "snapshot", "golden", "--cluster", "ledger", "-n", "payments"]);
+  const shoot = await readFile(path.join(ROOT, "examples/projects/shoot.yaml"), "utf8");
+  const pending = `${shoot.replace("name: app", "name: archive")}  seedSelector: {matchLabels: {tier: cold}}`;
+  await platform.run("KUBECTL", ["apply", "-n", "garden-records", "-f", "-"], pending);
+  await addInfrastructure(platform);
+}
+
+/**
+ * Adds a provider, a host and a pool that are not ready, and one cluster whose profile promises Pods.
+ * That is an imported logical cluster, because these tests have no kubelet.
+ * @param {import("./harness.js").Platform} platform
+ */
+async function addInfrastructure(platform) {
+  const kubeconfig = await platform.run("ALLOT", ["create", "cluster", "lab", "--static", "--write-kubeconfig", "-"]);
+  /** @type {(apiVersion: string, kind: string, name: string, spec: object) => object} */
+  const object = (apiVersion, kind, name, spec) => ({ apiVersion, kind, metadata: { name }, spec });
+  const api = "cluster.openmcp.cloud/v1alpha1";
+  const items = [
+    { apiVersion: "v1", kind: "Secret", metadata: { name: "lab", namespace: "allot-planes" }, stringData: { kubeconfig } },
+    object(`existing.${api}`, "ProviderConfig", "lab", {
+      providerRef: "existing",
+      kubeconfigRef: { name: "lab" },
+      traits: ["kubernetes.io/apis/compute"],
+    }),
+    object(api, "ClusterProvider", "existing", { package: "builtin:existing" }),
+    object(`virtual.${api}`, "ProviderConfig", "edge", {
+      providerRef: "virtual",
+      host: { kubeconfigRef: { name: "edge" } },
+    }),
+    object(api, "ClusterProvider", "virtual", { package: "builtin:virtual" }),
+    object(api, "ClusterProvider", "metal", { package: "registry.example/metal:1.0" }),
+    object("controlplane.cluster.x-k8s.io/v1alpha4", "NodePool", "workers", {
+      controlPlane: "edge",
+      source: { manual: {} },
+    }),
+  ];
+  await platform.run("KUBECTL", ["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+  await platform.kubectl("wait", "clusterprovider/existing", "--for=jsonpath={.status.profiles[0].name}=lab");
 }
 
 /**
@@ -63,10 +101,21 @@ export async function views(platform) {
     overview: "/",
     requests: "/requests",
     "request-denied": "/requests/payments/legacy",
-    "request-granted": "/requests/storefront/checkout",
+    "request-granted": "/requests/payments/ledger",
+    events: "/requests/payments/legacy?tab=events",
+    yaml: "/requests/payments/legacy?tab=yaml",
+    "request-edit": "/requests/payments/legacy/edit",
     "request-new": "/requests/new",
     clusters: "/clusters",
     cluster: `/clusters/${cluster}`,
+    snapshots: "/snapshots",
+    snapshot: "/snapshots/payments/golden",
+    providers: "/providers",
+    provider: "/providers/local",
+    hosts: "/hosts",
+    host: "/hosts/edge",
+    nodes: "/nodes",
+    "node-pool": "/nodes/default/workers",
     "control-planes": "/control-planes",
     "control-plane": "/control-planes/default/demo",
     placement: "/placement",

@@ -17,6 +17,7 @@ use crate::cache::store::{Items, Store};
 use crate::cache::{Cache, Cached, Kind, MAX_NAMESPACES, Objects};
 use crate::certificates::Certificates;
 use crate::location::{Location, url};
+use crate::navigation::Navigation;
 use crate::problem::Problem;
 use crate::shell::Shell;
 use crate::state::Console;
@@ -27,6 +28,9 @@ pub(crate) struct Context {
     pub(crate) platform: PlatformClient,
     pub(crate) location: Location,
     pub(crate) now: Timestamp,
+    pub(crate) user: Option<String>,
+    pub(crate) clusters_url: Option<String>,
+    pub(crate) navigation: Arc<Navigation>,
     pub(crate) shell: Arc<Shell>,
     pub(crate) certificates: Arc<Certificates>,
     cache: Arc<Cache>,
@@ -59,6 +63,9 @@ impl Context {
             platform,
             location,
             now: env::now(),
+            user: console.user.clone(),
+            clusters_url: console.clusters_url.clone(),
+            navigation: console.navigation.clone(),
             shell: console.shell.clone(),
             certificates: console.certificates.clone(),
             cache: console.cache.clone(),
@@ -133,6 +140,11 @@ impl Context {
             names.extend(others);
         }
         names
+    }
+
+    /// Returns the namespaces that the user has named, or in which a view has found permissions.
+    pub(crate) fn known_namespaces(&self) -> Vec<String> {
+        self.cache.known_namespaces()
     }
 
     /// Records that the view covers `namespace` for a kind that the user cannot list in all namespaces.

@@ -8,12 +8,14 @@ use serde::Serialize;
 use crate::account;
 use crate::context::Reads;
 use crate::location::Location;
-use crate::routes::SECTIONS;
+use crate::navigation::Section;
+use crate::routes::Rendered;
 use crate::state::Console;
-use crate::ui::{self, Page, Tone, View};
+use crate::ui::{self, Page, Tone};
 
 /// Maximum number of undecodable objects to name.
 const MAX_NAMES: usize = 5;
+const MENU_ICON: &str = "M4 6h16M4 12h16M4 18h16";
 const THEME_ICON: &str = "M20 14.5A8.5 8.5 0 1 1 9.5 4a7 7 0 0 0 10.5 10.5z";
 const KEYBOARD_ICON: &str = "M3 6h18v12H3zM7 10h.1M12 10h.1M17 10h.1M8 14h8";
 
@@ -25,6 +27,10 @@ pub(crate) struct Update {
     html: String,
     /// The user and the server, for the sidebar.
     identity: String,
+    /// The links to the sections that the user can use.
+    sections: String,
+    /// The list of keyboard shortcuts, which includes those sections.
+    keys: String,
     /// Whether a watch is interrupted.
     stale: bool,
 }
@@ -65,9 +71,7 @@ fn sidebar() -> Markup {
             div {
                 a.skip href="#main" { "Skip to content" }
                 div.brand { img src="/assets/icon.svg" alt="" width="24" height="24"; "Allotment" }
-                @for section in &SECTIONS {
-                    a href=(section.path) data-shortcut=(section.key) { (icon(section.icon)) (section.label) }
-                }
+                div id="sections" {}
                 div id="identity" {}
             }
         }
@@ -77,6 +81,7 @@ fn sidebar() -> Markup {
 fn topbar() -> Markup {
     html! {
         header.topbar {
+            button id="menu" type="button" aria-expanded="false" aria-controls="sections" { (icon(MENU_ICON)) "Menu" }
             form role="search" {
                 input id="search" type="search" placeholder="Search (press /)" aria-label="Search" autocomplete="off";
             }
@@ -89,7 +94,20 @@ fn topbar() -> Markup {
     }
 }
 
-fn shortcuts() -> Markup {
+fn navigation(sections: &[&Section], current: Option<&Section>) -> Markup {
+    html! {
+        @for group in sections.chunk_by(|a, b| a.group == b.group) {
+            @if !group[0].group.is_empty() { p { (group[0].group) } }
+            @for section in group {
+                @let is_current = current.is_some_and(|current| current.path == section.path);
+                a href=(section.path) data-key=(section.path) data-shortcut=(section.key)
+                    aria-current=[is_current.then_some("page")] { (icon(section.icon)) (section.label) }
+            }
+        }
+    }
+}
+
+fn keys(sections: &[&Section]) -> Markup {
     let keys = [
         ("Search", html! { kbd { "/" } }),
         ("Next or previous row", html! { kbd { "j" } " " kbd { "k" } }),
@@ -97,12 +115,16 @@ fn shortcuts() -> Markup {
         ("Switch theme", html! { kbd { "t" } }),
         ("This list", html! { kbd { "?" } }),
     ];
-    let sections = SECTIONS.iter().map(|section| (section.label, html! { kbd { "g" } " " kbd { (section.key) } }));
+    let sections = sections.iter().map(|section| (section.label, html! { kbd { "g" } " " kbd { (section.key) } }));
+    ui::facts(keys.into_iter().chain(sections))
+}
+
+fn shortcuts() -> Markup {
     html! {
         dialog id="shortcuts" aria-label="Keyboard shortcuts" {
             div.stack {
                 h2 { "Keyboard shortcuts" }
-                (ui::facts(keys.into_iter().chain(sections)))
+                div id="keys" {}
                 div.row { button type="button" data-close { "Close" } }
             }
         }
@@ -114,12 +136,16 @@ fn icon(path: &str) -> Markup {
 }
 
 /// Adds the header and the notices to a view.
-pub(crate) fn update(console: &Console, location: &Location, view: View, reads: &Reads) -> Update {
+pub(crate) fn update(console: &Console, location: &Location, rendered: Rendered, reads: &Reads) -> Update {
+    let Rendered { view, sections } = rendered;
+    let current = current_section(&sections, location);
     let page = view.unwrap_or_else(|problem| Page::new(problem.title(), html! { div.card.alone { (problem) } }));
     let main = html! {
         div.page-header {
             div {
-                (breadcrumb(location))
+                @if let Some(section) = current.filter(|_| location.segments().len() > 1) {
+                    a.breadcrumb href=(section.path) { (section.label) }
+                }
                 div.row { h1 { (page.title) } (page.badges) }
                 div.muted { (page.subtitle) }
             }
@@ -145,15 +171,16 @@ pub(crate) fn update(console: &Console, location: &Location, view: View, reads: 
         title: page.title,
         html: main.into_string(),
         identity: identity.into_string(),
+        sections: navigation(&sections, current).into_string(),
+        keys: keys(&sections).into_string(),
         stale: reads.stale.is_some(),
     }
 }
 
-/// Links from the page of an object to its section.
-fn breadcrumb(location: &Location) -> Markup {
-    let [first, _, ..] = location.segments()[..] else { return html! {} };
-    let section = SECTIONS.iter().find(|section| section.path.strip_prefix('/') == Some(first));
-    html! { @if let Some(section) = section { a.breadcrumb href=(section.path) { (section.label) } } }
+/// Returns the section of a URL. The start page is the user's first section.
+fn current_section<'a>(sections: &[&'a Section], location: &Location) -> Option<&'a Section> {
+    let first = location.segments().first().copied();
+    sections.iter().copied().find(|section| first.is_none() || section.path.strip_prefix('/') == first)
 }
 
 /// Names the namespaces that were read for each kind, such as `Clusters and Shoots in a; AccessRequests in a, b`.

@@ -12,6 +12,7 @@ mod layout;
 mod links;
 mod listener;
 mod location;
+mod navigation;
 mod pages;
 mod problem;
 mod response;

@@ -12,6 +12,10 @@ pub(crate) fn cluster(namespace: &str, name: &str) -> Markup {
     object(&["clusters"], namespace, name)
 }
 
+pub(crate) fn snapshot(namespace: &str, name: &str) -> Markup {
+    object(&["snapshots"], namespace, name)
+}
+
 pub(crate) fn control_plane(namespace: &str, name: &str) -> Markup {
     object(&["control-planes"], namespace, name)
 }

@@ -76,10 +76,13 @@ impl Render for Problem {
         html! {
             div.empty.problem {
                 p.empty-title { (self.title()) }
-                p { (self.to_string()) }
                 @if matches!(self, Problem::Forbidden(_)) {
-                    p { "The console shows what your kubeconfig allows. Ask an administrator for a role." }
-                } @else if matches!(self, Problem::NotServed(_)) {
+                    p { "Your roles do not cover this. Ask an administrator of the platform for one that does." }
+                    details { summary { "Details" } (self.to_string()) }
+                } @else {
+                    p { (self.to_string()) }
+                }
+                @if matches!(self, Problem::NotServed(_)) {
                     p { "Check that the kubeconfig selects an Allotment platform, and that this feature is on." }
                 }
             }

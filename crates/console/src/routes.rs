@@ -1,70 +1,76 @@
-//! The route table of the views, and the sections of the navigation.
+//! The route table of the views.
 
+use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::hosts::HostConfig;
+use allotment_api::nodes::NodePool;
+use allotment_api::placement::Seed;
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterSnapshot};
 use futures::future::LocalBoxFuture;
+use kube::Resource;
+use kube::api::ApiResource;
 
 use crate::context::Context;
+use crate::navigation::Section;
+use crate::pages::object::{self, Subject};
 use crate::pages::{
-    cluster, clusters, control_plane, control_planes, new_request, overview, placement, profile, profiles, releases,
-    request, requests, search, seeds, shoot,
+    cluster, clusters, control_plane, control_planes, hosts, nodes, overview, placement, profile, profiles, providers,
+    releases, request, request_form, requests, search, seeds, shoot, snapshots,
 };
 use crate::problem::Problem;
 use crate::ui::View;
 
-/// An entry of the navigation.
-pub(crate) struct Section {
-    pub(crate) path: &'static str,
-    pub(crate) label: &'static str,
-    /// The key that opens the section after `g`.
-    pub(crate) key: char,
-    /// The data of an SVG path on a 24 by 24 grid.
-    pub(crate) icon: &'static str,
+/// A view, and the navigation around it.
+pub(crate) struct Rendered {
+    pub(crate) view: View,
+    pub(crate) sections: Vec<&'static Section>,
 }
 
-pub(crate) const SECTIONS: [Section; 7] = [
-    Section { path: "/", label: "Overview", key: 'o', icon: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z" },
-    Section { path: "/requests", label: "Requests", key: 'r', icon: "M4 13l3-8h10l3 8v6H4zM4 13h5l1 2h4l1-2h5" },
-    Section { path: "/clusters", label: "Clusters", key: 'c', icon: "M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10" },
-    Section {
-        path: "/control-planes",
-        label: "Control planes",
-        key: 'n',
-        icon: "M4 4h16v6H4zM4 14h16v6H4zM8 7h1M8 17h1",
-    },
-    Section {
-        path: "/placement",
-        label: "Placement",
-        key: 'p',
-        icon: "M3 10h5v4H3zM16 4h5v4h-5zM16 16h5v4h-5zM8 12h4M16 6h-4v12h4",
-    },
-    Section {
-        path: "/profiles",
-        label: "Cloud profiles",
-        key: 'f',
-        icon: "M12 4l9 4-9 4-9-4zM3 12l9 4 9-4M3 16l9 4 9-4",
-    },
-    Section { path: "/releases", label: "Releases", key: 'e', icon: "M4 4h8l8 8-8 8-8-8zM8 8h1" },
-];
-
 /// Renders the view at the context's URL.
-pub(crate) fn render(cx: &Context) -> LocalBoxFuture<'_, View> {
+pub(crate) async fn render(cx: &Context) -> Rendered {
+    let (view, sections) = tokio::join!(route(cx), cx.navigation.sections(&cx.platform.client, cx.known_namespaces()));
+    Rendered { view, sections }
+}
+
+fn route(cx: &Context) -> LocalBoxFuture<'_, View> {
     match cx.location.segments()[..] {
-        [] => Box::pin(overview::show(cx)),
+        [] => Box::pin(overview::home(cx)),
+        ["overview"] => Box::pin(overview::show(cx)),
         ["requests"] => Box::pin(requests::list(cx)),
-        ["requests", "new"] => Box::pin(new_request::show(cx)),
-        ["requests", namespace, name] => Box::pin(request::show(cx, namespace, name)),
+        ["requests", "new"] => Box::pin(request_form::show(cx)),
+        ["requests", ns, name] => tabs::<ClusterRequest>(cx, ns, name, request::show(cx, ns, name)),
+        ["requests", ns, name, "edit"] => Box::pin(request_form::edit(cx, ns, name)),
         ["clusters"] => Box::pin(clusters::list(cx)),
-        ["clusters", namespace, name] => Box::pin(cluster::show(cx, namespace, name)),
+        ["clusters", ns, name] => tabs::<Cluster>(cx, ns, name, cluster::show(cx, ns, name)),
+        ["snapshots"] => Box::pin(snapshots::list(cx)),
+        ["snapshots", ns, name] => tabs::<ClusterSnapshot>(cx, ns, name, snapshots::show(cx, ns, name)),
+        ["providers"] => Box::pin(providers::list(cx)),
+        ["providers", name] => tabs::<ClusterProvider>(cx, "", name, providers::show(cx, name)),
+        ["hosts"] => Box::pin(hosts::list(cx)),
+        ["hosts", name] => tabs::<HostConfig>(cx, "", name, hosts::show(cx, name)),
+        ["nodes"] => Box::pin(nodes::list(cx)),
+        ["nodes", ns, name] => tabs::<NodePool>(cx, ns, name, nodes::show(cx, ns, name)),
         ["control-planes"] => Box::pin(control_planes::list(cx)),
-        ["control-planes", namespace, name] => Box::pin(control_plane::show(cx, namespace, name)),
+        ["control-planes", ns, name] => tabs::<NestedControlPlane>(cx, ns, name, control_plane::show(cx, ns, name)),
         ["placement"] => Box::pin(placement::show(cx)),
-        ["placement", "seeds", name] => Box::pin(seeds::show(cx, name)),
-        ["placement", "shoots", namespace, name] => Box::pin(shoot::show(cx, namespace, name)),
+        ["placement", "seeds", name] => tabs::<Seed>(cx, "", name, seeds::show(cx, name)),
+        ["placement", "shoots", ns, name] => tabs::<Shoot>(cx, ns, name, shoot::show(cx, ns, name)),
         ["profiles"] => Box::pin(profiles::list(cx)),
-        ["profiles", name] => Box::pin(profile::cloud(cx, name)),
-        ["profiles", namespace, name] => Box::pin(profile::private(cx, namespace, name)),
+        ["profiles", name] => tabs::<CloudProfile>(cx, "", name, profile::cloud(cx, name)),
+        ["profiles", ns, name] => tabs::<PrivateCloudProfile>(cx, ns, name, profile::private(cx, ns, name)),
         ["releases"] => Box::pin(releases::list(cx)),
         ["releases", provider, config] => Box::pin(releases::show(cx, provider, config)),
         ["search"] => Box::pin(search::show(cx)),
         _ => Box::pin(async { Err(Problem::NotFound("The console has no page at this address.".to_owned())) }),
     }
+}
+
+/// Adds the Events and the YAML to the page of an object.
+fn tabs<'a, K: Resource<DynamicType = ()>>(
+    cx: &'a Context,
+    namespace: &'a str,
+    name: &'a str,
+    summary: impl Future<Output = View> + 'a,
+) -> LocalBoxFuture<'a, View> {
+    Box::pin(object::show(cx, Subject { resource: ApiResource::erase::<K>(&()), namespace, name }, Box::pin(summary)))
 }

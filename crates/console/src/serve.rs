@@ -28,7 +28,12 @@ const MAX_CONNECTIONS: usize = 256;
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Serves the console until a stop signal arrives.
-pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> LocalBoxFuture<'_, Outcome> {
+pub fn run(
+    target: &Target,
+    listen: SocketAddr,
+    mut namespaces: Vec<String>,
+    clusters_url: Option<String>,
+) -> LocalBoxFuture<'_, Outcome> {
     Box::pin(async move {
         // A warning would be printed again at every refresh.
         let platform = PlatformClient::connect_with_warnings(target, Box::new(|_| {})).await?;
@@ -40,7 +45,7 @@ pub fn run(target: &Target, listen: SocketAddr, mut namespaces: Vec<String>) -> 
         let user = user_info(&platform.client).await.ok().and_then(|user| user.username);
         let cache = Cache::new(platform.client.clone(), &namespaces, CacheShares::unlimited());
         let shell = Shell::new(&platform, is_explicit);
-        let console = Rc::new(Console::new(platform, user, cache, shell)?);
+        let console = Rc::new(Console { clusters_url, ..Console::new(platform, user, cache, shell)? });
         let guard = Rc::new(Guard::new(address)?);
         let stop = stop_signal()?;
         if !address.ip().is_loopback() {

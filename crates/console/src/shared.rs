@@ -48,6 +48,8 @@ pub struct Options {
     pub url: String,
     /// The URL of the platform's API server.
     pub server: String,
+    /// The URL below which the platform serves clusters, if it differs from `server`.
+    pub clusters_url: Option<String>,
     pub certificate_authority: Option<PathBuf>,
     pub issuer: IssuerOptions,
     /// The namespaces to try for every user.
@@ -67,6 +69,7 @@ pub fn run(options: Options) -> LocalBoxFuture<'static, Outcome> {
             issuer: Rc::new(Issuer::discover(options.issuer, format!("{origin}{CALLBACK_PATH}")).await?),
             logins: Logins::new()?,
             sessions: Sessions::new(options.cache_max_bytes),
+            clusters_url: options.clusters_url,
             namespaces: options.namespaces,
             session_lifetime: options.session_lifetime,
             origin,

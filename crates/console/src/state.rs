@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cache::Cache;
 use crate::certificates::Certificates;
+use crate::navigation::Navigation;
 use crate::problem::Problem;
 use crate::shell::Shell;
 
@@ -26,6 +27,9 @@ pub(crate) struct Console {
     pub(crate) ended: CancellationToken,
     pub(crate) cache: Arc<Cache>,
     pub(crate) certificates: Arc<Certificates>,
+    pub(crate) navigation: Arc<Navigation>,
+    /// The URL below which the platform serves clusters, if that is not the URL of its API server.
+    pub(crate) clusters_url: Option<String>,
     pub(crate) shell: Arc<Shell>,
     pub(crate) dry_run: Mutex<DryRun>,
 }
@@ -43,6 +47,8 @@ impl Console {
             ended: CancellationToken::new(),
             cache: Arc::new(cache),
             certificates: Arc::default(),
+            navigation: Arc::default(),
+            clusters_url: None,
             shell: Arc::new(shell),
             dry_run: Mutex::new(DryRun::new(&platform)?),
             platform,

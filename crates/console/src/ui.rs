@@ -3,6 +3,9 @@
 //! maud escapes every value, and the console never uses `PreEscaped`. The content security policy forbids `style`
 //! attributes, so sizes are SVG attributes and colors are classes.
 
+mod forms;
+mod prose;
+
 use std::collections::BTreeMap;
 
 use allotment_views::format::age;
@@ -10,6 +13,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, Render, html};
 
+pub(crate) use self::forms::{Button, DURATIONS, dialog, field, options};
+pub(crate) use self::prose::{explained, sentence, sentences, words};
 use crate::context::Context;
 use crate::problem::Problem;
 
@@ -59,6 +64,8 @@ pub(crate) enum Tone {
     Bad,
     Info,
     Neutral,
+    /// Something that belongs to one team.
+    Reserved,
 }
 
 impl Tone {
@@ -69,6 +76,7 @@ impl Tone {
             Tone::Bad => "bad",
             Tone::Info => "info",
             Tone::Neutral => "neutral",
+            Tone::Reserved => "reserved",
         }
     }
 }
@@ -81,6 +89,11 @@ pub(crate) fn card(title: &str, body: impl Render) -> Markup {
 /// Renders a card with a note or a link next to its title.
 pub(crate) fn card_with(title: &str, aside: impl Render, body: impl Render) -> Markup {
     html! { section.card data-key=(title) { header { h2 { (title) } div.aside { (aside) } } (body) } }
+}
+
+/// Renders a card that is closed until the user opens it.
+pub(crate) fn folded(title: &str, body: impl Render) -> Markup {
+    html! { details.card data-key=(title) { summary { (title) } (body) } }
 }
 
 /// Renders a table from rows of cells. On a narrow screen, each row becomes a block of the values that it has.
@@ -160,6 +173,10 @@ pub(crate) fn tabs(cx: &Context, param: &str, choices: &[(&str, &str, usize)]) -
 
 pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
     html! { span class={ "badge " (tone.class()) } { (text) } }
+}
+
+pub(crate) fn readiness(is_ready: bool) -> Markup {
+    if is_ready { badge(Tone::Good, "Ready") } else { badge(Tone::Bad, "Not ready") }
 }
 
 /// Renders usage against a limit, which turns to a warning when it is reached.
@@ -253,39 +270,6 @@ pub(crate) fn labels(labels: &BTreeMap<String, String>) -> Option<(&'static str,
     (!labels.is_empty()).then_some(("Labels", list))
 }
 
-/// Renders a button that opens a dialog, whose form posts to an action. `id` must be unique on the page.
-pub(crate) fn dialog(id: &str, button: &Button<'_>, title: &str, body: Markup) -> Markup {
-    html! {
-        button.danger[button.is_destructive] type="button" id={ (id) "-button" } data-dialog=(id) { (button.label) }
-        dialog id=(id) aria-label=(title) {
-            form.stack data-action=(button.action) autocomplete="off" {
-                h2 { (title) }
-                @for (name, value) in button.fields { input type="hidden" name=(name) value=(value); }
-                (body)
-                div.outcome role="alert" data-keep {}
-                div.row {
-                    button type="button" data-close { "Cancel" }
-                    button.primary.danger[button.is_destructive] type="submit" { (button.label) }
-                }
-            }
-        }
-    }
-}
-
-/// The button of a [`dialog`], and the action that it confirms.
-pub(crate) struct Button<'a> {
-    pub(crate) label: &'a str,
-    pub(crate) action: &'a str,
-    /// The arguments of the action, in addition to the dialog's own fields.
-    pub(crate) fields: &'a [(&'a str, &'a str)],
-    pub(crate) is_destructive: bool,
-}
-
-/// Renders a labeled form control, which must have the ID `id`.
-pub(crate) fn field(id: &str, label: &str, hint: &str, control: Markup) -> Markup {
-    html! { div.field { label for=(id) { (label) } (control) @if !hint.is_empty() { span.muted.small { (hint) } } } }
-}
-
 /// Renders status conditions. Their status has no color, because `True` is not always good.
 pub(crate) fn conditions(cx: &Context, conditions: &[Condition]) -> Markup {
     if conditions.is_empty() {
@@ -293,9 +277,9 @@ pub(crate) fn conditions(cx: &Context, conditions: &[Condition]) -> Markup {
     }
     let rows = conditions.iter().map(|condition| {
         let (status, changed) = (badge(Tone::Neutral, &condition.status), condition.last_transition_time.0);
-        cells![condition.type_, status, condition.reason, condition.message, time(cx, Some(changed))]
+        cells![condition.type_, status, explained(&condition.message, &condition.reason), time(cx, Some(changed))]
     });
-    table(&["Condition", "Status", "Reason", "Message", "Changed"], rows)
+    table(&["Condition", "Status", "Detail", "Changed"], rows)
 }
 
 #[cfg(test)]

@@ -46,6 +46,7 @@ spec:
         - --listen=0.0.0.0:8080
         - --url={{ $url }}
         - --server=https://kubernetes.default.svc
+        - --clusters-url={{ .Values.clusters.url }}
         - --certificate-authority=/etc/allot/console/kubernetes.crt
         - --oidc-issuer-url={{ required "console.oidc.issuerURL: set the issuer that the API server trusts" $oidc.issuerURL }}
         - {{ required "console.oidc.clientID: set a client ID that the API server accepts" $oidc.clientID | print "--oidc-client-id=" | quote }}

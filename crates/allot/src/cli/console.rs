@@ -32,6 +32,9 @@ pub(crate) struct Console {
     /// Namespace to show if you cannot list all namespaces (repeatable), in addition to that of the kubeconfig context
     #[arg(short, long = "namespace", value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespaces: Vec<String>,
+    /// The --url of `allot controllers`. The console lists Pods only at this URL and at the platform's
+    #[arg(long, value_name = "URL", value_parser = url)]
+    pub(crate) clusters_url: Option<String>,
     #[command(flatten)]
     shared: SharedFlags,
 }
@@ -81,6 +84,7 @@ impl Console {
             listen: self.listen,
             url: flags.url?,
             server: flags.server?,
+            clusters_url: self.clusters_url.clone(),
             certificate_authority: flags.certificate_authority,
             issuer: IssuerOptions {
                 url: flags.oidc_issuer_url?,

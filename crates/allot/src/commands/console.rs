@@ -8,7 +8,7 @@ use crate::cli::Console;
 
 pub(super) async fn run(target: &Target, arguments: Console) -> Outcome {
     match arguments.shared_options() {
-        None => serve::run(target, arguments.listen, arguments.namespaces).await,
+        None => serve::run(target, arguments.listen, arguments.namespaces, arguments.clusters_url).await,
         Some(_) if target.kubeconfig.is_some() || target.context.is_some() => {
             let message = "a shared console acts only with its users' tokens; remove --kubeconfig and --context";
             Err(Failure::new(Code::Usage, message))

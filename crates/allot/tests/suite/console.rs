@@ -106,6 +106,7 @@ async fn serves_only_its_own_page_and_only_what_rbac_allows() {
     let console = Console::start(&env, &env.kubeconfig(), &[]).await;
     rejects_foreign_requests(&console, &admin).await;
     grants_access_without_showing_credentials(&env, &console, &admin).await;
+    corrects_only_requests_without_a_cluster(&console).await;
     follows_the_permissions_of_a_tenant(&env, &admin).await;
 }
 
@@ -166,10 +167,29 @@ async fn grants_access_without_showing_credentials(env: &TestEnv, console: &Cons
     assert!(credentials(downloaded).iter().all(|token| !shown.contains(token)), "a page contains a token");
 
     // A confirmation does not apply to a later object with the same name.
-    for action in ["revoke", "delete"] {
+    for action in ["revoke", "delete", "kubeconfig", "request"] {
         assert_eq!(console.act(action, select(Some("earlier".to_owned()))).await.0, 422, "{action}");
     }
     assert!(api.get("hidden").await.expect("the access remains").metadata.deletion_timestamp.is_none());
+}
+
+async fn corrects_only_requests_without_a_cluster(console: &Console) {
+    let fields = |version: &str| json!({"namespace": "other", "name": "retry", "purpose": "mcp", "version": version, "role": "view"});
+    assert_eq!(console.act("request", fields("1.12")).await.1["location"], "/requests/other/retry?role=view");
+    let mut page = console.watch("/requests/other/retry").await;
+    page.wait_for("This request is denied").await;
+    assert_eq!(console.act("request", fields("")).await.0, 200);
+    page.wait_for("This cluster runs no Pods").await;
+    assert_eq!(console.act("request", fields("1.12")).await.0, 422);
+    console.watch("/requests/other/retry?tab=events").await.wait_for("Last seen").await;
+    assert!(
+        !console
+            .watch("/requests/other/retry?tab=yaml")
+            .await
+            .wait_for("runsPods: false")
+            .await
+            .contains("managedFields")
+    );
 }
 
 /// Returns the tokens and keys in a kubeconfig.
@@ -210,11 +230,12 @@ async fn follows_the_permissions_of_a_tenant(env: &TestEnv, admin: &kube::Client
 
     let console = Console::start(env, &kubeconfig, &["-n", "team", "-n", "other"]).await;
     let mut page = console.watch("/requests").await;
-    let empty = page.wait_for("No requests yet").await;
-    assert!(empty.contains("This page covers Clusters in other, team; ClusterRequests in team."), "{empty}");
+    let empty = page.wait_for("No clusters yet").await;
+    assert!(empty.contains("This page covers ClusterRequests in team.") && !empty.contains("/providers"), "{empty}");
+    console.watch("/clusters").await.wait_for("Clusters in other, team").await;
     let request = json!({"metadata": {"name": "own"}, "spec": {"purposes": ["unknown"]}});
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), request).await;
-    assert!(!page.wait_for("/requests/team/own").await.contains("hidden"));
+    assert!(!page.wait_for("/requests/team/own").await.contains("other/hidden"));
     console.watch("/requests/other/hidden").await.wait_for("You do not have access").await;
     let fields = json!({"namespace": "team", "name": "second", "purpose": "mcp"});
     assert_eq!(console.act("request", fields).await.0, 403);

@@ -4,11 +4,12 @@
 //   data-key      identifies an element across updates
 //   data-keep     marks an element whose content this script owns
 //   data-param    binds an input to a query parameter
+//   data-reload   copies a form field to its query parameter, because the other fields depend on it
 //   data-action   posts a form to an action
 //   data-preview  posts the form to an action on every edit, and shows the result in its `.preview`
 //   data-dialog, data-close, data-copy, data-shortcut
 
-/** @typedef {{title: string, html: string, identity: string, stale: boolean}} Update */
+/** @typedef {{title: string, html: string, identity: string, sections: string, keys: string, stale: boolean}} Update */
 /** @typedef {{html?: string, message?: string, location?: string, download?: {name: string, text: string}}} Reply */
 
 const RETRY_INTERVAL_MS = 1000;
@@ -17,6 +18,7 @@ const TOAST_DURATION_MS = 8000;
 
 const main = element("#main", HTMLElement);
 const search = element("#search", HTMLInputElement);
+const menu = element("#menu", HTMLButtonElement);
 // The server escapes all text. This policy is the only way from a string to markup.
 const policy = window.trustedTypes?.createPolicy("console", { createHTML: (html) => html });
 
@@ -123,6 +125,7 @@ function patch(target, source) {
 /** @param {Update} update */
 function show(update) {
   const isFirst = shownPath === null;
+  const isNewUrl = main.hasAttribute("aria-busy");
   if (shownPath === location.pathname) {
     patchChildren(main, parse(update.html));
   } else {
@@ -134,9 +137,11 @@ function show(update) {
   main.removeAttribute("aria-busy");
   document.title = `${update.title} · Allotment`;
   patchChildren(element("#identity", HTMLElement), parse(update.identity));
+  patchChildren(element("#sections", HTMLElement), parse(update.sections));
+  patchChildren(element("#keys", HTMLElement), parse(update.keys));
   setConnection(update.stale ? "Platform unreachable" : "Live", update.stale ? "warning" : "good");
-  const form = main.querySelector("form:has(.preview:empty)");
-  if (form instanceof HTMLFormElement) void preview(form);
+  const form = main.querySelector("form:has(.preview):not(dialog form)");
+  if (form instanceof HTMLFormElement && (isNewUrl || form.querySelector(".preview:empty"))) void preview(form);
 }
 
 /**
@@ -209,8 +214,17 @@ function lock() {
   shownPath = null;
   main.replaceChildren(element("#locked", HTMLTemplateElement).content.cloneNode(true));
   main.removeAttribute("aria-busy");
-  element("#identity", HTMLElement).replaceChildren();
+  for (const part of ["#identity", "#sections"]) element(part, HTMLElement).replaceChildren();
   setConnection("Signed out", "bad");
+}
+
+/**
+ * Returns the fields of a form. The values of controls with the same name are separated by spaces.
+ * @param {HTMLFormElement} form
+ */
+function fieldsOf(form) {
+  const data = new FormData(form);
+  return Object.fromEntries([...data.keys()].map((name) => [name, data.getAll(name).join(" ")]));
 }
 
 /**
@@ -220,7 +234,7 @@ function lock() {
  * @returns {Promise<Reply>}
  */
 async function post(action, form, signal = null) {
-  const body = JSON.stringify(Object.fromEntries(new FormData(form)));
+  const body = JSON.stringify(fieldsOf(form));
   const response = await call(`/actions/${action}`, { method: "POST", body, signal });
   if (response.headers.get("content-type") !== "application/json") throw new Error(await response.text());
   return response.json();
@@ -289,15 +303,10 @@ function load() {
     localStorage.setItem("token", token);
     history.replaceState(null, "", location.pathname + location.search);
   }
-  for (const timer of ["search", "filter", "preview"]) window.clearTimeout(timers.get(timer));
-  const section = `/${location.pathname.split("/")[1] ?? ""}`;
-  for (const link of document.querySelectorAll("[data-shortcut]")) {
-    link.ariaCurrent = link.getAttribute("href") === section ? "page" : null;
-    if (link.ariaCurrent)
-      link.parentElement?.scrollTo({ left: link instanceof HTMLElement ? link.offsetLeft - 48 : 0 });
-  }
+  for (const timer of ["search", "filter", "preview", "reload"]) window.clearTimeout(timers.get(timer));
+  menu.ariaExpanded = "false";
   if (document.activeElement !== search) {
-    search.value = section === "/search" ? (new URLSearchParams(location.search).get("q") ?? "") : "";
+    search.value = location.pathname === "/search" ? (new URLSearchParams(location.search).get("q") ?? "") : "";
   }
   main.setAttribute("aria-busy", "true");
   void watch();
@@ -313,6 +322,20 @@ function setParameter(input) {
   url.searchParams.delete("page");
   url.searchParams.set(input.dataset.param ?? "", input.value);
   navigate(url, true);
+}
+
+/** @param {HTMLFormElement} form */
+function reload(form) {
+  const [url, fields] = [new URL(location.href), fieldsOf(form)];
+  for (const { name, dataset } of form.querySelectorAll("input")) {
+    if ("reload" in dataset) url.searchParams.set(name, fields[name] ?? "");
+  }
+  navigate(url, true);
+}
+
+function toggleMenu() {
+  menu.ariaExpanded = String(menu.ariaExpanded !== "true");
+  window.scrollTo(0, 0);
 }
 
 /** @param {1 | -1} step */
@@ -337,7 +360,10 @@ function applyTheme() {
 
 /** @param {string} id */
 function openDialog(id) {
-  element(`#${CSS.escape(id)}`, HTMLDialogElement).showModal();
+  const dialog = element(`#${CSS.escape(id)}`, HTMLDialogElement);
+  dialog.showModal();
+  const form = dialog.querySelector("form:has(.preview)");
+  if (form instanceof HTMLFormElement) void preview(form);
 }
 
 /** @param {Element} command */
@@ -347,7 +373,7 @@ async function copy(command) {
   // The clipboard needs a secure context. Elsewhere, the user copies the selection.
   if (!window.isSecureContext) return;
   await navigator.clipboard.writeText(code.textContent ?? "");
-  toast("Copied the command.");
+  toast("Copied to the clipboard.");
 }
 
 // Events
@@ -363,6 +389,7 @@ document.addEventListener("click", (event) => {
   else if (target.matches("[data-close]")) target.closest("dialog")?.close();
   else if (target.matches("[data-copy]") && target.parentElement) void copy(target.parentElement);
   else if (target.matches("#theme")) switchTheme();
+  else if (target === menu) toggleMenu();
 });
 
 document.addEventListener("input", ({ target }) => {
@@ -372,7 +399,8 @@ document.addEventListener("input", ({ target }) => {
     debounce("filter", TYPING_DELAY_MS, () => setParameter(target));
   } else if (target instanceof Element) {
     const form = target.closest("[data-preview]")?.closest("form");
-    if (form) debounce("preview", TYPING_DELAY_MS, () => preview(form));
+    if (form && target.matches("[data-reload]")) debounce("reload", TYPING_DELAY_MS, () => reload(form));
+    else if (form) debounce("preview", TYPING_DELAY_MS, () => preview(form));
   }
 });
 

@@ -1,14 +1,22 @@
 //! The access to a cluster: who has which permissions until when, and the dialogs that change it.
 
-use allotment_api::requests::ClusterRequest;
-use allotment_client::roles::Role;
+use allotment_client::person;
 use allotment_core::write::ObjectKey;
-use kube::ResourceExt as _;
 use maud::{Markup, html};
 
 use super::summaries::{self, AccessRow};
 use crate::context::Context;
 use crate::ui::{self, Button, cells};
+
+/// A working day, which the default lifetime of a token covers.
+pub(super) const DEFAULT_TTL: &str = "8h";
+const DEFAULT_ROLE: &str = "edit";
+const ROLES: [(&str, &str); 4] = [
+    ("view", "view: read, except Secrets"),
+    ("edit", "edit: deploy applications"),
+    ("admin", "admin: also manage roles"),
+    ("cluster-admin", "cluster-admin: full access"),
+];
 
 /// Renders one page of AccessRequests.
 pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) -> Markup {
@@ -17,16 +25,23 @@ pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) 
     }
     let (page, pager) = ui::paged(cx, "access", all);
     let rows = page.iter().map(|(key, access)| {
-        let name = html! { strong data-key=(access.uid) { span.muted { (key.namespace) "/" } wbr; (key.name) } };
+        let colleague = access.request.as_ref().and_then(|it| key.name.strip_prefix(it.name.as_str())?.strip_prefix('.'));
+        let name = html! {
+            strong data-key=(access.uid) title=(key.to_string()) {
+                @if let Some(colleague) = colleague { span.muted { "Shared with " } (person::decode(colleague)) }
+                @else { span.muted { (key.namespace) "/" } wbr; (key.name) }
+            }
+        };
+        let is_confined = access.namespaces.iter().all(Option::is_some);
         let role = html! {
-            (access.role)
+            @if access.role == "cluster-admin" && is_confined { "full access" } @else { (access.role) }
             @for namespace in &access.namespaces {
                 div.muted.small {
                     @if let Some(namespace) = namespace { "in " (namespace) } @else { "cluster-wide" }
                 }
             }
         };
-        let state = html! { (summaries::state(access.state)) div.muted.small { (access.cause) } };
+        let state = html! { (summaries::state(access.state)) @if let Some((message, reason)) = &access.cause { (ui::explained(message, reason)) } };
         let until = match (access.ends, &access.ttl) {
             (None, Some(ttl)) => html! { (ttl) " after the grant" },
             (None, None) => html! { "When revoked" },
@@ -64,40 +79,46 @@ fn revoke(cx: &Context, key: &ObjectKey, access: &AccessRow) -> Markup {
 }
 
 /// Renders the button that requests or changes the access that has the name of the request.
-pub(super) fn request(cx: &Context, request: &ClusterRequest, current: Option<&AccessRow>) -> Markup {
-    let (key, uid) = (ObjectKey::of(&request.metadata), request.uid().unwrap_or_default());
-    let fields = identify(&key, &uid);
-    let label = if current.is_some() { "Change access" } else { "Request access" };
-    let button = Button { label, action: "access", fields: &fields, is_destructive: false };
-    // The preselected role must not widen existing access.
-    let roles = Role::ALL.iter().map(|role| role.as_str());
-    let selected = current.map_or(Some(Role::ClusterAdmin.as_str()), |it| roles.clone().find(|role| *role == it.role));
-    let selected = selected.unwrap_or(Role::View.as_str());
-    let ttl_hint = match current.and_then(|access| access.ttl.as_ref()) {
-        Some(ttl) => format!("Empty keeps {ttl}."),
-        None => "Empty lasts until revoked.".to_owned(),
-    };
+pub(super) fn request(cx: &Context, key: &ObjectKey, uid: &str, current: Option<&AccessRow>) -> Markup {
+    let fields = identify(key, uid);
+    let label = if current.is_some_and(AccessRow::is_granted) { "Change access" } else { "Request access" };
+    let button = Button { label, action: "kubeconfig", fields: &fields, is_destructive: false };
     let body = html! {
-        @if current.is_some() {
-            p { "The role replaces the current permissions. With a new duration, existing kubeconfigs stop working." }
+        p {
+            @if current.is_some() { "The role replaces the current permissions. " }
+            "The download of the kubeconfig starts when the access is granted."
         }
-        div.fields data-preview="preview-access" {
-            (ui::field("role", "Role", "On a shared cluster, it applies in your namespace.", html! {
-                select id="role" name="role" { @for role in roles { option selected[role == selected] { (role) } } }
-            }))
-            (ui::field("ttl", "Duration", &ttl_hint, html! { input id="ttl" name="ttl" placeholder="8h"; }))
-        }
-        div.preview data-keep { (request_command(cx, &key.namespace, &key.name, selected, "")) }
+        div data-preview="preview-access" { (own_terms(cx, current)) }
+        div.preview data-keep {}
     };
     ui::dialog("request-access", &button, &format!("{label} to {key}"), body)
 }
 
-pub(crate) fn request_command(cx: &Context, namespace: &str, name: &str, role: &str, ttl: &str) -> Markup {
-    let mut words = vec!["allot", "create", "cluster", name, "-n", namespace, "--role", role];
-    if !ttl.is_empty() {
-        words.extend(["--ttl", ttl]);
+/// Renders the role and the duration of the user's own access. The preselection never widens existing access.
+pub(super) fn own_terms(cx: &Context, current: Option<&AccessRow>) -> Markup {
+    let param = |name: &str| Some(cx.param(name)).filter(|value| !value.is_empty());
+    match current {
+        Some(access) => terms("own", if access.role == "custom" { "view" } else { access.role }, ""),
+        None => terms("own", param("role").unwrap_or(DEFAULT_ROLE), param("ttl").unwrap_or(DEFAULT_TTL)),
     }
-    ui::command(cx, &words)
+}
+
+/// Renders the fields for a role and a duration, whose IDs start with `id`. An empty `ttl` keeps the current one.
+pub(super) fn terms(id: &str, role: &str, ttl: &str) -> Markup {
+    let unchanged = ttl.is_empty().then_some(("", "As before"));
+    let durations: Vec<_> = unchanged.into_iter().chain(ui::DURATIONS).chain([("never", "Until revoked")]).collect();
+    let select = |name: &str, label: &str, hint: &str, options: Markup| {
+        let id = format!("{id}-{name}");
+        ui::field(&id, label, hint, html! { select id=(id) name=(name) { (options) } })
+    };
+    let role_hint = "New namespaces and CRDs need cluster-admin on a dedicated cluster.";
+    let ttl_hint = "Tokens and webhooks created with this access can end with it.";
+    html! {
+        div.fields {
+            (select("role", "Role", role_hint, ui::options(&ROLES, role)))
+            (select("ttl", "Duration", ttl_hint, ui::options(&durations, ttl)))
+        }
+    }
 }
 
 /// Returns the arguments that select one instance of an object.

@@ -1,16 +1,17 @@
 //! One Cluster: its tenants, their storage usage, and who has which access until when.
 
-use allotment_api::requests::{Cluster, DeletionPolicy};
+use allotment_api::requests::{Cluster, ClusterProvider, DeletionPolicy};
 use allotment_client::overview;
 use allotment_core::quota::{FULL_PERCENT, QuotaUsage};
 use allotment_core::write::ObjectKey;
 use allotment_views::format;
+use allotment_views::overview::ClusterSummary;
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
-use super::summaries::{self, AccessRow, ClusterRow};
-use super::{access, clusters, hosts};
-use crate::cache::Cached as _;
+use super::summaries::{self, AccessRow, ClusterRow, RequestRow};
+use super::{access, clusters, hosts, pods, providers};
+use crate::cache::{Cached as _, Objects};
 use crate::context::Context;
 use crate::links;
 use crate::ui::{self, Page, Tone, View, cells};
@@ -41,25 +42,43 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let quotas = usage.iter().flatten().flat_map(|report| &report.quotas);
     let quotas: Vec<&QuotaUsage> = quotas.filter(|quota| quota.cluster == summary.name).collect();
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
+    let named = access.iter().flat_map(Objects::entries).filter(|(_, access)| access.cluster.as_ref() == Some(&key));
+    let rows: Vec<_> = named.filter(|(_, access)| is_current(access)).collect();
+    let runs_pods = runs_pods(cx, &key, &summary).await;
+    let pods = if summary.health == "Ready" {
+        pods::card(cx, runs_pods, &rows).await
+    } else {
+        html! {}
+    };
     let body = html! {
-        @if !message.is_empty() { (ui::notice(summaries::tone(summary.health), summary.health, &message)) }
+        @if !message.is_empty() { (ui::notice(summaries::tone(summary.health), "This cluster is not ready", ui::sentence(&message))) }
         (ui::card("Details", details))
         (ui::card("Tenants", tenants(cx, &cluster)))
         (ui::card("Access", ui::or_problem(&access, |all| {
-            let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
-            let named = all.entries().filter(|(_, access)| access.cluster.as_ref() == Some(&key));
-            let rows: Vec<_> = named.filter(|(_, access)| is_current(access)).collect();
             let table = access::table(cx, &rows, "Tenants request access on the pages of their requests.");
             html! {
                 @if !all.is_complete { p.pad.muted { "There may be other access in namespaces that you cannot read." } }
                 @if all.is_complete || !rows.is_empty() { (table) }
             }
         })))
+        (pods)
         @if let Some(usage) = &summary.host_usage { (hosts::quota(usage)) }
         @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }
-        (ui::card("Conditions", ui::conditions(cx, conditions)))
+        (ui::folded("Conditions", ui::conditions(cx, conditions)))
     };
-    Ok(Page::new(name, body).subtitle(format!("Cluster in namespace {namespace}")).badges(clusters::badges(&summary)))
+    Ok(Page::new(name, body)
+        .subtitle(format!("Cluster in namespace {namespace}"))
+        .badges(clusters::badges(&summary, runs_pods)))
+}
+
+/// Returns whether the Cluster runs Pods. A user who cannot read its provider learns that from a request.
+async fn runs_pods(cx: &Context, key: &ObjectKey, cluster: &ClusterSummary) -> Option<bool> {
+    if let Ok(providers) = cx.list::<ClusterProvider>().await {
+        return providers::runs_pods(&providers, cluster);
+    }
+    let requests = cx.list::<RequestRow>().await.ok()?;
+    requests.iter().find(|request| request.cluster.as_ref() == Some(key))?.runs_pods
 }
 
 fn tenants(cx: &Context, cluster: &Cluster) -> Markup {

@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 
+use allotment_api::requests::ClusterProvider;
 use allotment_core::write::ObjectKey;
 use allotment_views::overview::{ClusterSummary, PurposeSummary, capacity, health_rank, tenant_limits};
 use maud::{Markup, html};
 
+use super::providers;
 use super::requests::new_button;
 use super::summaries::{self, AccessRow, ClusterRow};
 use crate::context::Context;
@@ -29,6 +31,8 @@ pub(crate) async fn list(cx: &Context) -> View {
     let (clusters, purposes) = (clusters?, purposes.unwrap_or_default());
     let mut found: Vec<_> = clusters.entries().filter(|(_, cluster)| matches(cx, cluster)).collect();
     let tabs = TABS.map(|(value, label, keep)| (value, label, found.iter().filter(|(_, row)| keep(row)).count()));
+    // A tenant cannot read shared Clusters, so their number is unknown.
+    let tabs: Vec<_> = tabs.into_iter().filter(|(value, ..)| clusters.is_complete || *value != "shared").collect();
     if let Some((.., keep)) = TABS.iter().find(|(value, ..)| *value == cx.param("show")) {
         found.retain(|(_, cluster)| keep(cluster));
     }
@@ -38,6 +42,7 @@ pub(crate) async fn list(cx: &Context) -> View {
         *live.entry(uid).or_default() += 1;
     }
 
+    let providers = cx.list::<ClusterProvider>().await.ok();
     // A count over some namespaces would understate the access.
     let has_all_access = access.as_ref().is_ok_and(|all| all.is_complete);
     let row = |key: &ObjectKey, cluster: &ClusterSummary| {
@@ -46,7 +51,7 @@ pub(crate) async fn list(cx: &Context) -> View {
         };
         cells![
             links::cluster(&key.namespace, &key.name),
-            badges(cluster),
+            badges(cluster, providers.as_ref().and_then(|all| providers::runs_pods(all, cluster))),
             cluster.purposes.join(", "),
             tenants(cluster, &purposes),
             access,
@@ -84,9 +89,9 @@ pub(super) fn matches(cx: &Context, cluster: &ClusterRow) -> bool {
     cx.param("q").is_empty() || ui::matches(cx, &[name, health, provider, version, &purposes.join(" ")])
 }
 
-pub(super) fn badges(cluster: &ClusterSummary) -> Markup {
+pub(super) fn badges(cluster: &ClusterSummary, runs_pods: Option<bool>) -> Markup {
     html! {
-        (summaries::state(cluster.health))
+        (summaries::state(cluster.health)) " " (summaries::pods_badge(runs_pods))
         @if cluster.spare {
             " " (ui::badge(Tone::Info, "Spare"))
         } @else if cluster.idle_since.is_some() {

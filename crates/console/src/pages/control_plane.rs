@@ -51,7 +51,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     };
     let body = html! {
         (reader.caveats())
-        @if let Some(cause) = not_ready(&ncp) { (ui::notice(Tone::Warning, "Not ready", cause)) }
+        @if let Some(cause) = not_ready(&ncp) { (ui::notice(Tone::Warning, "This control plane is not ready", ui::sentence(&cause))) }
         @if is_outdated(&ncp.metadata, &status) { (ui::notice(Tone::Info, "This status is outdated", OUTDATED)) }
         @if let Some(target) = ncp.annotations().get(names::ROTATE) {
             (ui::notice(Tone::Info, "Rotating", format!("A rotation of {target} is in progress.")))
@@ -83,10 +83,8 @@ fn component_card(component: &Component, settings: Settings) -> Markup {
         ul.remarks {
             @if is_outdated(&component.metadata, &status) { li { (OUTDATED) } }
             @for condition in &status.conditions {
-                li {
-                    strong { (condition.type_) "=" (condition.status) } " " span.muted { "(" (condition.reason) ")" }
-                    " " (condition.message)
-                }
+                @let code = format!("{}={} ({})", condition.type_, condition.status, condition.reason);
+                li { (ui::explained(&condition.message, &code)) }
             }
             @for member in &status.members { li { strong { "Member" } " " (member_state(member)) } }
         }

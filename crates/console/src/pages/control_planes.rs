@@ -83,7 +83,7 @@ fn row(cx: &Context, key: &ObjectKey, plane: &ControlPlaneSummary) -> Vec<Markup
         phase,
         lists::optional(plane.version.as_ref()),
         lists::optional(plane.runtime.as_ref()),
-        lists::optional(plane.problem.as_ref()),
+        lists::optional(plane.problem.as_deref().map(ui::sentence)),
         ui::time(cx, plane.created),
     ]
 }
@@ -96,5 +96,5 @@ pub(super) fn phase_badge(phase: Option<&str>) -> Markup {
         Some("Provisioning") => Tone::Info,
         _ => Tone::Neutral,
     };
-    ui::badge(tone, phase.unwrap_or("Unknown"))
+    ui::badge(tone, &ui::words(phase.unwrap_or("Unknown")))
 }

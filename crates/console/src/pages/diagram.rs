@@ -15,16 +15,22 @@ use crate::ui::Tone;
 pub(super) const MAX_ROWS: usize = 8;
 /// Maximum number of names in a box.
 const MAX_LINES: usize = 5;
-// Lengths in SVG units. Text is cut to fit, which assumes a monospace font.
+// Lengths in SVG units. Text is cut to fit, by the width of a wide letter.
 const WIDTH: usize = 1040;
 const CHAR_WIDTH: usize = 8;
-const LINE_HEIGHT: usize = 20;
+const LINE_HEIGHT: usize = 22;
 const PADDING: usize = 12;
 const GAP: usize = 14;
 const TOP: usize = 28;
 const GROUPS: Column = Column { x: 1, width: 230 };
 const PROJECTS: Column = Column { x: 281, width: 250 };
 const SEEDS: Column = Column { x: 679, width: 360 };
+const LEGEND: [(Tone, &str); 4] = [
+    (Tone::Neutral, "No restriction"),
+    (Tone::Info, "Restricted by a SeedBinding"),
+    (Tone::Reserved, "Reserved Seed"),
+    (Tone::Bad, "Reaches no Seed"),
+];
 
 #[derive(Clone, Copy)]
 struct Column {
@@ -37,9 +43,10 @@ struct Node {
     y: usize,
     height: usize,
     tone: Tone,
-    title: String,
-    /// A name at the start of each line, and a remark at its end.
-    lines: Vec<(String, String)>,
+    /// The names of the objects in the box, each with a remark at the end of its line.
+    names: Vec<(String, String)>,
+    /// The lines below the names.
+    notes: Vec<String>,
 }
 
 /// Renders the picture. Rows of the same group must be adjacent.
@@ -53,7 +60,7 @@ pub(super) fn render(rows: &[Row<'_>], seeds: &[SeedSummary]) -> Markup {
     let headings = [(GROUPS, "Groups"), (PROJECTS, "Projects"), (SEEDS, "Seeds")];
     let (headings, left) = if groups.is_empty() { (&headings[1..], PROJECTS.x - 1) } else { (&headings[..], 0) };
     html! {
-        div.diagram.scroll tabindex="0" role="group" aria-label="Placement map" {
+        div.diagram.scroll.wide-only tabindex="0" role="group" aria-label="Placement map" {
             svg role="img" viewBox={ (left) " 0 " (WIDTH - left) " " (height) } width=(WIDTH - left)
                 aria-label="The Seeds that each group and project can reach. The table below has the same content." {
                 @for (column, heading) in headings { text.heading x=(column.x) y="14" { (heading) } }
@@ -68,6 +75,10 @@ pub(super) fn render(rows: &[Row<'_>], seeds: &[SeedSummary]) -> Markup {
                 @for (node, _) in groups.iter().chain(&seeds) { (node.draw()) }
                 @for node in &projects { (node.draw()) }
             }
+            div.legend {
+                @for (tone, label) in LEGEND { span class=(tone.class()) { (label) } }
+                "Lines lead from projects to the Seeds that their Shoots can use."
+            }
         }
     }
 }
@@ -77,15 +88,15 @@ fn group_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node]) -> Vec<(Node, Vec<&'a
     let mut groups: Vec<(Node, Vec<&Node>)> = Vec::new();
     for (row, project) in rows.iter().zip(projects) {
         let Some(name) = row.group else { continue };
-        if let Some((group, members)) = groups.last_mut().filter(|(group, _)| group.title == name) {
+        if let Some((group, members)) = groups.last_mut().filter(|(group, _)| group.names[0].0 == name) {
             group.height = project.bottom() - group.y;
             members.push(project);
             continue;
         }
         let bindings = bindings(row, "ProjectGroup");
         let tone = if bindings.is_some() { Tone::Info } else { Tone::Neutral };
-        let lines = vec![(bindings.unwrap_or_else(|| "no SeedBinding".to_owned()), String::new())];
-        let node = Node::new(GROUPS, tone, name.to_owned(), lines);
+        let notes = vec![bindings.unwrap_or_else(|| "No SeedBinding".to_owned())];
+        let node = Node::new(GROUPS, tone, vec![(name.to_owned(), String::new())], notes);
         groups.push((Node { y: project.y, height: project.height, ..node }, vec![project]));
     }
     groups
@@ -97,7 +108,7 @@ fn seed_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node], seeds: &[SeedSummary])
     for seed in seeds {
         let users: Vec<usize> =
             (0..rows.len()).filter(|index| rows[*index].reach.seeds.binary_search(&seed.name).is_ok()).collect();
-        let holder = seed.reserved_by.as_deref().filter(|_| !users.is_empty());
+        let holder = seed.reserved_by.as_deref();
         classes.entry((users, holder)).or_default().push(seed);
     }
     // Placing each box at the mean height of its neighbors avoids most crossings.
@@ -107,16 +118,16 @@ fn seed_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node], seeds: &[SeedSummary])
     classes.sort_by_key(|((users, _), _)| mean(users).unwrap_or(usize::MAX));
     let (mut nodes, mut free) = (Vec::new(), TOP);
     for ((users, holder), members) in classes {
-        let (title, tone) = match holder {
-            Some(holder) => (format!("Reserved by {holder}"), Tone::Warning),
-            None if users.is_empty() => ("Out of reach".to_owned(), Tone::Neutral),
-            None => ("Shared".to_owned(), Tone::Neutral),
+        let (note, tone) = match holder {
+            Some(holder) => (format!("Reserved by {holder}"), Tone::Reserved),
+            None if users.is_empty() => ("Out of reach for these projects".to_owned(), Tone::Neutral),
+            None => ("Not reserved".to_owned(), Tone::Neutral),
         };
         let line = |seed: &&SeedSummary| {
-            let state = if seed.available { seed.load() } else { "unavailable".to_owned() };
-            (seed.name.clone(), format!("{} · {state}", seed.region))
+            let state = if seed.available { counted(seed.shoots, "Shoot") } else { "unavailable".to_owned() };
+            (seed.name.clone(), format!("in {}, {state}", seed.region))
         };
-        let mut node = Node::new(SEEDS, tone, title, truncated(members.iter().map(line).collect()));
+        let mut node = Node::new(SEEDS, tone, members.iter().map(line).collect(), vec![note]);
         node.y = mean(&users).unwrap_or(0).saturating_sub(node.height / 2).max(free);
         free = node.bottom() + GAP;
         nodes.push((node, users.iter().map(|user| &projects[*user]).collect()));
@@ -125,25 +136,21 @@ fn seed_nodes<'a>(rows: &[Row<'_>], projects: &'a [Node], seeds: &[SeedSummary])
 }
 
 impl Node {
-    fn new(column: Column, tone: Tone, title: String, lines: Vec<(String, String)>) -> Self {
-        Node { column, y: TOP, height: (lines.len() + 1) * LINE_HEIGHT + 2 * PADDING, tone, title, lines }
+    fn new(column: Column, tone: Tone, names: Vec<(String, String)>, notes: Vec<String>) -> Self {
+        let names = truncated(names);
+        Node { column, y: TOP, height: (names.len() + notes.len()) * LINE_HEIGHT + 2 * PADDING, tone, names, notes }
     }
 
     fn of_projects(row: &Row<'_>) -> Self {
-        let plain = |text: &str| (text.to_owned(), String::new());
-        let (title, mut lines) = match row.projects[..] {
-            [] => ("Outside any project".to_owned(), Vec::new()),
-            [only] => (only.to_owned(), Vec::new()),
-            _ => (counted(row.projects.len(), "project"), truncated(row.projects.iter().copied().map(plain).collect())),
-        };
-        lines.extend(bindings(row, "Project").as_deref().map(plain));
+        let names = if row.projects.is_empty() { &["Outside any project"][..] } else { &row.projects[..] };
+        let mut notes = Vec::from_iter(bindings(row, "Project"));
         let tone = match (row.reach.seeds.is_empty(), row.reach.sources.is_empty()) {
             (true, _) => Tone::Bad,
             (false, true) => Tone::Neutral,
             (false, false) => Tone::Info,
         };
-        lines.push(plain(&format!("{} in reach", counted(row.reach.seeds.len(), "Seed"))));
-        Node::new(PROJECTS, tone, title, lines)
+        notes.push(format!("{} in reach", counted(row.reach.seeds.len(), "Seed")));
+        Node::new(PROJECTS, tone, names.iter().map(|name| ((*name).to_owned(), String::new())).collect(), notes)
     }
 
     fn bottom(&self) -> usize {
@@ -161,11 +168,13 @@ impl Node {
         html! {
             g class=(self.tone.class()) {
                 rect x=(x) y=(self.y) width=(width) height=(self.height) rx="8" {}
-                text.title x=(start) y=(baseline(0)) { (cut(&self.title, room)) }
-                @for (index, (name, remark)) in self.lines.iter().enumerate() {
+                @for (index, (name, remark)) in self.names.iter().enumerate() {
                     @let remark = cut(remark, room * 2 / 3);
-                    text x=(start) y=(baseline(index + 1)) { (cut(name, room - remark.chars().count())) }
-                    @if !remark.is_empty() { text.remark x=(end) y=(baseline(index + 1)) { (remark) } }
+                    text.title x=(start) y=(baseline(index)) { (cut(name, room - remark.chars().count())) }
+                    @if !remark.is_empty() { text.remark x=(end) y=(baseline(index)) { (remark) } }
+                }
+                @for (index, note) in self.notes.iter().enumerate() {
+                    text x=(start) y=(baseline(self.names.len() + index)) { (cut(note, room)) }
                 }
             }
         }
@@ -186,7 +195,7 @@ fn next_y(column: &[Node]) -> usize {
 /// Describes the bindings of the row's `Project` or `ProjectGroup`.
 fn bindings(row: &Row<'_>, kind: &str) -> Option<String> {
     let source = row.reach.sources.iter().find(|source| source.kind == kind)?;
-    Some(format!("bound by {}", source.bindings.join(" or ")))
+    Some(format!("Bound by {}", source.bindings.join(" or ")))
 }
 
 fn truncated(mut lines: Vec<(String, String)>) -> Vec<(String, String)> {

@@ -1,44 +1,90 @@
-//! The cards about virtual clusters: the hosts with their checks, and a cluster's quota on its host.
+//! The hosts of virtual clusters with their checks, and a cluster's quota on its host.
 
 use allotment_api::hosts::HostConfig;
-use allotment_views::host::{Check, HostSummary, HostUsage};
+use allotment_views::host::{ADD_HOST, Check, HostSummary, HostUsage};
 use maud::{Markup, html};
 
+use super::lists;
 use super::summaries::ClusterRow;
-use crate::cache::Objects;
 use crate::context::Context;
-use crate::ui::{self, Tone, cells};
+use crate::links;
+use crate::problem::Problem;
+use crate::ui::{self, Page, Tone, View, cells};
 
-/// Renders the hosts. The result is empty if there are none, or if the user cannot list them.
-pub(super) async fn card(cx: &Context, clusters: Option<&Objects<ClusterRow>>) -> Markup {
-    let mut hosts: Vec<_> =
-        cx.list::<HostConfig>().await.iter().flat_map(Objects::iter).map(HostSummary::new).collect();
-    if let Some(clusters) = clusters.filter(|clusters| clusters.is_complete) {
-        for host in &mut hosts {
-            host.count(clusters.iter().map(|it| (it.summary.provider.as_str(), it.summary.profile.as_str())));
+pub(crate) async fn list(cx: &Context) -> View {
+    let hosts = read(cx).await?;
+    let body = html! { div.card { (table(cx, &hosts)) } (ui::command(cx, &["allot", "host", "list"])) };
+    Ok(Page::new("Hosts", body).subtitle("The clusters that run the Pods of virtual clusters"))
+}
+
+pub(crate) async fn show(cx: &Context, name: &str) -> View {
+    let config = cx.get::<HostConfig>("", name).await?;
+    let mut host = HostSummary::new(&config);
+    count_clusters(cx, std::slice::from_mut(&mut host)).await;
+    let facts = [
+        ("Reached through", ui::text(&host.source)),
+        ("Provider", links::object(&["providers"], "", &host.provider)),
+        ("Version", lists::optional(host.version.as_ref())),
+        ("Clusters", ui::text(&host.occupancy())),
+        ("Created", ui::time(cx, host.created)),
+    ];
+    let conditions = config.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    let body = html! {
+        @if let Some(problem) = host.problem() {
+            (ui::notice(tone(&host), "This host does not serve every request", ui::sentence(&problem)))
         }
+        (ui::card("Details", ui::facts(facts)))
+        (ui::card("Conditions", ui::conditions(cx, conditions)))
+    };
+    Ok(Page::new(name, body).subtitle("Host").badges(badge(&host)))
+}
+
+pub(super) async fn read(cx: &Context) -> Result<Vec<HostSummary>, Problem> {
+    let mut hosts: Vec<_> = cx.list::<HostConfig>().await?.iter().map(HostSummary::new).collect();
+    count_clusters(cx, &mut hosts).await;
+    Ok(hosts)
+}
+
+async fn count_clusters(cx: &Context, hosts: &mut [HostSummary]) {
+    let Ok(clusters) = cx.list_all::<ClusterRow>().await else { return };
+    for host in hosts {
+        host.count(clusters.iter().map(|it| (it.summary.provider.as_str(), it.summary.profile.as_str())));
     }
-    let (page, pager) = ui::paged(cx, "hosts", &hosts);
-    let rows = page.iter().map(|host| {
-        let tone = match (host.failure(), host.problem()) {
-            (Some(_), _) => Tone::Bad,
-            (None, Some(_)) => Tone::Warning,
-            (None, None) => Tone::Good,
-        };
-        let checks = html! { @for check in &host.checks { div { (result(check)) } } };
-        let name = html! { (host.name) div.muted.small { (host.source) } };
-        cells![name, ui::badge(tone, host.state()), checks, host.occupancy()]
-    });
-    let table = html! { (ui::table(&["Host", "Status", "Checks", "Clusters"], rows)) (pager) };
-    html! { @if !hosts.is_empty() { (ui::card("Hosts", table)) } }
+}
+
+pub(super) fn table(cx: &Context, hosts: &[HostSummary]) -> Markup {
+    let row = |host: &HostSummary| {
+        let name = html! { (links::object(&["hosts"], "", &host.name)) div.muted.small { (host.source) } };
+        cells![name, badge(host), html! { @for check in &host.checks { (result(check)) } }, host.occupancy()]
+    };
+    let empty = ui::empty("No hosts", ui::sentence(&format!("Virtual clusters run their Pods on a host. {ADD_HOST}")));
+    lists::table(cx, "hosts", hosts, &["Host", "Status", "Checks", "Clusters"], row, empty)
+}
+
+fn badge(host: &HostSummary) -> Markup {
+    ui::badge(tone(host), &ui::words(host.state()))
+}
+
+fn tone(host: &HostSummary) -> Tone {
+    match (host.failure(), host.problem()) {
+        (Some(_), _) => Tone::Bad,
+        (None, Some(_)) => Tone::Warning,
+        (None, None) => Tone::Good,
+    }
 }
 
 fn result(check: &Check) -> Markup {
-    html! { span.muted[check.passed == Some(true)] { (check.describe()) } }
+    let has_failed = check.passed == Some(false);
+    html! {
+        div.muted[!has_failed] {
+            (ui::words(check.name)) ": " (check.result())
+            @if has_failed { (ui::sentence(&check.message)) }
+        }
+    }
 }
 
 /// Renders each limit of a virtual cluster with its use.
 pub(super) fn quota(usage: &HostUsage) -> Markup {
     let rows = usage.hard.keys().map(|resource| cells![resource, usage.ratio(resource)]);
-    ui::card("Pods and quota", ui::table(&["Resource", "Used of limit"], rows))
+    ui::card("Quota", ui::table(&["Resource", "Used of limit"], rows))
 }

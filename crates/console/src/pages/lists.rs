@@ -62,8 +62,3 @@ pub(super) fn stacked<T>(items: &[T], render: impl Fn(&T) -> Markup) -> Markup {
 pub(super) fn optional(value: Option<impl Render>) -> Markup {
     value.map_or_else(ui::none, |value| value.render())
 }
-
-/// Renders a sentence from a message of the CLI, which starts in lowercase.
-pub(super) fn sentence(text: &str) -> Markup {
-    html! { p.sentence { (text) } }
-}

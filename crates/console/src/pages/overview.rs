@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::reasons::Verdict;
+use allotment_api::requests::ClusterProvider;
 use allotment_core::catalog::{self, Catalog};
 use allotment_machinery::printable::counted;
 use allotment_views::overview::{PurposeSummary, Usage, health_rank, usage};
@@ -11,9 +12,10 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use maud::{Markup, html};
 
 use super::control_planes::ControlPlaneSummary;
-use super::hosts;
-use super::requests::new_button;
+use super::requests::{self, new_button};
+use super::shoots::{self, ShootSummary};
 use super::summaries::{self, AccessRow, ClusterRow, ProfileRow, RequestRow};
+use super::{hosts, providers};
 use crate::cache::Objects;
 use crate::context::Context;
 use crate::links;
@@ -25,26 +27,38 @@ use crate::ui::{self, Page, Tone, View, cells};
 const MAX_ROWS: usize = 8;
 const EXPIRY_DAYS: i64 = 30;
 
+/// Shows the overview to an operator, and "My clusters" to a tenant.
+pub(crate) async fn home(cx: &Context) -> View {
+    match cx.list_all::<RequestRow>().await {
+        Err(Problem::Forbidden(_)) => requests::list(cx).await,
+        _ => show(cx).await,
+    }
+}
+
 pub(crate) async fn show(cx: &Context) -> View {
     let (requests, clusters, access) =
         tokio::join!(cx.list::<RequestRow>(), cx.list::<ClusterRow>(), cx.list::<AccessRow>());
     let purposes = summaries::purposes(cx, clusters.as_ref().ok()).await;
     let expiring = expiring(cx, &clusters, &access).await;
-    let hosts = hosts::card(cx, clusters.as_ref().ok()).await;
+    let (providers, hosts, shoots) =
+        tokio::join!(cx.list::<ClusterProvider>(), hosts::read(cx), cx.list::<ShootSummary>());
+    let hosts = hosts.unwrap_or_default();
     let waiting = ui::or_problem(&requests, |requests| waiting(cx, requests));
     let body = html! {
         (stats(requests.as_ref().ok(), clusters.as_ref().ok()))
         (ui::card_with("Pending and denied requests", by_reason(requests.as_ref().ok()), waiting))
+        @if let Ok(shoots) = &shoots { (stuck_shoots(cx, shoots)) }
         div.columns {
             (ui::card("Capacity per Purpose", ui::or_problem(&purposes, |purposes| {
                 capacity(cx, purposes, clusters.as_ref().ok(), requests.as_ref().ok())
             })))
             div.stack {
+                @if let Ok(providers) = &providers { (ui::card("Providers", providers::table(cx, providers))) }
                 (ui::card("Unhealthy clusters", ui::or_problem(&clusters, unhealthy)))
                 (ui::card_with("Expiring soon", format!("Next {EXPIRY_DAYS} days"), expiring))
             }
         }
-        (hosts)
+        @if !hosts.is_empty() { (ui::card("Hosts", hosts::table(cx, &hosts))) }
     };
     Ok(Page::new("Overview", body).subtitle("What is waiting, and why").actions(new_button()))
 }
@@ -77,7 +91,7 @@ fn by_reason(requests: Option<&Objects<RequestRow>>) -> Markup {
     html! {
         div.row {
             @for (reason, count) in counts {
-                a.badge.neutral href=(url(&["requests"], &[("q", reason)])) { (count) " " (reason) }
+                a.badge.neutral href=(url(&["requests"], &[("q", reason)])) { (ui::words(reason)) ": " (count) }
             }
         }
     }
@@ -90,11 +104,18 @@ fn waiting(cx: &Context, requests: &Objects<RequestRow>) -> Markup {
     }
     all.sort_by_key(|(_, request)| request.created);
     let rows = all.iter().take(MAX_ROWS).map(|(key, request)| {
-        let why = html! { (request.reason) div.muted.small { (request.message) } };
+        let why = ui::explained(&request.message, &request.reason);
         let (name, state) = (links::request(&key.namespace, &key.name), summaries::state(request.status));
         cells![name, state, why, request.purposes.join(", "), ui::time(cx, request.created)]
     });
     html! { (ui::table(&["Request", "Status", "Reason", "Purposes", "Created"], rows)) (more(all.len(), "/requests")) }
+}
+
+fn stuck_shoots(cx: &Context, all: &Objects<ShootSummary>) -> Markup {
+    let stuck: Vec<_> = all.entries().filter(|(_, shoot)| shoot.state.needs_attention()).collect();
+    let table = shoots::table(cx, stuck.iter().copied().take(MAX_ROWS));
+    let body = html! { (table) (more(stuck.len(), "/placement?view=shoots")) };
+    html! { @if !stuck.is_empty() { (ui::card("Shoots that need attention", body)) } }
 }
 
 fn unhealthy(clusters: &Objects<ClusterRow>) -> Markup {
@@ -104,7 +125,8 @@ fn unhealthy(clusters: &Objects<ClusterRow>) -> Markup {
     }
     all.sort_by_key(|(_, cluster)| health_rank(&cluster.summary));
     let rows = all.iter().take(MAX_ROWS).map(|(key, cluster)| {
-        let health = html! { (summaries::state(cluster.summary.health)) div.muted.small { (cluster.message) } };
+        let health =
+            html! { (summaries::state(cluster.summary.health)) div.muted.small { (ui::sentence(&cluster.message)) } };
         cells![links::cluster(&key.namespace, &key.name), health]
     });
     html! { (ui::table(&["Cluster", "Health"], rows)) (more(all.len(), "/clusters?show=unhealthy")) }
@@ -128,7 +150,8 @@ fn capacity(
         return ui::empty("No Purposes", "Teams can request clusters once an operator creates a Purpose.");
     }
     let not_granted = requests.iter().flat_map(|all| all.iter()).filter_map(|request| request.not_granted.as_deref());
-    let uses = usage(clusters.iter().flat_map(|all| all.iter()).map(|cluster| &cluster.summary), not_granted);
+    let pending = not_granted.filter(|request| request.status == Verdict::Pending.as_str());
+    let uses = usage(clusters.iter().flat_map(|all| all.iter()).map(|cluster| &cluster.summary), pending);
     let count = |count: Option<usize>| count.map_or_else(ui::none, |count| html! { (count) });
     let (page, pager) = ui::paged(cx, "purposes", purposes);
     let unused = Usage::default();
@@ -145,7 +168,7 @@ fn capacity(
         let tenants = count(clusters.filter(|all| all.is_complete).map(|_| used.tenants));
         cells![name, meter, spares, tenants, count(requests.map(|_| used.waiting))]
     });
-    html! { (ui::table(&["Purpose", "Clusters", "Spares", "Tenants", "Waiting"], rows)) (pager) }
+    html! { (ui::table(&["Purpose", "Clusters", "Spares", "Tenants", "Pending"], rows)) (pager) }
 }
 
 /// Something that ends at a known time.
@@ -170,6 +193,11 @@ async fn expiring(
         };
         all.push(Expiry { at, subject, event: format!("Access {} ends ({})", key.name, access.role) });
     }
+    for (key, request) in cx.list::<RequestRow>().await.iter().flat_map(Objects::entries) {
+        let Some(at) = request.deadline.filter(|at| *at <= until) else { continue };
+        let subject = links::request(&key.namespace, &key.name);
+        all.push(Expiry { at, subject, event: "The cluster's lifetime ends".to_owned() });
+    }
     for (key, cluster) in clusters.iter().flat_map(Objects::entries) {
         let Some(at) = cluster.deleted_at.filter(|at| *at <= until) else { continue };
         let subject = links::cluster(&key.namespace, &key.name);
@@ -186,7 +214,7 @@ async fn expiring(
         }
     };
     if all.is_empty() {
-        let hint = "This covers the access, idle clusters, certificates and cloud profile versions that you can read.";
+        let hint = "This covers the access, clusters, certificates and cloud profile versions that you can read.";
         return match (access, clusters) {
             (Err(problem), Err(_)) => html! { (problem) },
             _ => html! { (ui::empty("Nothing expires soon", hint)) (remarks) },

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use allotment_client::placement::read_map;
+use allotment_api::reasons::PlacementReason;
+use allotment_client::placement;
 use allotment_core::placement::views::Reach;
 use allotment_views::placement::MapReport;
 use maud::{Markup, html};
@@ -13,6 +14,7 @@ use super::scope::Scope;
 use super::{lists, seeds, shoots};
 use crate::context::Context;
 use crate::location::url;
+use crate::problem::Problem;
 use crate::ui::{self, Page, Tone, View, cells};
 
 /// Maximum number of causes in the cell of excluded Seeds.
@@ -57,6 +59,28 @@ pub(crate) async fn show(cx: &Context) -> View {
     Ok(Page::new("Placement", body).subtitle(subtitle).actions(scope.switcher(cx)))
 }
 
+/// Reads the map. A user who cannot read all SeedBindings does not get the names of those of other teams.
+pub(super) async fn read_map(reader: &CacheReader<'_>, namespace: Option<&str>) -> Result<MapReport, Problem> {
+    let mut map = placement::read_map(reader, namespace).await?;
+    if map.is_complete {
+        return Ok(map);
+    }
+    let holder = if map.report.lacks_bindings { "a team" } else { "another team" };
+    let view = &mut map.report.view;
+    let own: Vec<&String> = view.reach.iter().flat_map(|it| &it.sources).flat_map(|it| &it.bindings).collect();
+    for name in view.seeds.iter_mut().filter_map(|seed| seed.reserved_by.as_mut()) {
+        if !own.contains(&&*name) {
+            holder.clone_into(name);
+        }
+    }
+    for exclusion in view.reach.iter_mut().flat_map(|reach| &mut reach.excluded) {
+        if exclusion.reason == PlacementReason::SeedReserved {
+            exclusion.cause = format!("is reserved by {holder}");
+        }
+    }
+    Ok(map)
+}
+
 /// Renders the picture, and below it the same content as a table.
 fn projects_view(cx: &Context, map: &MapReport) -> Markup {
     let (rows, all_seeds) = (rows(cx, map), &map.report.view.seeds);
@@ -73,7 +97,7 @@ fn projects_view(cx: &Context, map: &MapReport) -> Markup {
     html! {
         @if !page.is_empty() { (diagram::render(&page[..page.len().min(MAX_ROWS)], all_seeds)) }
         @if rows.len() > MAX_ROWS {
-            p.pad.small.muted { "The picture shows the first rows of the table. Use the filter to see others." }
+            p.pad.small.muted.wide-only { "The picture shows the first rows of the table. Use the filter to see others." }
         }
         (lists::table(cx, "page", &rows, &headings, |row| table_row(cx, map, &projects, row), empty))
     }

@@ -129,7 +129,7 @@ fn versions(cx: &Context, view: &CatalogView, mut dated: Vec<Expiring>, used: &[
     dated.extend(used.iter().filter(|version| version.expires.is_none()).cloned());
     let body = match dated.is_empty() {
         true => ui::empty("No versions to show", "Versions appear here if they have an expiration date or are in use."),
-        false => timeline::render(cx, "versions", &dated, view.shoots_listed),
+        false => timeline::render(cx, &dated, None, view.shoots_listed),
     };
     ui::card_with("Versions", "With an expiration date, or in use", body)
 }
@@ -172,19 +172,32 @@ fn difference_row(difference: &Difference) -> Vec<Markup> {
     let (badge, value) = match &difference.change {
         Change::Added { value } => (ui::badge(Tone::Good, "Added"), entry(value)),
         Change::Removed { value } => (ui::badge(Tone::Bad, "Removed"), entry(value)),
-        Change::Changed { before, after } => (
-            ui::badge(Tone::Info, "Changed"),
-            html! { del.muted { (format_value(before)) } " → " (format_value(after)) },
-        ),
+        Change::Changed { before, after } => {
+            (ui::badge(Tone::Info, "Changed"), html! { del.muted { (nested(before)) } " → " (nested(after)) })
+        }
     };
     cells![path(&difference.path), badge, html! { div.path { (value) } }]
 }
 
 /// Renders a value. An entry's name is left out, because its path has it.
 fn entry(value: &Value) -> Markup {
-    let Value::Object(fields) = value else { return html! { (format_value(value)) } };
+    let Value::Object(fields) = value else { return nested(value) };
     let fields: Vec<_> = fields.iter().filter(|(name, _)| *name != "name").collect();
-    lists::inline(&fields, |(name, value)| html! { span.muted { (name) ": " } (format_value(value)) })
+    lists::inline(&fields, |(name, value)| html! { span.muted { (name) ": " } (nested(value)) })
+}
+
+/// Renders a value inside an entry. An object with a name, such as a zone, starts with that name.
+fn nested(value: &Value) -> Markup {
+    match value {
+        Value::Array(items) => html! {
+            @for (index, item) in items.iter().enumerate() { @if index > 0 { ", " } (nested(item)) }
+        },
+        Value::Object(fields) => html! {
+            @if let Some(name) = fields.get("name") { (format_value(name)) }
+            @if fields.keys().any(|field| field != "name") { " (" (entry(value)) ")" }
+        },
+        _ => html! { (format_value(value)) },
+    }
 }
 
 /// Renders the expired versions that the controller has kept or removed.

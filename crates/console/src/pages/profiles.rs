@@ -37,11 +37,12 @@ pub(crate) async fn list(cx: &Context) -> View {
     versions.retain(|version| is_match(cx, version));
     let count = |days: i64| versions.partition_point(|version| expires_by(version, end(days)));
     let periods = PERIODS.map(|(value, label, days)| (value, label, count(days)));
+    let period = (cx.param("within") != "all").then(|| SignedDuration::from_hours(24 * days));
     let timeline = match &versions[..count(days)] {
         [] => {
             lists::empty(cx, "No visible version expires in this period", "Select a longer period to see later dates.")
         }
-        versions => timeline::render(cx, "versions", versions, view.shoots_listed),
+        versions => timeline::render(cx, versions, period, view.shoots_listed),
     };
     let body = html! {
         (reader.caveats())

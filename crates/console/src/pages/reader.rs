@@ -29,7 +29,7 @@ impl<'a> CacheReader<'a> {
     /// Renders the caveats so far, if there are any.
     pub(super) fn caveats(&self) -> Markup {
         let notes = self.notes.lock().ignore_poison();
-        let list = html! { ul.caveats { @for note in notes.iter() { li { (note) } } } };
+        let list = html! { ul.caveats { @for note in notes.iter() { li { (ui::sentence(note)) } } } };
         html! { @if !notes.is_empty() { (ui::notice(Tone::Warning, "This page may be incomplete", list)) } }
     }
 

@@ -126,7 +126,7 @@ pub(crate) async fn show(cx: &Context, provider: &str, config: &str) -> View {
     );
     let body = html! {
         (caveat(is_complete))
-        @if let Some(hint) = rollout_hint(fleet) { (ui::notice(Tone::Bad, "The rollout has stopped", lists::sentence(&hint))) }
+        @if let Some(hint) = rollout_hint(fleet) { (ui::notice(Tone::Bad, "The rollout has stopped", ui::sentence(&hint))) }
         (ui::card_with("Progress", rollout_progress(fleet), html! { div.pad { (progress(fleet)) } }))
         (lists::card(html! { (ui::tabs(cx, "state", &tabs)) (ui::filter(cx, "Filter Clusters")) }, table))
         (ui::command(cx, &COMMAND))
@@ -148,9 +148,9 @@ fn caveat(is_complete: bool) -> Markup {
 fn cluster_row(stage: Stage, cluster: &ClusterView) -> Vec<Markup> {
     cells![
         links::cluster(&cluster.namespace, &cluster.name),
-        ui::badge(stage.appearance().2, &cluster.reason),
+        ui::badge(stage.appearance().2, stage.appearance().1),
         lists::optional(cluster.release.version.as_ref()),
-        cluster.message,
+        ui::explained(&cluster.message, &cluster.reason),
         lists::optional(cluster.release.cluster_profile.as_ref()),
         html! { @if cluster.spare { "spare" } @else { (cluster.tenants) } },
     ]

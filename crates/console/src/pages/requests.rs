@@ -1,17 +1,17 @@
-//! The list of ClusterRequests.
+//! The list of ClusterRequests. A tenant sees it as "My clusters".
 
 use allotment_api::reasons::Verdict;
 use allotment_core::write::ObjectKey;
 use maud::{Markup, html};
 
-use super::summaries::{self, ClusterRow, RequestRow};
+use super::request_actions;
+use super::summaries::RequestRow;
 use crate::context::Context;
 use crate::links;
 use crate::ui::{self, Page, View, cells};
 
 pub(crate) async fn list(cx: &Context) -> View {
-    let (requests, clusters) = tokio::join!(cx.list::<RequestRow>(), cx.list::<ClusterRow>());
-    let requests = requests?;
+    let requests = cx.list::<RequestRow>().await?;
     let mut found: Vec<_> = requests.entries().filter(|(key, request)| matches(cx, key, request)).collect();
     let count = |verdict: Verdict| found.iter().filter(|(_, request)| request.verdict() == verdict.as_str()).count();
     let mut tabs = vec![("", "All", found.len())];
@@ -21,30 +21,40 @@ pub(crate) async fn list(cx: &Context) -> View {
 
     let (page, pager) = ui::paged(cx, "page", &found);
     let rows = page.iter().map(|(key, request)| {
-        let result = match &request.cluster {
-            Some(cluster) => summaries::cluster_link(clusters.as_ref().ok(), cluster),
-            None => html! { (request.reason()) },
+        let state = html! {
+            (request.badges())
+            @if let Some(it) = &request.not_granted { div.small { (ui::explained(&it.message, &it.reason)) } }
         };
-        let (name, state) = (links::request(&key.namespace, &key.name), summaries::state(&request.state));
-        cells![name, state, request.purposes.join(", "), result, ui::time(cx, request.created)]
+        let expiry = html! {
+            div.row.unbroken {
+                (request.expiry(cx))
+                @if request.deadline.is_some() { (request_actions::extend(cx, key, &request.uid)) }
+            }
+        };
+        let (name, version) = (links::request(&key.namespace, &key.name), ui::text(&request.version));
+        cells![name, state, request.purposes.join(", "), version, expiry, ui::time(cx, request.created)]
     });
+    let (title, subtitle, noun) = match requests.is_complete {
+        true => ("Requests", "The clusters that teams have asked for", "requests"),
+        false => ("My clusters", "Open a cluster to get its kubeconfig, or to share, copy or delete it", "clusters"),
+    };
     let body = html! {
         div.card {
-            div.toolbar { (ui::tabs(cx, "status", &tabs)) (ui::filter(cx, "Filter requests")) }
+            div.toolbar { (ui::tabs(cx, "status", &tabs)) (ui::filter(cx, &format!("Filter {noun}"))) }
             @if requests.iter().next().is_none() {
-                (ui::empty("No requests yet", html! {
+                (ui::empty(&format!("No {noun} yet"), html! {
                     p { "A request gets your team a shared or dedicated cluster." }
                     (new_button())
                 }))
             } @else if page.is_empty() {
-                (ui::empty("No requests match", "Change the filter or select another status."))
+                (ui::empty(&format!("No {noun} match"), "Change the filter or select another status."))
             } @else {
-                (ui::table(&["Request", "Status", "Purposes", "Cluster or reason", "Created"], rows))
+                (ui::table(&["Name", "Status", "Purposes", "Version", "Expires", "Created"], rows))
                 (pager)
             }
         }
     };
-    Ok(Page::new("Requests", body).subtitle("The clusters that teams have asked for").actions(new_button()))
+    Ok(Page::new(title, body).subtitle(subtitle).actions(new_button()))
 }
 
 pub(super) fn matches(cx: &Context, key: &ObjectKey, request: &RequestRow) -> bool {

@@ -3,6 +3,7 @@
 use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::placement::Seed;
+use allotment_api::requests::ClusterSnapshot;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::printable::counted;
 use kube::core::PartialObjectMeta;
@@ -29,10 +30,11 @@ pub(crate) async fn show(cx: &Context) -> View {
         let hint = "Type part of a name, a namespace, a Purpose, a reason or a user.";
         return Ok(Page::new("Search", html! { div.card { (ui::empty("What are you looking for?", hint)) } }));
     }
-    let (requests, clusters, access, control_planes, shoots, seeds, profiles, private_profiles) = tokio::join!(
+    let (requests, clusters, access, snapshots, control_planes, shoots, seeds, profiles, private_profiles) = tokio::join!(
         cx.list::<RequestRow>(),
         cx.list::<ClusterRow>(),
         cx.list::<AccessRow>(),
+        cx.list::<ClusterSnapshot>(),
         cx.list::<PartialObjectMeta<NestedControlPlane>>(),
         cx.list::<PartialObjectMeta<Shoot>>(),
         cx.list::<PartialObjectMeta<Seed>>(),
@@ -51,6 +53,7 @@ pub(crate) async fn show(cx: &Context) -> View {
         let request = access.request.as_ref().map(|key| hit(key, links::request));
         hits.extend(request.or_else(|| access.cluster.as_ref().map(|key| hit(key, links::cluster))));
     }
+    hits.extend(by_name(cx, &snapshots, "Snapshot", links::snapshot));
     hits.extend(by_name(cx, &control_planes, "Control plane", links::control_plane));
     hits.extend(by_name(cx, &shoots, "Shoot", links::shoot));
     hits.extend(by_name(cx, &seeds, "Seed", |_, name| links::object(&["placement", "seeds"], "", name)));

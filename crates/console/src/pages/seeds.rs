@@ -1,10 +1,9 @@
 //! The list of Seeds, and the page of one.
 
-use allotment_client::placement;
 use allotment_core::placement::views::{Reach, SeedSummary};
 use maud::{Markup, html};
 
-use super::placement::{ProjectLinks, unknown_reach};
+use super::placement::{ProjectLinks, read_map, unknown_reach};
 use super::reader::CacheReader;
 use super::scope::Scope;
 use super::{lists, shoots};
@@ -15,7 +14,7 @@ use crate::ui::{self, Page, Tone, View, cells};
 
 pub(crate) async fn show(cx: &Context, name: &str) -> View {
     let (scope, reader) = (Scope::of(cx).await?, CacheReader::new(cx));
-    let map = placement::read_map(&reader, scope.namespace()).await?;
+    let map = read_map(&reader, scope.namespace()).await?;
     let summary = map.report.view.seeds.iter().find(|seed| seed.name == name);
     let (Some(summary), Some(seed)) = (summary, map.policy.seed(name)) else {
         return Err(Problem::NotFound(format!("Seed {name} does not exist. It may have been deleted.")));
@@ -29,19 +28,20 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
         ("Region", html! { (summary.region) }),
         ("Shoots", ui::meter(summary.shoots, summary.capacity)),
         ("Reserved by", lists::optional(summary.reserved_by.as_ref())),
-        ("Taints", lists::inline(&seed.spec.taints, |taint| html! { (taint.key) })),
     ];
+    // A taint's key has the name of its SeedBinding.
+    let taints = map.is_complete.then(|| ("Taints", lists::inline(&seed.spec.taints, |taint| html! { (taint.key) })));
     let projects = ProjectLinks::new(&map);
     let row = |reach: &Reach| {
         let exclusion = reach.excluded.iter().find(|exclusion| exclusion.seeds.iter().any(|seed| seed == name));
         let verdict = match exclusion {
-            Some(exclusion) => ui::badge(Tone::Bad, exclusion.reason.as_str()),
+            Some(_) => ui::badge(Tone::Neutral, "Out of reach"),
             None => ui::badge(Tone::Good, "In reach"),
         };
         cells![
             projects.render(&reach.projects),
             verdict,
-            lists::optional(exclusion.map(|it| format!("The Seed {}", it.cause)))
+            lists::optional(exclusion.map(|it| ui::explained(&format!("The Seed {}", it.cause), it.reason.as_str())))
         ]
     };
     let reach = match map.report.lacks_bindings {
@@ -54,13 +54,13 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
         cx,
         "conditions",
         conditions,
-        &["Condition", "Status", "Reason", "Message"],
-        |it| cells![it.type_, ui::badge(Tone::Neutral, &it.status), ui::text(&it.reason), ui::text(&it.message)],
+        &["Condition", "Status", "Detail"],
+        |it| cells![it.type_, ui::badge(Tone::Neutral, &it.status), ui::explained(&it.message, &it.reason)],
         ui::conditions(cx, &[]),
     );
     let body = html! {
         (reader.caveats())
-        (ui::card("Details", ui::facts(facts)))
+        (ui::card("Details", ui::facts(facts.into_iter().chain(taints))))
         (ui::card("Projects", reach))
         (lists::card(html! { h2 { (scope.qualify("Shoots")) } (ui::filter(cx, "Filter Shoots")) }, shoots))
         (ui::card("Conditions", conditions))

@@ -31,7 +31,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let body = html! {
         (reader.caveats())
         @if let Some(placement) = &report.placement { (outcome(&report, placement, &state)) }
-        @if let Some(deletion) = report.deletion() { (ui::notice(Tone::Warning, "Deletion", lists::sentence(&deletion))) }
+        @if let Some(deletion) = report.deletion() { (ui::notice(Tone::Warning, "Deletion", ui::sentence(&deletion))) }
         (ui::card("Details", details(cx, namespace, &report, &entry)))
         (ui::card_with("Seeds", if entry.seed.is_some() { "The other verdicts apply to a migration" } else { "" }, seeds))
         (ui::card("Settings", settings(cx, &report)))
@@ -60,8 +60,8 @@ fn outcome(report: &ShootReport, placement: &PlacementReport, state: &ShootState
     let body = match is_computed && !is_certain(report, placement) {
         true => html! { "The scheduler reports: " (state.problem.as_deref().unwrap_or("nothing yet")) },
         false => html! {
-            (lists::sentence(&placement.outcome()))
-            @if let (false, Some(problem)) = (is_computed, &state.problem) { (lists::sentence(problem)) }
+            (ui::sentence(&placement.outcome()))
+            @if let (false, Some(problem)) = (is_computed, &state.problem) { (ui::sentence(problem)) }
         },
     };
     ui::notice(state.tone, "Placement", body)
@@ -104,8 +104,8 @@ fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -
             @if failures.is_empty() && !is_host && !is_certain { "Depends on objects that you cannot read." }
             @for failure in failures {
                 div.finding {
-                    strong { (failure.reason.as_str()) ":" } " the Seed " (failure.cause)
-                    div.small.muted { (lists::sentence(&failure.remedy)) }
+                    (ui::explained(&format!("The Seed {}", failure.cause), failure.reason.as_str()))
+                    div.small.muted { (ui::sentence(&failure.remedy)) }
                 }
             }
         };
@@ -127,7 +127,7 @@ fn settings(cx: &Context, report: &ShootReport) -> Markup {
     };
     html! {
         div.pad {
-            (lists::sentence(&report.verdict()))
+            (ui::sentence(&report.verdict()))
             @if report.conflicts > 0 {
                 p { "The profile has " (counted(report.conflicts, "conflict")) " with its parent, which takes precedence." }
             }

@@ -3,12 +3,16 @@
 use allotment_api::catalog::CloudProfile;
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, DeletionPolicy, ObjectRef, Purpose};
+use allotment_api::requests::{
+    AccessRequest, AccessType, Cluster, DeletionPolicy, ExtendedClusterRequest, ObjectRef, Purpose,
+};
+use allotment_api::traits::TraitEntry;
 use allotment_client::roles;
 use allotment_core::catalog::IndexedCloudProfile;
-use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
+use allotment_core::{conditions, lifetime};
 use allotment_machinery::duration::Duration;
+use allotment_views::lifetime::remaining;
 use allotment_views::overview::{self, ClusterCounts, ClusterSummary, NamespaceLabels, PurposeSummary, RequestSummary};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -54,31 +58,54 @@ impl ClusterRow {
 }
 
 pub(super) struct RequestRow {
+    pub(super) uid: String,
     /// The state that `allot get clusters` shows.
     pub(super) state: String,
     pub(super) purposes: Vec<String>,
     pub(super) cluster: Option<ObjectKey>,
     pub(super) created: Option<Timestamp>,
+    /// When the request's lifetime ends.
+    pub(super) deadline: Option<Timestamp>,
+    /// The granted version, or an empty string.
+    pub(super) version: String,
+    pub(super) runs_pods: Option<bool>,
     /// The reason, unless the request is granted.
     pub(super) not_granted: Option<Box<RequestSummary>>,
 }
 
 impl Cached for RequestRow {
-    type Object = ClusterRequest;
+    type Object = ExtendedClusterRequest;
 
-    fn from_object(request: ClusterRequest) -> Self {
+    fn from_object(request: ExtendedClusterRequest) -> Self {
+        let granted = request.status.as_ref().and_then(|status| status.extensions.granted.clone()).unwrap_or_default();
+        let request = request.fold();
         let cluster = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
         RequestRow {
+            uid: request.uid().unwrap_or_default(),
             state: overview::request_state(&request).to_owned(),
             purposes: request.spec.purposes.clone(),
             cluster: cluster.map(|cluster| resolve(cluster, request.namespace())),
             created: request.creation_timestamp().map(|time| time.0),
+            deadline: lifetime::deadline(&request),
+            version: granted.version,
+            runs_pods: granted.runs_pods,
             not_granted: RequestSummary::new(request).map(Box::new),
         }
     }
 }
 
 impl RequestRow {
+    pub(super) fn badges(&self) -> Markup {
+        html! { (state(&self.state)) " " (pods_badge(self.runs_pods)) }
+    }
+
+    pub(super) fn expiry(&self, cx: &Context) -> Markup {
+        match self.deadline {
+            Some(at) => html! { time datetime=(at.to_string()) title=(at.to_string()) { (remaining(at, cx.now)) } },
+            None => html! { span.muted { "Never" } },
+        }
+    }
+
     /// Returns `Granted`, `Pending` or `Denied`.
     pub(super) fn verdict(&self) -> &'static str {
         self.not_granted.as_ref().map_or(Verdict::Granted.as_str(), |summary| summary.status)
@@ -102,8 +129,10 @@ pub(super) struct AccessRow {
     /// The namespace of each permission, or `None` for a cluster-wide one.
     pub(super) namespaces: Vec<Option<String>>,
     pub(super) state: &'static str,
-    /// The reason and message, unless the access is granted.
-    pub(super) cause: String,
+    /// The message and reason, unless the access is granted.
+    pub(super) cause: Option<(String, String)>,
+    /// The name of the Secret, if it holds a token.
+    pub(super) token_secret: Option<String>,
     pub(super) ttl: Option<String>,
     /// When `spec.ttl` elapses.
     pub(super) ends: Option<Timestamp>,
@@ -135,7 +164,12 @@ impl Cached for AccessRow {
                 Some(_) => "Revoking",
                 None => status.status.unwrap_or(Verdict::Pending).as_str(),
             },
-            cause: if has_cause { format!("{}: {}", status.reason, status.message) } else { String::new() },
+            cause: has_cause.then_some((status.message, status.reason)),
+            token_secret: status
+                .access
+                .as_ref()
+                .filter(|it| it.type_ == AccessType::Token)
+                .map(|it| it.secret_ref.name.clone()),
             ttl: spec.ttl.clone(),
             ends: after(annotation(names::GRANTED_AT).and_then(|time| time.parse().ok()), spec.ttl.as_deref()),
             not_after: status.access.and_then(|access| access.not_after).map(|time| time.0),
@@ -191,17 +225,32 @@ pub(super) async fn purposes(
 
 /// Renders the state of a request, a Cluster or an access.
 pub(super) fn state(state: &str) -> Markup {
-    ui::badge(tone(state), state)
+    ui::badge(tone(state), &ui::words(state))
+}
+
+/// Says whether a cluster runs Pods, if that is known.
+pub(super) fn pods_badge(runs_pods: Option<bool>) -> Markup {
+    match runs_pods {
+        Some(true) => ui::badge(Tone::Info, "Runs Pods"),
+        Some(false) => ui::badge(Tone::Neutral, "No Pods"),
+        None => html! {},
+    }
 }
 
 pub(super) fn tone(state: &str) -> Tone {
     match state {
         "Ready" | "Granted" => Tone::Good,
         "Pending" => Tone::Warning,
-        "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" => Tone::Bad,
+        "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" | "Failed" | "DataLost" => Tone::Bad,
         "Creating" | "WaitingForRelease" => Tone::Info,
         _ => Tone::Neutral,
     }
+}
+
+/// Formats a trait as `--trait` takes it, and an expression as JSON.
+pub(super) fn describe_trait(entry: &TraitEntry) -> String {
+    let Some(name) = entry.key() else { return serde_json::json!(entry).to_string() };
+    format!("{}{}{name}", if entry.is_optional() { "?" } else { "" }, if entry.is_negated() { "not:" } else { "" })
 }
 
 /// Links to a Cluster if the user can read it. A tenant usually cannot read a shared one.

@@ -15,9 +15,20 @@ use crate::ui::{self, Tone};
 const EXPIRY_WARNING: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// Renders one page of versions as a table with a bar from now until each date.
-pub(super) fn render(cx: &Context, param: &str, versions: &[Expiring], are_shoots_visible: bool) -> Markup {
-    let (page, pager) = ui::paged(cx, param, versions);
-    let span = page.iter().filter_map(expiry).map(|at| cx.now.duration_until(at)).fold(EXPIRY_WARNING, Ord::max);
+///
+/// The axis covers `period`, or else ends at the last date.
+pub(super) fn render(
+    cx: &Context,
+    versions: &[Expiring],
+    period: Option<SignedDuration>,
+    are_shoots_visible: bool,
+) -> Markup {
+    let (page, pager) = ui::paged(cx, "versions", versions);
+    let span = page
+        .iter()
+        .filter_map(expiry)
+        .map(|at| cx.now.duration_until(at))
+        .fold(period.unwrap_or(EXPIRY_WARNING), Ord::max);
     html! {
         table.timeline {
             thead {

@@ -54,6 +54,7 @@ pub(super) struct Gateway {
     pub(super) logins: Logins,
     pub(super) sessions: Sessions<Rc<Console>>,
     pub(super) namespaces: Vec<String>,
+    pub(super) clusters_url: Option<String>,
     pub(super) session_lifetime: Duration,
 }
 
@@ -151,7 +152,11 @@ impl Gateway {
         let account = self.sessions.account(&name);
         let cache = Cache::new(platform.client.clone(), &namespaces, account.cache.clone());
         let shell = Shell::new(&platform, false);
-        let console = Rc::new(Console { is_shared: true, ..Console::new(platform, Some(name), cache, shell)? });
+        let console = Rc::new(Console {
+            is_shared: true,
+            clusters_url: self.clusters_url.clone(),
+            ..Console::new(platform, Some(name), cache, shell)?
+        });
         self.sessions.end(SESSION.get(headers));
         let id = self.sessions.insert(console.clone(), account, console.ended.clone())?;
         spawn_local(

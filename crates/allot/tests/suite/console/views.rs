@@ -67,10 +67,11 @@ impl Page {
         Page { html }
     }
 
-    /// Asserts that the page has the text, in escaped form.
+    /// Asserts that the page has the text, in escaped form. Code counts as text between backticks.
     #[track_caller]
     fn has(&self, text: &str) -> &Self {
-        assert!(self.html.contains(&maud::html! { (text) }.into_string()), "expected {text:?} in {}", self.html);
+        let html = self.html.replace("<code>", "`").replace("</code>", "`");
+        assert!(html.contains(&maud::html! { (text) }.into_string()), "expected {text:?} in {}", self.html);
         self
     }
 
@@ -120,6 +121,10 @@ async fn placement_and_profiles_agree_with_the_commands() {
     let (admin, ada) = (Session::admin(&env).await, Session::tenant(&env, "ada", "garden-shop").await);
 
     shows_the_map(&admin, &ada).await;
+    let bob = Session::tenant(&env, "bob", "garden-lab").await;
+    for path in ["/placement", "/placement/seeds/private"] {
+        bob.page(path, "another team").await.lacks("acme-only");
+    }
     explains_a_shoot(&garden, &admin, &ada).await;
     does_not_guess_from_partial_data(&env, &garden).await;
     compares_profiles(&garden, &admin, &ada).await;
@@ -303,7 +308,7 @@ async fn describes_a_control_plane(garden: &Garden, admin: &Session<'_>, ada: &S
     // The leaf certificates last 20 days, and the CAs for years.
     let overview = admin.page("/", "Certificate demo-").await;
     overview.part("tr", "/control-planes/team/demo").has(" expires (and ").lacks("demo-ca");
-    ada.page("/", "The certificates of 1 control plane were not checked").await.lacks("Certificate demo-");
+    ada.page("/overview", "The certificates of 1 control plane were not checked").await.lacks("Certificate demo-");
 
     let mut events = ada.console.watch(path).await;
     Page::next(&mut events, "The certificates cannot be read").await.has("NestedAPIServer").lacks("kubernetes-admin");
@@ -359,7 +364,12 @@ async fn hosts_and_quotas_appear_where_the_user_can_read_them() {
     fixture.report(1, &["NetworkIsolated"]).await;
     fixture.check("create cluster dev --pods", 0, "Created");
     let cluster = fixture.report_usage("dev").await;
-    admin.page("/", "1/9").await.has("AdministratorsOnly").has("NetworkIsolated failed: repair NetworkIsolated");
-    admin.page(&format!("/clusters/default/{cluster}"), "Pods and quota").await.has("3/50").has("30m/8");
-    Session::tenant(&fixture.env, "alice", "default").await.page("/", "Capacity").await.lacks("Hosts");
+    admin
+        .page("/", "1/9")
+        .await
+        .has("Administrators only")
+        .has("Network isolated: failed")
+        .has("repair NetworkIsolated");
+    admin.page(&format!("/clusters/default/{cluster}"), "No Pods yet").await.has("3/50").has("30m/8");
+    Session::tenant(&fixture.env, "alice", "default").await.page("/overview", "Capacity").await.lacks("Hosts");
 }

@@ -1,0 +1,51 @@
+//! The result of an action.
+
+use maud::Markup;
+use serde::Serialize;
+
+use crate::problem::Problem;
+use crate::ui::{self, Tone};
+
+/// The result of an action, which the script applies.
+#[derive(Default, Serialize)]
+pub(crate) struct Reply {
+    /// Content to show in the form.
+    html: Option<String>,
+    /// A short confirmation.
+    message: Option<String>,
+    /// The view to open.
+    location: Option<String>,
+    download: Option<Download>,
+}
+
+#[derive(Serialize)]
+struct Download {
+    name: String,
+    text: String,
+}
+
+impl Reply {
+    pub(super) fn html(html: Markup) -> Self {
+        Reply { html: Some(html.into_string()), ..Reply::default() }
+    }
+
+    pub(super) fn file(name: String, text: String) -> Self {
+        let reply = Reply::message(format!("Downloaded {name}."));
+        Reply { download: Some(Download { name, text }), ..reply }
+    }
+
+    /// Adds the view to open.
+    pub(super) fn open(self, location: String) -> Self {
+        Reply { location: Some(location), ..self }
+    }
+
+    pub(super) fn message(message: String) -> Self {
+        Reply { message: Some(message), ..Reply::default() }
+    }
+}
+
+impl From<Problem> for Reply {
+    fn from(problem: Problem) -> Self {
+        Reply::html(ui::notice(Tone::Bad, problem.title(), ui::sentences(&problem.to_string())))
+    }
+}

@@ -1,0 +1,134 @@
+//! The actions that create, correct, extend and copy a ClusterRequest.
+
+use std::time::Duration;
+
+use allotment_api::reasons::Verdict;
+use allotment_api::requests::{ClusterRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec};
+use allotment_client::lifetime::{self, Extension};
+use allotment_client::scope::{Scope, post_params};
+use allotment_client::{request_spec, request_status, snapshots};
+use kube::ResourceExt as _;
+use maud::Markup;
+use serde_json::json;
+
+use super::access;
+use super::form::{Form, invalid};
+use super::reply::Reply;
+use crate::context::Context;
+use crate::location::url;
+use crate::pages::{decision, request_form};
+use crate::problem::Problem;
+use crate::state::Console;
+
+/// The time that the form waits for a cluster. The page of a slower one shows its progress.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Dry-runs the request. A problem is part of the preview, because the user is still typing.
+pub(super) async fn preview(console: &Console, cx: &Context, form: &Form) -> Markup {
+    let preview = async {
+        let (namespace, name) = (form.namespace()?, Some(form.get("name")).filter(|name| !name.is_empty()));
+        let existing = if name.is_some() { correctable(cx, form).await? } else { None };
+        let spec = desired(cx, form, existing)?.spec;
+        let mut manifest = request_spec::unnamed_manifest(&spec.base)?;
+        manifest["spec"] = json!(spec);
+        let mut dry_run = console.dry_run.lock().await;
+        // An unchanged request has no preview of its own.
+        for name in [name, None] {
+            if let Some((preview, _)) = dry_run.preview(namespace, name, manifest.clone()).await? {
+                return Ok(preview);
+            }
+        }
+        Err(Problem::Failed("the platform returned no preview".to_owned()))
+    };
+    let command = form.request_command().filter(|_| form.get(request_form::EXPRESSIONS).is_empty());
+    decision::preview(cx, &preview.await, &form.spec().unwrap_or_default(), command.as_deref()).await
+}
+
+/// Creates only the request.
+pub(super) async fn request(scope: &Scope, form: &Form) -> Result<Reply, Problem> {
+    let (namespace, name) = (form.namespace()?, form.name()?);
+    scope.api::<ClusterRequest>().create(&post_params(), &ClusterRequest::new(name, form.spec()?)).await?;
+    Ok(Reply::message(format!("Requested cluster {name}.")).open(url(&["requests", namespace, name], &[])))
+}
+
+/// Creates or corrects the request. If it is granted, also requests access and returns the kubeconfig.
+pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> Result<Reply, Problem> {
+    let (namespace, name, terms) = (form.namespace()?, form.name()?, form.access_terms()?);
+    let (api, desired) = (scope.api::<ExtendedClusterRequest>(), desired(cx, form, correctable(cx, form).await?)?);
+    let stored = match desired.metadata.uid {
+        // The resource version protects a request that was granted in the meantime.
+        Some(_) => api.replace(name, &post_params(), &desired).await?,
+        None => api.create(&post_params(), &desired).await?,
+    };
+    let is_pending = |request: &ClusterRequest| verdict(request) == Some(Verdict::Pending);
+    let request = match request_status::wait(&scope.platform, namespace, name, READY_TIMEOUT, is_pending).await {
+        Ok(request) => request,
+        Err(_) => cx.fetch(namespace, name).await?,
+    };
+    let path = ["requests", namespace, name];
+    if verdict(&request) != Some(Verdict::Granted) || request.uid() != stored.uid() {
+        // The page's forms start with the same role and duration.
+        return Ok(Reply::default().open(url(&path, &[("role", form.get("role")), ("ttl", form.get("ttl"))])));
+    }
+    let reply = access::grant(scope, &request, name, terms).await;
+    let without_access = |problem| Reply::message(format!("Created cluster {name}, but got no kubeconfig: {problem}"));
+    Ok(reply.unwrap_or_else(without_access).open(url(&path, &[])))
+}
+
+pub(super) async fn extend(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
+    let length = lifetime::parse(form.get("by")).map_err(|cause| invalid("Extend by", &cause))?;
+    Ok(Reply::message(lifetime::extend(scope, &request.name_any(), Extension::By(length)).await?))
+}
+
+/// Takes a snapshot, and opens the form that requests its copy.
+pub(super) async fn copy(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
+    let (snapshot, source) = (form.object_name("snapshot", "Snapshot name")?, request.name_any());
+    snapshots::create(scope, snapshot, &source).await.map_err(|failure| failure.error)?;
+    let (from, name) = (format!("{}/{snapshot}", scope.namespace), format!("{source}-copy"));
+    let purposes = request.spec.purposes.join(",");
+    let query = [("namespace", &*scope.namespace), ("from", &*from), ("name", &*name), ("purpose", &*purposes)];
+    Ok(Reply::message(format!("Took snapshot {snapshot}.")).open(url(&["requests", "new"], &query)))
+}
+
+/// Returns the request that the form replaces: the one that it edits, or a denied one with its name.
+async fn correctable(cx: &Context, form: &Form) -> Result<Option<ExtendedClusterRequest>, Problem> {
+    if !form.get("uid").is_empty() {
+        let edited: ExtendedClusterRequest = form.object(cx).await?;
+        return match edited.status.as_ref().and_then(|status| status.base.status) {
+            Some(Verdict::Granted) => {
+                Err(Problem::Invalid("This request has been granted. Open it to continue.".to_owned()))
+            }
+            _ => Ok(Some(edited)),
+        };
+    }
+    match cx.fetch::<ExtendedClusterRequest>(form.namespace()?, form.name()?).await {
+        Ok(existing) if request_status::denial(&existing.clone().fold()).is_some() => Ok(Some(existing)),
+        Ok(_) => Err(Problem::Invalid("A cluster with this name exists. Choose another name.".to_owned())),
+        Err(Problem::NotFound(_) | Problem::Forbidden(_)) => Ok(None),
+        Err(problem) => Err(problem),
+    }
+}
+
+/// Applies the form to a new or existing request. The fields that the form lacks keep their values.
+fn desired(
+    cx: &Context,
+    form: &Form,
+    existing: Option<ExtendedClusterRequest>,
+) -> Result<ExtendedClusterRequest, Problem> {
+    let new = || ExtendedClusterRequest::new(form.get("name"), ExtendedClusterRequestSpec::default());
+    let (mut request, length) =
+        (existing.unwrap_or_else(new), form.parse("lifetime", "Delete after", lifetime::parse)?);
+    let age = request.creation_timestamp().map(|created| cx.now.duration_since(created.0).unsigned_abs());
+    if length.zip(age).is_some_and(|(length, age)| length <= age) {
+        return Err(invalid("Delete after", "this time has passed since the request was created; choose a longer one"));
+    }
+    request.spec.base = form.spec()?;
+    request.spec.extensions.snapshot_ref = form.parse("from", "Start from", snapshots::parse_reference)?;
+    request.spec.extensions.lifetime = length.map(allotment_core::lifetime::format);
+    Ok(request)
+}
+
+/// Returns the verdict for the current spec.
+fn verdict(request: &ClusterRequest) -> Option<Verdict> {
+    request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation)?.status
+}

@@ -1,0 +1,73 @@
+//! The buttons and dialogs that act on a ClusterRequest.
+
+use allotment_core::write::ObjectKey;
+use maud::{Markup, html};
+
+use super::access::{self, identify};
+use crate::context::Context;
+use crate::location::url;
+use crate::ui::{self, Button, Tone};
+
+pub(super) fn edit(cx: &Context, key: &ObjectKey) -> Markup {
+    let query = ["role", "ttl"].map(|name| (name, cx.param(name)));
+    html! { a.button href=(url(&["requests", &key.namespace, &key.name, "edit"], &query)) { "Edit and retry" } }
+}
+
+pub(super) fn share(cx: &Context, key: &ObjectKey, uid: &str, has_local_nodes: bool) -> Markup {
+    let fields = identify(key, uid);
+    let button = Button { label: "Share", action: "share", fields: &fields, is_destructive: false };
+    let body = html! {
+        p { "Your colleague gets separate access, which you can revoke. Send the downloaded kubeconfig privately." }
+        @if has_local_nodes {
+            @let risk = "With any role that can create Pods, your colleague is root on the platform's machine.";
+            (ui::notice(Tone::Warning, "This cluster has local nodes", risk))
+        }
+        (ui::field("with", "Colleague", "A name or an email address.", html! { input id="with" name="with" required; }))
+        (access::terms("share", "view", access::DEFAULT_TTL))
+        p.small.muted {
+            "The file's token lasts at most a day. With the role admin in this namespace, this command writes a file "
+            "that renews it:"
+        }
+        (ui::command(cx, &["allot", "share", "cluster", &key.name, "-n", &key.namespace, "--with", "NAME"]))
+    };
+    ui::dialog("share", &button, &format!("Share cluster {key}"), body)
+}
+
+pub(super) fn copy(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+    let (fields, name) = (identify(key, uid), format!("{}-{}", key.name, cx.now.strftime("%Y%m%d-%H%M")));
+    let button = Button { label: "Copy cluster", action: "copy", fields: &fields, is_destructive: false };
+    let input = html! { input id="snapshot" name="snapshot" value=(name) required spellcheck="false"; };
+    let body = html! {
+        p {
+            "This saves the cluster's objects in a snapshot, including its applications' Secrets, but not the data in "
+            "its volumes. Next, you name the copy."
+        }
+        (ui::field("snapshot", "Snapshot name", "The snapshot serves further copies until you delete it.", input))
+        (ui::command(cx, &["allot", "create", "snapshot", "NAME", "--cluster", &key.name, "-n", &key.namespace]))
+    };
+    ui::dialog("copy", &button, &format!("Copy cluster {key}"), body)
+}
+
+pub(super) fn extend(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+    let (fields, id) = (identify(key, uid), format!("by-{uid}"));
+    let button = Button { label: "Extend", action: "extend", fields: &fields, is_destructive: false };
+    let choices = html! { select id=(id) name="by" { (ui::options(&ui::DURATIONS, "1h")) } };
+    let body = html! {
+        (ui::field(&id, "Extend by", "The Purpose may limit the lifetime. Access keeps its own duration.", choices))
+        (ui::command(cx, &["allot", "extend", "cluster", &key.name, "-n", &key.namespace, "--by", "DURATION"]))
+    };
+    ui::dialog(&format!("extend-{uid}"), &button, &format!("Postpone the deletion of {key}"), body)
+}
+
+pub(super) fn delete(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+    let fields = identify(key, uid);
+    let button = Button { label: "Delete", action: "delete", fields: &fields, is_destructive: true };
+    let body = html! {
+        p {
+            "This revokes the access to the cluster and releases it. A dedicated cluster is deleted with all its data, "
+            "unless its deletion policy retains it. Its snapshots remain. You cannot undo this."
+        }
+        (ui::command(cx, &["allot", "delete", "cluster", &key.name, "-n", &key.namespace]))
+    };
+    ui::dialog("delete-request", &button, &format!("Delete {key}?"), body)
+}

@@ -1,0 +1,73 @@
+//! The ClusterSnapshots, as `allot get snapshots` describes them.
+
+use allotment_api::requests::ClusterSnapshot;
+use allotment_core::write::ObjectKey;
+use allotment_views::snapshot::{SnapshotSummary, describe, notes};
+use kube::ResourceExt as _;
+use maud::{Markup, html};
+
+use super::{access, lists, summaries};
+use crate::context::Context;
+use crate::links;
+use crate::location::url;
+use crate::ui::{self, Button, Page, Tone, View, cells};
+
+pub(crate) async fn list(cx: &Context) -> View {
+    let all = cx.list::<ClusterSnapshot>().await?;
+    let found: Vec<_> = all
+        .entries()
+        .filter(|(key, it)| ui::matches(cx, &[&key.to_string(), &it.spec.cluster_request_ref.name]))
+        .collect();
+    let row = |(key, snapshot): &(&ObjectKey, &ClusterSnapshot)| {
+        let summary = SnapshotSummary::of(snapshot);
+        cells![
+            links::snapshot(&key.namespace, &key.name),
+            summaries::state(&summary.status),
+            summary.source,
+            ui::sentence(&summary.content.as_ref().map_or_else(|| summary.message.clone(), describe)),
+            ui::time(cx, summary.created),
+            html! { div.row { (actions(cx, snapshot)) } },
+        ]
+    };
+    let hint = html! { "To take one, " a href="/requests" { "open a cluster" } " and select Copy cluster." };
+    let headings = ["Snapshot", "Status", "Source", "Content", "Created", "Actions"];
+    let table = lists::table(cx, "page", &found, &headings, row, lists::empty(cx, "No snapshots", hint));
+    let body = lists::card(ui::filter(cx, "Filter snapshots"), table);
+    Ok(Page::new("Snapshots", body).subtitle("Saved clusters, from which you can create copies"))
+}
+
+pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
+    let snapshot = cx.get::<ClusterSnapshot>(namespace, name).await?;
+    let summary = SnapshotSummary::of(&snapshot);
+    let facts = [
+        ("Source", ui::text(&summary.source)),
+        ("Content", lists::optional(summary.content.as_ref().map(|content| ui::sentence(&describe(content))))),
+        ("Created", ui::time(cx, summary.created)),
+    ];
+    let notes = summary.content.as_ref().map(notes).unwrap_or_default();
+    let body = html! {
+        @if summary.content.is_none() {
+            @let cause = ui::explained(&summary.message, &summary.status);
+            (ui::notice(summaries::tone(&summary.status), "This snapshot cannot be copied", cause))
+        }
+        @if !notes.is_empty() { (ui::notice(Tone::Info, "About its copies", notes.join(" "))) }
+        (ui::card("Details", ui::facts(facts)))
+    };
+    let page = Page::new(name, body).subtitle(format!("ClusterSnapshot in namespace {namespace}"));
+    Ok(page.badges(summaries::state(&summary.status)).actions(actions(cx, &snapshot)))
+}
+
+fn actions(cx: &Context, snapshot: &ClusterSnapshot) -> Markup {
+    let (key, uid) = (ObjectKey::of(&snapshot.metadata), snapshot.uid().unwrap_or_default());
+    let fields = access::identify(&key, &uid);
+    let button = Button { label: "Delete snapshot", action: "delete-snapshot", fields: &fields, is_destructive: true };
+    let body = html! {
+        p { "Its copies are not affected. You cannot undo this." }
+        (ui::command(cx, &["allot", "delete", "snapshot", &key.name, "-n", &key.namespace]))
+    };
+    let form = url(&["requests", "new"], &[("namespace", &key.namespace), ("from", &key.to_string())]);
+    html! {
+        @if snapshot.usable_content().is_some() { a.button href=(form) { "Create a copy" } }
+        (ui::dialog(&format!("delete-{uid}"), &button, &format!("Delete snapshot {key}?"), body))
+    }
+}
