@@ -52,6 +52,7 @@ const END_TO_END: &[&str] = &[
     "envtest",
     "routes",
     "operators",
+    "snapshots",
     "files",
     "landscape",
     "console",

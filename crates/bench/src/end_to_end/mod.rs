@@ -27,6 +27,7 @@ mod requests;
 mod rest;
 mod shared_console;
 mod sizing;
+mod snapshots;
 mod spare;
 mod steady;
 mod versions;
@@ -113,6 +114,7 @@ pub(crate) async fn run(name: &str, binary: &Path) -> Result<()> {
         "envtest" => envtest::run(binary).await,
         "routes" => operators::routes(binary).await,
         "operators" => operators::install(binary).await,
+        "snapshots" => snapshots::run(binary).await,
         other => bail!("unknown benchmark {other}"),
     }
 }
@@ -322,7 +324,11 @@ async fn request_once(client: &Client, events: &mut Secrets, name: &str) -> Resu
 
 /// Creates a ClusterRequest and an AccessRequest concurrently.
 async fn create_request_and_access(client: &Client, name: &str) -> Result<()> {
-    let request = object("v1alpha1", "ClusterRequest", name, json!({"purposes": ["figures"]}))?;
+    create_request_with(client, name, json!({"purposes": ["figures"]})).await
+}
+
+async fn create_request_with(client: &Client, name: &str, spec: serde_json::Value) -> Result<()> {
+    let request = object("v1alpha1", "ClusterRequest", name, spec)?;
     let access = object(
         "v1",
         "AccessRequest",
@@ -338,6 +344,10 @@ async fn create_request_and_access(client: &Client, name: &str) -> Result<()> {
 /// Requests a cluster and access, and waits for the kubeconfig.
 async fn request_kubeconfig(client: &Client, events: &mut Secrets, name: &str) -> Result<Kubeconfig> {
     create_request_and_access(client, name).await?;
+    wait_for_kubeconfig(events, name).await
+}
+
+async fn wait_for_kubeconfig(events: &mut Secrets, name: &str) -> Result<Kubeconfig> {
     loop {
         let watcher::Event::Apply(secret) = events.try_next().await?.context("the watch ended")? else { continue };
         let owner = secret.metadata.owner_references.iter().flatten().any(|owner| owner.name == name);

@@ -69,7 +69,7 @@ pub(super) async fn routes(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn create_route(client: &Client, number: usize, query: &str) -> Result<()> {
+pub(super) async fn create_route(client: &Client, number: usize, query: &str) -> Result<()> {
     let route = json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
         "metadata": {"name": format!("route-{number}")},
@@ -91,7 +91,6 @@ async fn create_route(client: &Client, number: usize, query: &str) -> Result<()>
 
 /// Runs `measure` on a new logical cluster and then on a new kube-apiserver, with the IDs of their processes.
 async fn on_both<T>(binary: &Path, measure: impl AsyncFn(&str, &Client, &[u32]) -> Result<T>) -> Result<[T; 2]> {
-    let programs = std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?.into();
     let dir = tempdir()?;
     let (server, _) = start_platform(binary, dir.path()).await?;
     let kubeconfig = dir.path().join("logical.kubeconfig");
@@ -103,19 +102,25 @@ async fn on_both<T>(binary: &Path, measure: impl AsyncFn(&str, &Client, &[u32]) 
     let ours = measure("logical cluster", &logical, &[server.child.id()]).await?;
     drop(server);
 
+    let (kubernetes, admin) = start_kubernetes(dir.path()).await?;
+    let pids = [kubernetes.api_server_id().context("kube-apiserver is not running")?, kubernetes.etcd_id()];
+    Ok([ours, measure("kube-apiserver with etcd", &admin, &pids).await?])
+}
+
+pub(super) async fn start_kubernetes(dir: &Path) -> Result<(Kubernetes, Client)> {
+    let programs = std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?.into();
     // With this flag, kube-apiserver does not dial the cluster IPs of Services that have no endpoints.
     let flags = vec!["--enable-aggregator-routing=true".to_owned()];
-    let dir = dir.path().join("kubernetes");
+    let dir = dir.join("kubernetes");
     let options = Options { programs, dir, controllers: false, quotas: false, durable: true, flags };
     let kubernetes = Kubernetes::start(&options).await?;
-    let pids = [kubernetes.api_server_id().context("kube-apiserver is not running")?, kubernetes.etcd_id()];
     let admin = client(Kubeconfig::read_from(kubernetes.kubeconfig())?).await?;
-    Ok([ours, measure("kube-apiserver with etcd", &admin, &pids).await?])
+    Ok((kubernetes, admin))
 }
 
 /// An object, encoded in advance so that the client costs little.
 #[derive(Clone)]
-struct Manifest {
+pub(super) struct Manifest {
     api_version: String,
     kind: String,
     namespace: Option<String>,
@@ -138,7 +143,7 @@ impl Manifest {
     }
 }
 
-fn load() -> Result<Vec<Manifest>> {
+pub(super) fn load() -> Result<Vec<Manifest>> {
     let dir = std::env::var_os("OPERATORS").context("OPERATORS is not set")?;
     let files: BTreeSet<_> = std::fs::read_dir(dir)?.map(|file| Ok(file?.path())).collect::<Result<_>>()?;
     let mut manifests = Vec::new();
@@ -161,7 +166,7 @@ fn load() -> Result<Vec<Manifest>> {
 }
 
 /// Orders the objects. APIServices and webhooks come last, because nothing runs that could serve them.
-fn stages(manifests: &[Manifest]) -> Result<[Vec<Manifest>; 5]> {
+pub(super) fn stages(manifests: &[Manifest]) -> Result<[Vec<Manifest>; 5]> {
     let mut stages: [Vec<Manifest>; 5] = Default::default();
     for name in manifests.iter().filter_map(|manifest| manifest.namespace.as_ref()).collect::<BTreeSet<_>>() {
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
@@ -180,7 +185,7 @@ fn stages(manifests: &[Manifest]) -> Result<[Vec<Manifest>; 5]> {
 }
 
 /// Applies objects concurrently on the server side, and waits until the CRDs among them are established.
-async fn apply(client: &Client, manifests: &[Manifest]) -> Result<()> {
+pub(super) async fn apply(client: &Client, manifests: &[Manifest]) -> Result<()> {
     let mut discovery = BTreeMap::new();
     for version in manifests.iter().map(|manifest| manifest.api_version.as_str()).collect::<BTreeSet<_>>() {
         let prefix = if version.contains('/') { format!("/apis/{version}") } else { format!("/api/{version}") };
