@@ -27,7 +27,7 @@ pub(crate) fn copy(tenant: &str) -> Write {
 pub(crate) async fn fill(store: &dyn Store) {
     create_tenant(store, base().as_str()).await;
     for name in NAMES {
-        put(store, base().as_str(), name, &noise(20_000, 1)).await;
+        put(store, base().as_str(), name, &noise(5_000, 1)).await;
     }
     for tenant in ["0", "1"] {
         store.commit(copy(tenant)).await.unwrap();
@@ -92,10 +92,35 @@ async fn copies_share_after_a_restart_and_encryption() {
         store.close().await;
         assert_eq!(disk.bytes("FORMAT").unwrap(), format!("allotment-store {format}\n").as_bytes());
         let size: usize = disk.names().await.unwrap().iter().filter_map(|name| Some(disk.bytes(name)?.len())).sum();
-        assert!(size < 90_000, "{size} bytes exceed the base and one final state");
+        assert!(size < 25_000, "{size} bytes exceed the base and one final state");
         let (_, records) = transfer::read(Arc::new(disk.clone()), 0).await.unwrap();
         assert!(content(&collect(records).await) == expected, "format {format}");
     }
+}
+
+/// The recording has a snapshot file with the result of [`fill`], and a log that creates the copy `2`.
+#[tokio::test]
+async fn opens_the_recording_of_format_4() {
+    let (disk, dir) = (Disk::default(), concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/data/format-4"));
+    if !std::fs::exists(dir).unwrap() {
+        let scratch = private_temp_dir();
+        let store = Embedded::open(scratch.path(), Options::default()).await.unwrap();
+        fill(&store).await;
+        store.close().await;
+        let store = Embedded::open_above(scratch.path(), Options::default(), None, crate::Revision(100)).await.unwrap();
+        store.commit(copy("2")).await.unwrap();
+        store.close().await;
+        std::fs::create_dir(dir).unwrap();
+        for file in scratch.path().read_dir().unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), std::path::Path::new(dir).join(file.file_name())).unwrap();
+        }
+    }
+    for file in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        disk.set_bytes(&file.file_name().to_string_lossy(), std::fs::read(file.path()).unwrap());
+    }
+    let store = Embedded::open_on(Arc::new(disk.after_exit()), Options::default()).await.unwrap();
+    check(&store).await;
+    assert_eq!(store.report().objects, 11);
 }
 
 #[tokio::test]
