@@ -18,6 +18,7 @@ mod etcd;
 mod hosts;
 mod ignored;
 mod inspect;
+mod lifetimes;
 mod limits;
 mod line;
 mod load;
@@ -54,7 +55,7 @@ pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use bootstrap::Bootstrap;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
 pub(crate) use clusters::{
-    Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, GetKubeconfig, Share, ShareCluster,
+    ClusterFlags, Create, CreateCluster, Delete, DeleteCluster, Get, GetClusters, GetKubeconfig, Share, ShareCluster,
 };
 pub(crate) use console::Console;
 pub(crate) use controller_manager::ControllerManager;
@@ -66,6 +67,7 @@ pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
 pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
+pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
 pub(crate) use load::{Load, LoadImage};
 pub(crate) use local::{Doctor, Down, Logs, Status};
@@ -143,6 +145,11 @@ pub(crate) enum Command {
     /// Give a colleague access to a cluster
     #[command(subcommand)]
     Share(Share),
+    /// Postpone the deletion of a cluster
+    #[command(subcommand)]
+    Extend(Extend),
+    /// Run a command with a temporary cluster
+    Run(Box<Run>),
     /// Join, list and remove the nodes of a cluster
     #[command(subcommand)]
     Node(NodeCommand),

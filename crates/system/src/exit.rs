@@ -19,6 +19,8 @@ Exit codes:
    64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
+Once it has a cluster, `run` exits with the code of its command.
+
 For `up`, `down`, `create`, `controllers`, `bootstrap`, `store`, `backup` and `restore`:
 
    10  The data directory is in use by another process.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::requests::ObjectRef;
+use allotment_client::lifetime;
 use allotment_client::role_access::{Ttl, parse_ttl};
 use allotment_client::roles::Role;
 use allotment_client::snapshots::parse_reference;
@@ -106,7 +107,7 @@ Examples:
   allot create cluster dev
   allot create cluster dev --pods
   allot create cluster real --nodes 2
-  allot create cluster pr-123 --from golden
+  allot create cluster pr-123 --from golden --lifetime 2h
   allot create cluster dev --merge
   allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
@@ -120,6 +121,28 @@ Exits with 0 when the cluster is usable, 2 if the cluster or the access is denie
 pub(crate) struct CreateCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
+    #[command(flatten)]
+    pub(crate) flags: ClusterFlags,
+    /// Delete the cluster and its access after this time [default: from the Purpose, or never]
+    #[arg(long, value_name = "DURATION", value_parser = lifetime::parse, allow_hyphen_values = true)]
+    pub(crate) lifetime: Option<Duration>,
+    /// File to write the kubeconfig to, or `-` for stdout [default: NAME.kubeconfig under ~/.kube/allot]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) write_kubeconfig: Option<PathBuf>,
+    /// Add the context `allot:NAMESPACE/NAME` to $KUBECONFIG or ~/.kube/config
+    #[arg(long)]
+    pub(crate) merge: bool,
+    /// Accepted as in `allot request`. This command always waits
+    #[arg(long = "wait", hide = true)]
+    _wait: bool,
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// The flags that `create cluster` and `run` share.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ClusterFlags {
     #[command(flatten)]
     pub(crate) spec_args: SpecArgs,
     /// Start with the objects of this snapshot, given as NAME or NAMESPACE/NAME
@@ -137,26 +160,14 @@ pub(crate) struct CreateCluster {
     /// Revoke the access after this time. The cluster is kept [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Ttl>,
-    /// File to write the kubeconfig to, or `-` for stdout [default: NAME.kubeconfig under ~/.kube/allot]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) write_kubeconfig: Option<PathBuf>,
-    /// Add the context `allot:NAMESPACE/NAME` to $KUBECONFIG or ~/.kube/config
-    #[arg(long)]
-    pub(crate) merge: bool,
     /// Embed the current token, for clients that cannot run allot. The kubeconfig expires with that token
     #[arg(long = "static")]
     pub(crate) static_token: bool,
-    /// Accepted as in `allot request`. This command always waits
-    #[arg(long = "wait", hide = true)]
-    _wait: bool,
     #[command(flatten)]
     pub(crate) install: InstallArgs,
-    /// Maximum time to wait
+    /// Maximum time to wait for the cluster
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
-    /// Output format
-    #[arg(short, long, value_name = "FORMAT", value_enum)]
-    pub(crate) output: Option<Format>,
 }
 
 /// `allot get clusters`

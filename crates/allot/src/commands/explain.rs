@@ -13,11 +13,14 @@ use allotment_api::requests::{
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
 use allotment_client::{errors, hosts};
+use allotment_core::lifetime::deadline;
 use allotment_system::exit::Outcome;
 use allotment_views::denial::Denial;
+use allotment_views::lifetime::describe;
 use allotment_views::offer::granted_lines;
 use allotment_views::rejection::Rejections;
 use anyhow::anyhow;
+use jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
@@ -108,6 +111,7 @@ fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Value 
         "prefix": grant.grant().map(|grant| &grant.spec.prefix),
         "resolved": grant.grant().map(|grant| &grant.spec.resolved),
         "granted": RequestStatusExtensions::of(request).granted,
+        "expiresAt": deadline(request),
         "conditions": status.conditions,
         "findings": status.findings,
         "findingsOmitted": status.findings_omitted.unwrap_or(0),
@@ -147,6 +151,7 @@ fn as_text(request: &ClusterRequest, grant: &GrantLookup, advice: &[String], wid
         GrantLookup::NotFound => {}
     }
     lines.extend(RequestStatusExtensions::of(request).granted.iter().flat_map(granted_lines));
+    lines.extend(describe(request, Timestamp::now()).map(|deadline| format!("  expires    {deadline}")));
     for condition in &status.conditions {
         let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);
         lines.push(format!("  condition  {}", text.trim_end()));

@@ -56,7 +56,7 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 
 use crate::cli::{
-    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Get, Host, Line,
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Extend, Get, Host, Line,
     NodeCommand, Orphan, PlacementCommand, Share, ShootCommand, Store,
 };
 
@@ -81,7 +81,7 @@ pub(crate) async fn run(cli: Cli, line: &Line) -> Outcome {
 fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
     match command {
         Command::Create(Create::Cluster(arguments)) => {
-            Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::create::run(target, *arguments))))
+            Box::pin(with_timeout(arguments.flags.timeout, Box::pin(clusters::create::run(target, *arguments))))
         }
         Command::Create(Create::Manifests(arguments)) => {
             Box::pin(async move { release::create_manifests(&arguments).await })
@@ -104,6 +104,8 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Share(Share::Cluster(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::share::run(target, arguments))))
         }
+        Command::Extend(Extend::Cluster(arguments)) => Box::pin(clusters::extend::run(target, arguments)),
+        Command::Run(arguments) => Box::pin(clusters::run::run(target, *arguments)),
         Command::Node(command) => Box::pin(clusters::nodes::run(target, command)),
         Command::Get(Get::Nodes(arguments)) => Box::pin(clusters::nodes::run(target, NodeCommand::List(arguments))),
         Command::Delete(Delete::Node(arguments)) => {

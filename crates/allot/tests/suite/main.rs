@@ -43,6 +43,7 @@ mod identities;
 mod kind;
 mod kube_rs;
 mod kubeconfigs;
+mod lifetimes;
 mod local_nodes;
 mod local_platform;
 mod login;

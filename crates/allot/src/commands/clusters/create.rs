@@ -14,21 +14,24 @@ use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
 use allotment_client::{access, local_nodes, request_status, requests, snapshots, typos};
-use allotment_core::conditions;
+use allotment_core::{conditions, lifetime};
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
+use allotment_views::lifetime::describe;
 use anyhow::{anyhow, bail};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use tokio::time::Instant;
+use zeroize::Zeroizing;
 
 use super::kubeconfig_file::{self, is_stdout};
 use super::simulation;
-use crate::cli::CreateCluster;
+use crate::cli::{ClusterFlags, CreateCluster};
 use crate::commands::release::Installation;
 use crate::commands::{local, merge, request_spec};
 use crate::output::{self, note};
@@ -48,39 +51,14 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         }
         kubeconfig_file::check(path)?;
     }
-    if arguments.install.payload.is_some() && !matches!(arguments.role, None | Some(Role::ClusterAdmin)) {
-        return Err(Failure::new(
-            Code::Usage,
-            "--payload is applied with your access, so it needs --role cluster-admin",
-        ));
-    }
-    let installation = Installation::prepare(&arguments.install).await?;
-    let platform = local::connect_or_start(target, arguments.nodes.is_some()).await?;
-    let remaining = arguments.timeout.saturating_sub(started.elapsed());
-    let scope = Scope::new(platform, arguments.object.namespace.as_deref(), remaining);
-    typos::check(&scope, &arguments.object.name, request_spec::spec(&arguments.spec_args)).await?;
-    super::kind::ensure_provider(&scope, &request_spec::spec(&arguments.spec_args)).await?;
-    simulation::ensure_profile(&scope, &request_spec::spec(&arguments.spec_args)).await?;
     let name = arguments.object.name.as_str();
-    let is_new =
-        ensure_request(&scope, name, request_spec::spec(&arguments.spec_args), &extensions(&arguments)).await?;
+    let flags = &arguments.flags;
+    let (scope, installation) = prepare(target, arguments.object.namespace.as_deref(), flags).await?;
+    let is_submitted = submit(&scope, name, flags, arguments.lifetime).await?;
     let request = wait_until_ready(&scope, name).await?;
-    if arguments.nodes.is_some() {
-        local_nodes::wait(&scope, &request).await?;
-    }
-    let is_new = is_new || is_unfinished(&scope, &request).await?;
-    let desired = RoleAccess {
-        name,
-        request: &request,
-        role: arguments.role,
-        default_role: Role::ClusterAdmin,
-        ttl: arguments.ttl,
-    };
-    let (granted, notes) = tokio::join!(
-        desired.ensure_in(&scope, &arguments.add_namespaces),
-        request_status::notes(&scope.platform, &request)
-    );
-    let granted = granted?;
+    let is_new = is_submitted || is_unfinished(&scope, &request).await?;
+    let (access, stored) = tokio::join!(ensure_access(&scope, &request, flags), requests::get(&scope, name));
+    let (granted, notes) = access?;
     let path = write_kubeconfig(&scope, &arguments, &granted)?;
 
     let details = granted.describe();
@@ -106,21 +84,16 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
             granted.namespaces().join(", "),
             scope.arguments(name)
         ));
-    } else if !arguments.add_namespaces.is_empty() {
-        note(
-            "warning: --add-namespace has no effect, because the cluster is dedicated. Use `kubectl create namespace`.",
-        );
     }
-    let release = match installation {
-        Some(mut installation) => {
-            let client = connect(&scope, &granted)?;
-            if installation.waits_for_workloads() && simulation::lacks_rollouts(&scope, &request, &client).await {
-                installation.skip_waiting();
-            }
-            Some(installation.apply(&client, scope.remaining()).await?)
-        }
-        None => None,
-    };
+    let stored = stored?;
+    if let Some(deadline) = stored.as_ref().and_then(|request| describe(request, Timestamp::now())) {
+        let extend = format!("allot extend cluster {}", scope.arguments(name));
+        note(&format!("It expires {deadline}. To keep it longer, run `{extend}`."));
+    }
+    if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored.as_ref().and_then(lifetime::of) {
+        note("warning: --lifetime applies only to a new cluster, so it has no effect.");
+    }
+    let release = install(&scope, installation, &request, &granted).await?;
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     if arguments.output.is_none() {
         return Ok(());
@@ -131,17 +104,88 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         "kubeconfig": path.as_deref().map(Path::to_string_lossy),
     });
     if let Some(release) = release {
-        result["release"] = json!(release);
+        result["release"] = release;
+    }
+    if let Some(deadline) = stored.as_ref().and_then(lifetime::deadline) {
+        result["expiresAt"] = json!(deadline);
     }
     output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
 }
 
-/// Returns the fields of the request that its released type lacks.
-fn extensions(arguments: &CreateCluster) -> RequestExtensions {
+/// Checks the flags, loads the payload and connects to the platform, which it starts if necessary.
+pub(super) async fn prepare(
+    target: &Target,
+    namespace: Option<&str>,
+    flags: &ClusterFlags,
+) -> Result<(Scope, Option<Installation>), Failure> {
+    let started = Instant::now();
+    if flags.install.payload.is_some() && !matches!(flags.role, None | Some(Role::ClusterAdmin)) {
+        return Err(Failure::new(
+            Code::Usage,
+            "--payload is applied with your access, so it needs --role cluster-admin",
+        ));
+    }
+    let installation = Installation::prepare(&flags.install).await?;
+    let platform = local::connect_or_start(target, flags.nodes.is_some()).await?;
+    let remaining = flags.timeout.saturating_sub(started.elapsed());
+    let scope = Scope::new(platform, namespace, remaining);
+    Ok((scope, installation))
+}
+
+/// Submits the request that the flags describe. Returns whether it is new.
+pub(super) async fn submit(
+    scope: &Scope,
+    name: &str,
+    flags: &ClusterFlags,
+    lifetime: Option<Duration>,
+) -> Result<bool, Failure> {
+    let spec = request_spec::spec(&flags.spec_args);
+    typos::check(scope, name, spec.clone()).await?;
+    super::kind::ensure_provider(scope, &spec).await?;
+    simulation::ensure_profile(scope, &spec).await?;
     let mut extensions = RequestExtensions::default();
-    extensions.nodes = arguments.nodes;
-    extensions.snapshot_ref.clone_from(&arguments.from);
-    extensions
+    extensions.nodes = flags.nodes;
+    extensions.snapshot_ref.clone_from(&flags.from);
+    extensions.lifetime = lifetime.map(lifetime::format);
+    Ok(ensure_request(scope, name, spec, &extensions).await?)
+}
+
+/// Waits for a granted request's nodes and for access. Also returns the notes about the cluster.
+pub(super) async fn ensure_access(
+    scope: &Scope,
+    request: &ClusterRequest,
+    flags: &ClusterFlags,
+) -> Result<(Granted, Vec<String>), Failure> {
+    if flags.nodes.is_some() {
+        local_nodes::wait(scope, request).await?;
+    }
+    let name = request.name_any();
+    let desired =
+        RoleAccess { name: &name, request, role: flags.role, default_role: Role::ClusterAdmin, ttl: flags.ttl };
+    let (granted, mut notes) =
+        tokio::join!(desired.ensure_in(scope, &flags.add_namespaces), request_status::notes(&scope.platform, request));
+    let granted = granted?;
+    if granted.namespace().is_none() && !flags.add_namespaces.is_empty() {
+        let cause = "the cluster is dedicated. Use `kubectl create namespace`.";
+        notes.push(format!("warning: --add-namespace has no effect, because {cause}"));
+    }
+    Ok((granted, notes))
+}
+
+/// Applies the payload, if there is one, and returns its report.
+pub(super) async fn install(
+    scope: &Scope,
+    installation: Option<Installation>,
+    request: &ClusterRequest,
+    granted: &Granted,
+) -> Result<Option<serde_json::Value>, Failure> {
+    let Some(mut installation) = installation else { return Ok(None) };
+    let client = connect(scope, granted)?;
+    if installation.waits_for_workloads() && simulation::lacks_rollouts(scope, request, &client).await {
+        installation.skip_waiting();
+    }
+    let report = installation.apply(&client, scope.remaining()).await?;
+    Ok(Some(json!(report)))
 }
 
 /// Creates the ClusterRequest, or checks that the existing one matches the flags and scales it. Returns whether it is new.
@@ -161,7 +205,11 @@ pub(crate) async fn ensure_request(
     let nodes_of = |request: &ClusterRequest| RequestExtensions::of(request).nodes;
     match requests::get(scope, name).await? {
         None => ensure_namespace(scope).await,
-        Some(existing) if existing.metadata.deletion_timestamp.is_some() => scope.wait_for_deletion(&existing).await?,
+        Some(existing)
+            if existing.metadata.deletion_timestamp.is_some() || lifetime::has_expired(&existing.metadata) =>
+        {
+            scope.wait_for_deletion(&existing).await?
+        }
         Some(existing)
             if (existing.spec != desired.spec || RequestExtensions::of(&existing) != *extensions)
                 && is_failed_attempt(&existing) =>
@@ -221,15 +269,16 @@ async fn ensure_namespace(scope: &Scope) {
 }
 
 pub(crate) async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
+    let cancel = format!("`allot delete cluster {}` to cancel", scope.arguments(name));
+    wait_with_hint(scope, name, &format!("run this command again to keep waiting, or {cancel}")).await
+}
+
+/// Waits until the request is ready. The error for a timeout ends with `hint`.
+pub(super) async fn wait_with_hint(scope: &Scope, name: &str, hint: &str) -> Result<ClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
         let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
-        waited.map_err(|failure| {
-            anyhow!(
-                "{}\nhint: run this command again to keep waiting, or {delete} to cancel",
-                errors::describe(&failure.error)
-            )
-        })
+        waited.map_err(|failure| anyhow!("{}\nhint: {hint}", errors::describe(&failure.error)))
     };
     let mut request = wait().await?;
     let decided = Instant::now();
@@ -262,14 +311,23 @@ fn connect(scope: &Scope, granted: &Granted) -> anyhow::Result<kube::Client> {
     connection::from_text(&granted.kubeconfig(scope, user)?.to_yaml())
 }
 
-/// Writes or merges the kubeconfig. Returns the file, unless it was only merged.
-fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted) -> Result<Option<PathBuf>, Failure> {
-    let name = arguments.object.name.as_str();
-    let user = match arguments.static_token {
+pub(super) fn render_kubeconfig(
+    scope: &Scope,
+    name: &str,
+    flags: &ClusterFlags,
+    granted: &Granted,
+) -> anyhow::Result<Zeroizing<String>> {
+    let user = match flags.static_token {
         true => KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into()),
         false => access::plugin(&scope.platform, &scope.namespace, name)?,
     };
-    let text = granted.kubeconfig(scope, user)?.to_yaml();
+    Ok(granted.kubeconfig(scope, user)?.to_yaml())
+}
+
+/// Writes or merges the kubeconfig. Returns the file, unless it was only merged.
+fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted) -> Result<Option<PathBuf>, Failure> {
+    let name = arguments.object.name.as_str();
+    let text = render_kubeconfig(scope, name, &arguments.flags, granted)?;
     let path = match &arguments.write_kubeconfig {
         Some(path) if is_stdout(path) => Some(path.clone()),
         Some(path) => Some(std::path::absolute(path)?),

@@ -13,10 +13,12 @@ use allotment_client::person;
 use allotment_client::role_access::refers_to;
 use allotment_client::roles;
 use allotment_client::scope::Object;
+use allotment_core::lifetime::deadline;
 use allotment_core::providers::node_pool::node_problem;
 use allotment_system::exit::Outcome;
 use allotment_views::format::age;
 use allotment_views::host::HostUsage;
+use allotment_views::lifetime::remaining;
 use allotment_views::overview::request_state;
 use anyhow::anyhow;
 use jiff::Timestamp;
@@ -48,6 +50,8 @@ struct Row {
     prefix: Option<String>,
     cluster: Option<String>,
     created: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     host_usage: Option<HostUsage>,
 }
@@ -142,6 +146,7 @@ impl Related {
             prefix: (!prefix.is_empty()).then_some(prefix),
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             cluster,
+            expires_at: deadline(request),
             created: request.creation_timestamp().map(|time| time.0),
         }
     }
@@ -170,13 +175,16 @@ fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {
         "PREFIX",
         "PODS",
         "AGE",
+        "EXPIRES",
         "SHARED-WITH",
         "CLUSTER",
         "MESSAGE",
     ];
     let columns = usize::from(!with_namespace)..heading.len() - if wide { 0 } else { 3 };
     let has_pods = wide || rows.iter().any(|row| row.host_usage.is_some());
-    let columns: Vec<usize> = columns.filter(|column| has_pods || heading[*column] != "PODS").collect();
+    let has_deadline = rows.iter().any(|row| row.expires_at.is_some());
+    let is_shown = |title: &str| (has_pods || title != "PODS") && (has_deadline || title != "EXPIRES");
+    let columns: Vec<usize> = columns.filter(|column| is_shown(heading[*column])).collect();
     let now = Timestamp::now();
     let cells = |row: &Row| {
         let runs_pods = row.runs_pods.map(|runs| if runs { "yes" } else { "no" }.to_owned());
@@ -195,6 +203,7 @@ fn table(rows: &[Row], with_namespace: bool, wide: bool) -> String {
             row.prefix.clone().unwrap_or_default(),
             row.host_usage.as_ref().map(|usage| usage.ratio("pods")).or(runs_pods).unwrap_or_default(),
             age(row.created, now),
+            row.expires_at.map(|time| remaining(time, now)).unwrap_or_default(),
             row.shared_with.join(","),
             row.cluster.clone().unwrap_or_default(),
             row.message.clone(),

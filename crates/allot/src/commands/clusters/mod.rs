@@ -1,12 +1,15 @@
 //! The commands that treat a ClusterRequest, its AccessRequest and their kubeconfig as one cluster.
 
+mod child;
 pub(crate) mod create;
 pub(crate) mod delete;
+pub(crate) mod extend;
 pub(crate) mod get;
 mod kind;
 pub(crate) mod kubeconfig;
 mod kubeconfig_file;
 pub(crate) mod nodes;
+pub(crate) mod run;
 pub(crate) mod selection;
 pub(crate) mod share;
 mod simulation;

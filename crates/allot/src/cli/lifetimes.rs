@@ -1,0 +1,63 @@
+//! Arguments of `extend cluster` and `run`.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use allotment_client::lifetime;
+use clap::{Args, Subcommand};
+
+use super::{ClusterFlags, ObjectArgs, namespace};
+
+/// `allot extend`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Extend {
+    /// Postpone the deletion of a cluster that has a lifetime
+    #[command(alias = "clusters")]
+    Cluster(ExtendCluster),
+}
+
+/// `allot extend cluster`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot extend cluster pr-123 --by 4h
+  allot extend cluster pr-123 --lifetime 2d
+
+This command never shortens a lifetime. A Purpose can limit the total time from a cluster's creation.")]
+pub(crate) struct ExtendCluster {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// Move the deadline by this time
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = lifetime::parse, allow_hyphen_values = true)]
+    pub(crate) by: Duration,
+    /// Keep the cluster for at least this time from now
+    #[arg(long, value_name = "DURATION", value_parser = lifetime::parse, allow_hyphen_values = true, conflicts_with = "by")]
+    pub(crate) lifetime: Option<Duration>,
+}
+
+/// `allot run`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot run -- make test
+  allot run --from golden -- go test ./...
+  allot run --version 1.36 -- sh -c 'kubectl apply -f config/crd && make test'
+
+The command gets the cluster's kubeconfig in $KUBECONFIG, and its name in $ALLOT_CLUSTER. Only the command writes to \
+stdout. If no platform is configured, a local one starts in the background.
+
+Exits with the command's code, with 128 + N if signal N ended it, and with 126 or 127 if it cannot start. Without a \
+cluster, the codes are those of `allot create cluster`.")]
+pub(crate) struct Run {
+    /// Namespace of the cluster [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    #[command(flatten)]
+    pub(crate) flags: ClusterFlags,
+    /// Time after which the platform deletes the cluster if allot is killed. It is renewed while the command runs
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = lifetime::parse, allow_hyphen_values = true)]
+    pub(crate) lifetime: Duration,
+    /// Program to run, and its arguments
+    #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+    pub(crate) command: Vec<OsString>,
+}
