@@ -1,7 +1,8 @@
 //! Manages the ServiceAccount through which a shared kubeconfig renews its token.
 
-use allotment_api::names::GROUP;
+use allotment_api::names::{GROUP, access_secret};
 use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::traits::VIRTUAL;
 use allotment_machinery::yaml;
 use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Failure;
@@ -15,10 +16,10 @@ use serde_json::{Value, from_value, json};
 use zeroize::Zeroizing;
 
 use crate::connection::INLINE_KUBECONFIG;
-use crate::role_access::Granted;
+use crate::role_access::{Granted, refers_to};
 use crate::scope::{Object, Scope};
 use crate::wait::{self, WaitStatus};
-use crate::{access, request_status, roles};
+use crate::{access, offers, request_status, roles};
 
 /// What a user keeps in a virtual cluster after a revocation or a lowered role, and how to end it.
 pub const REMAINING_IN_PODS: [&str; 2] = [
@@ -28,6 +29,37 @@ pub const REMAINING_IN_PODS: [&str; 2] = [
      end every token from a Pod at once with `kubectl -n allot-access delete serviceaccount access-pods`. Running Pods \
      can then get 401 for up to three minutes.",
 ];
+
+/// The properties of a cluster that decide what outlives an access. If they are unknown, it assumes the worst.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterType {
+    pub is_logical: bool,
+    pub may_be_virtual: bool,
+}
+
+impl ClusterType {
+    /// Reads the Cluster. For a user who cannot, uses the granted traits and the address of the user's own access.
+    pub async fn of(scope: &Scope, request: &ClusterRequest) -> Self {
+        if let Some(cluster) = request_status::cluster(&scope.platform, request).await {
+            return ClusterType {
+                is_logical: request_status::is_logical(&cluster),
+                may_be_virtual: request_status::is_virtual(&cluster),
+            };
+        }
+        let traits = offers::granted(&scope.platform, request).await.unwrap_or_default().traits;
+        let has = |name: &str| traits.iter().any(|granted| granted == name);
+        // Any provider can publish these traits, so the address must confirm them.
+        let is_logical = (has("infrastructure/vendor/local") || has(VIRTUAL))
+            && address(scope, request).await.is_some_and(|url| url.contains("/clusters/"));
+        ClusterType { is_logical, may_be_virtual: traits.is_empty() || has(VIRTUAL) }
+    }
+}
+
+async fn address(scope: &Scope, request: &ClusterRequest) -> Option<String> {
+    let own = scope.get::<AccessRequest>(&request.name_any()).await.ok()?.filter(|own| refers_to(own, request))?;
+    let secret = access::fetch_secret(&scope.platform, &own, &scope.namespace).await.ok()?;
+    access::text(&secret, access_secret::HOST).ok()
+}
 
 /// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
 pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
@@ -48,10 +80,9 @@ pub fn remaining_access<'a>(
         // Changed access may have had a higher role before.
         let role =
             Some(roles::name_of(&access.spec.permissions, &prefix)).filter(|_| access.metadata.generation == Some(1));
-        let cluster = request_status::cluster(&scope.platform, request).await;
-        let is_logical = cluster.as_ref().is_some_and(request_status::is_logical);
+        let ClusterType { is_logical, may_be_virtual } = ClusterType::of(scope, request).await;
         let mut lines = describe_remaining(is_logical, role, prefix.is_empty());
-        if role != Some("view") && cluster.as_ref().is_none_or(request_status::is_virtual) {
+        if role != Some("view") && may_be_virtual {
             lines.extend(REMAINING_IN_PODS);
         }
         lines

@@ -11,7 +11,7 @@ use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
 use allotment_client::sharing::{
-    REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
+    ClusterType, REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
 use allotment_client::{person, request_status};
 use allotment_core::requests::has_local_nodes;
@@ -72,15 +72,15 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         ));
     }
     if granted.is_lowered() {
-        let cluster = request_status::cluster(&scope.platform, &request).await;
-        note(&match cluster.as_ref().map(request_status::is_logical) {
-            Some(true) => format!("The tokens and webhooks that {person} created with the earlier role have ended."),
-            Some(false) | None => format!(
+        let cluster = ClusterType::of(&scope, &request).await;
+        note(&match cluster.is_logical {
+            true => format!("The tokens and webhooks that {person} created with the earlier role have ended."),
+            false => format!(
                 "warning: unless this is a logical cluster, tokens that {person} created with the earlier role still \
                  work. For the steps that end them, run `{revoke_command}`."
             ),
         });
-        if cluster.as_ref().is_some_and(request_status::is_virtual) {
+        if cluster.may_be_virtual {
             warn_of_remaining(person, &REMAINING_IN_PODS);
         }
     }
