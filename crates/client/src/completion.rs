@@ -1,9 +1,11 @@
-//! Finds the values that the shell offers for an argument. It only reads, and never starts a platform.
+//! Finds the values that the shell offers for an argument. It changes nothing, and never starts a platform.
 
+use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_api::traits::KNOWN_TRAITS;
 
 use crate::connection::{self, PlatformClient, Target};
 use crate::nouns::Noun;
+use crate::{offers, teams};
 
 /// The set of values that an argument takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,16 +53,27 @@ impl Query {
 
     async fn names(&self, platform: &PlatformClient, noun: &str) -> anyhow::Result<Vec<String>> {
         let Some(noun) = Noun::find(noun) else { return Ok(Vec::new()) };
-        match noun.names(platform, Some(self.namespace.as_ref().unwrap_or(&platform.namespace))).await {
-            Err(_) if noun.singular == "namespace" => Ok(vec![platform.namespace.clone()]),
-            names => Ok(names?.into_iter().map(|(_, name)| name).collect()),
-        }
+        let teams = match (noun.names(platform, Some(self.namespace(platform))).await, noun.singular) {
+            (Ok(names), _) => return Ok(names.into_iter().map(|(_, name)| name).collect()),
+            // A tenant cannot list these kinds, but knows its own objects.
+            (Err(_), "namespace") => return Ok(vec![platform.namespace.clone()]),
+            (Err(_), "project") => teams::list::<Project>(platform).await?,
+            (Err(_), "projectgroup") => teams::list::<ProjectGroup>(platform).await?,
+            (Err(error), _) => return Err(error.into()),
+        };
+        Ok(teams.into_iter().map(|team| team.name).collect())
     }
 
     async fn offered(&self, platform: &PlatformClient) -> anyhow::Result<Vec<String>> {
-        let providers = crate::listing::all::<allotment_api::requests::ClusterProvider>(platform, None).await?;
-        let profiles = providers.into_iter().filter_map(|provider| provider.status).flat_map(|status| status.profiles);
-        let versions = profiles.flat_map(|profile| profile.supported_versions).map(|offered| offered.version);
-        Ok(versions.filter(|_| self.source == Source::Versions).collect())
+        let mut purposes = offers::list(platform, self.namespace(platform)).await?;
+        purposes.retain(|purpose| self.purposes.is_empty() || self.purposes.contains(&purpose.name));
+        let offers = purposes.into_iter().flat_map(|purpose| purpose.offers);
+        Ok(offers
+            .flat_map(|offer| if self.source == Source::Versions { offer.versions } else { offer.traits })
+            .collect())
+    }
+
+    fn namespace<'a>(&'a self, platform: &'a PlatformClient) -> &'a str {
+        self.namespace.as_deref().unwrap_or(&platform.namespace)
     }
 }

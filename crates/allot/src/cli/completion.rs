@@ -52,7 +52,7 @@ pub(crate) fn query(text: &str) -> Option<Query> {
         source: source(&line.path(), id)?,
         prefix: prefix.to_owned(),
         target: Target { kubeconfig, context: value("context") },
-        namespace: value("namespace"),
+        namespace: value("namespace").filter(|name| super::namespace(name).is_ok()),
         purposes: line.arguments().filter(|(id, _)| *id == "purposes").map(|(_, name)| name.to_owned()).collect(),
     })
 }
@@ -65,6 +65,7 @@ fn source(path: &[&str], id: &str) -> Option<Source> {
         (_, "version") => return Some(Source::Versions),
         (_, "traits") => return Some(Source::Traits),
         (["get", "kubeconfig"] | ["list"], "name") => Noun::find("cluster"),
+        (["create", "cluster"] | ["run"], "from") => Noun::find("snapshot"),
         (["certs"], "name") => Noun::find("controlplane"),
         (_, "name" | "names") => path.iter().find_map(|word| Noun::find(word)),
         _ => Noun::find(id),
@@ -87,6 +88,10 @@ mod tests {
             ("create cluster x --purpose=w", Some((Source::Names("purpose"), "w"))),
             ("create cluster --version 1.", Some((Source::Versions, "1."))),
             ("tree -n team-", Some((Source::Names("namespace"), "team-"))),
+            ("run --from g", Some((Source::Names("snapshot"), "g"))),
+            ("extend cluster ", Some((Source::Names("cluster"), ""))),
+            ("shoot kubeconfig ", Some((Source::Names("shoot"), ""))),
+            ("run -- make ", None),
             ("--context ", Some((Source::Contexts, ""))),
             ("create cluster ", None),
             ("delete clu", None),
