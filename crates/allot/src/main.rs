@@ -62,7 +62,7 @@ fn with_purpose_tip(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg)
         && missing.iter().any(|argument| argument.contains("--purpose <"))
     {
-        let tip = "run `allot top purposes` to list the Purposes; by default, `mcp` is dedicated and `workload` shared";
+        let tip = "run `allot get purposes` to list the Purposes; by default, `mcp` is dedicated and `workload` shared";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error

@@ -104,7 +104,7 @@ impl Scope {
         Box::pin(async move {
             let name = request.name_any();
             let hint =
-                || format!("cluster {name} is not granted; run `allot explain request {}`", self.arguments(&name));
+                || format!("cluster {name} is not granted; run `allot explain cluster {}`", self.arguments(&name));
             self.get(&name).await?.with_context(hint)
         })
     }

@@ -1,6 +1,6 @@
 //! The candidates that the scheduler rejected for a request, and what would change the outcome.
 //!
-//! `allot explain request` and the console both show this model.
+//! `allot explain cluster` and the console both show this model.
 
 use allotment_api::reasons::{FindingReason, RequestReason, Verdict};
 use allotment_api::requests::{ClusterRequestStatus, Finding};

@@ -1,4 +1,4 @@
-//! The arguments of `allot controlplane backup` and `allot cp restore`.
+//! The arguments of `allot controlplane backup` and `allot controlplane restore`.
 
 use std::path::PathBuf;
 use std::time::Duration;

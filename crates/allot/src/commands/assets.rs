@@ -31,7 +31,7 @@ pub(crate) async fn install(target: &Target, arguments: AssetsInstall) -> Outcom
     if timeout(PUBLISH_TIMEOUT, wait_until_offered(target, &version.to_string())).await.is_err() {
         output::note(&format!(
             "warning: the running platform does not offer Kubernetes {version} yet; check that it uses the same \
-             --assets directory, and that `allot cp templates` lists the installed versions"
+             --assets directory, and that `allot controlplane templates` lists the installed versions"
         ));
     }
     Ok(())

@@ -40,7 +40,9 @@ pub(crate) async fn run(target: &Target, arguments: Certs) -> Outcome {
     let secrets: Vec<SecretSummary> = reads.buffered(MAX_CONCURRENCY).try_concat().await?;
     if secrets.is_empty() && !matches!(arguments.output, Some(Format::Json | Format::Yaml)) {
         output::note(&match &arguments.name {
-            Some(name) => format!("no certificates yet; see why with `allot explain ncp {name} -n {namespace}`"),
+            Some(name) => {
+                format!("no certificates yet; see why with `allot explain controlplane {name} -n {namespace}`")
+            }
             None if arguments.all_namespaces => "no control plane has certificates".to_owned(),
             None => format!("no control plane in namespace {namespace} has certificates; pass -A for all namespaces"),
         });

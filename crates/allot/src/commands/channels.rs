@@ -1,4 +1,4 @@
-//! `allot channels export` and `allot cp templates`.
+//! `allot channels export` and `allot controlplane templates`.
 
 use std::fs;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `allot explain request --dry-run`: previews the decision for a new or changed ClusterRequest.
+//! `allot explain cluster --dry-run`: previews the decision for a new or changed ClusterRequest.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! `allot explain request`: shows a ClusterRequest's status and why candidates were rejected.
+//! `allot explain cluster`: shows a ClusterRequest's status and why candidates were rejected.
 //!
 //! `dry_run` handles `--dry-run`. The submodules explain control planes, Shoots and profiles.
 

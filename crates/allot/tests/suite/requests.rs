@@ -147,7 +147,7 @@ async fn commands_use_documented_exit_codes() {
     check(&["access", "absent", "-n", "default", "--wait", "--timeout", "100ms"], 1, "default/absent");
     check(&["tree"], 0, "ClusterRequest default/a");
     check(&["request", "d", "-n", "default"], 64, "--purpose");
-    check(&["request", "d", "-n", "default"], 64, "allot top purposes");
+    check(&["request", "d", "-n", "default"], 64, "allot get purposes");
     check(&["help", "exit-codes"], 0, "the request was denied");
     assert!(!env.path().join(".kube").exists(), "something was written to ~/.kube");
 }

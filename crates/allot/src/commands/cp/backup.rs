@@ -1,4 +1,4 @@
-//! `allot cp backup`: saves a control plane's etcd snapshot, objects and Secrets to a directory.
+//! `allot controlplane backup`: saves a control plane's etcd snapshot, objects and Secrets to a directory.
 
 use std::fs::{self, File, Permissions};
 use std::io::Read as _;

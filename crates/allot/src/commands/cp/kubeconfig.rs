@@ -1,4 +1,4 @@
-//! `allot cp kubeconfig`: prints a control plane's admin kubeconfig.
+//! `allot controlplane kubeconfig`: prints a control plane's admin kubeconfig.
 
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::{entry, get_control_plane, get_secret};

@@ -1,4 +1,4 @@
-//! `allot cp restore`: restores a control plane from a backup, and recreates it if it is gone.
+//! `allot controlplane restore`: restores a control plane from a backup, and recreates it if it is gone.
 //!
 //! The backup is verified before anything changes. An interrupted restore can be run again.
 
@@ -121,7 +121,7 @@ async fn resume(location: &Location, ncp: &NestedControlPlane) -> Result<(), Run
 
 fn read_manifest(dir: &Path) -> Result<Manifest> {
     let path = dir.join(MANIFEST);
-    let invalid = || format!("cannot read {}; pass a directory from `allot cp backup`", path.display());
+    let invalid = || format!("cannot read {}; pass a directory from `allot controlplane backup`", path.display());
     let value: Value =
         serde_json::from_slice(&allotment_pki::input::read_file(&path).with_context(invalid)?).with_context(invalid)?;
     ensure!(value["format"] == FORMAT, "{} has the format {}; use a newer allot", path.display(), value["format"]);

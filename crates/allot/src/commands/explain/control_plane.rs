@@ -1,4 +1,4 @@
-//! `allot explain ncp`: shows the state of a control plane and its components in one report.
+//! `allot explain controlplane`: shows the state of a control plane and its components in one report.
 
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::{get_control_plane, read_components, read_pools};
