@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ClusterSnapshot};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::has_local_nodes;
@@ -117,10 +117,11 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
                 grant.spec.prefix
             ));
         }
+        let granted = offers::granted(platform, request).await.unwrap_or_default();
+        if let Some(snapshot) = &granted.copy_of {
+            notes.extend(copy_notes(snapshot, granted.runs_pods == Some(true)));
+        }
         if let Some(cluster) = cluster(platform, request).await {
-            if let Some(snapshot) = cluster.annotations().get(ClusterSnapshot::COPY_OF) {
-                notes.extend(copy_notes(snapshot, is_virtual(&cluster)));
-            }
             notes.extend(node_notes(&cluster, &request.namespace().unwrap_or_default()));
         }
         if is_workerless(platform, request).await {

@@ -46,6 +46,9 @@ pub struct GrantedCluster {
     /// Kubernetes version of the cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub version: String,
+    /// `namespace/name` of the ClusterSnapshot that the cluster started from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_of: Option<String>,
     /// Traits of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub traits: Vec<String>,

@@ -106,6 +106,21 @@ fn request_is_denied_until_its_snapshot_can_be_copied() {
 }
 
 #[test]
+fn request_reports_a_failed_copy() {
+    let mut fixture = Fixture::new();
+    fixture.set_snapshot("one", Some("local"));
+    fixture.request("a", copy("mcp"));
+    let key = fixture.store.all("Cluster").next().expect("a Cluster").0.clone();
+    let health = json!({"type": "ClusterHealthy", "status": "False", "reason": "Failed", "message": "too large",
+        "lastTransitionTime": "2027-01-01T00:00:00Z"});
+    fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"status": {"conditions": [health]}}));
+    fixture.converge();
+    let status = &fixture.store.get("ClusterRequest", "team", "a").expect("the request")["status"];
+    assert_eq!(status["conditions"][0]["reason"], "CopyFailed");
+    assert_eq!(status["message"], format!("bound to {key}, which has failed: too large"));
+}
+
+#[test]
 fn spares_serve_only_the_requests_for_their_snapshot() {
     let (mut fixture, plain) = (Fixture::new(), || json!({"purposes": ["ci"]}));
     let reference = json!({"namespace": "team", "name": "golden"});

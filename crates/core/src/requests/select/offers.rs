@@ -6,12 +6,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use allotment_api::names::REQUESTED_BY_TENANT;
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, GrantedCluster, Offer, OfferReview};
+use allotment_api::requests::{
+    Cluster, ClusterRequest, ClusterRequestSpec, ClusterSnapshot, GrantedCluster, Offer, OfferReview,
+};
 use allotment_api::traits::{COMPUTE, WORKERLESS};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
 use super::{Placement, is_usable_from, matching_version, opts_in, position, unmet_traits, weight};
+use crate::metadata::annotation;
 use crate::requests::aggregate::Aggregated;
 use crate::requests::snapshot::{ClusterClass, ProfileEntry, Snapshot, running_version};
 use crate::requests::versions::Version;
@@ -61,6 +64,7 @@ impl Snapshot {
     pub(crate) fn describe_granted(&self, cluster: &Cluster, reported: Option<&GrantedCluster>) -> GrantedCluster {
         let mut granted = GrantedCluster::default();
         granted.version = running_version(cluster).to_owned();
+        granted.copy_of = annotation(&cluster.metadata, ClusterSnapshot::COPY_OF).map(str::to_owned);
         (granted.traits, granted.runs_pods) = match self.profile_of(cluster) {
             Some(profile) => (published_traits(profile), self.runs_pods(profile)),
             None => reported.map(|reported| (reported.traits.clone(), reported.runs_pods)).unwrap_or_default(),
