@@ -24,6 +24,11 @@ before(async () => {
     await platform.kubectl("create", "rolebinding", "edit", "-n", namespace, ...binding);
     await platform.apply("ClusterRequest", `${namespace}/of-${user}`, { purposes: ["mcp"] });
   }
+  const spec = { owner: { apiGroup: "rbac.authorization.k8s.io", kind: "User", name: "first@example.com" } };
+  const project = { apiVersion: "core.gardener.cloud/v1beta1", kind: "Project", metadata: { name: "shop" }, spec };
+  await platform.run("KUBECTL", ["create", "-f", "-"], JSON.stringify(project));
+  await eventually(() => platform.kubectl("get", "--as=first@example.com", "project/shop"));
+  await eventually(() => platform.kubectl("get", "--as=first@example.com", "clusterrequests", "-n", "garden-shop"));
 });
 
 after(() => Promise.all([browser.close(), site.destroy()]));
@@ -104,6 +109,7 @@ function post(page, action, fields) {
 test("a login returns to the page, and gives the browser only a session ID", async () => {
   const callback = await signIn(first, "first");
   await sees(first, "of-first");
+  await sees(first, "garden-shop, team-a");
   assert.equal(first.url(), `${site.url}/requests?q=of`);
   assert.match(await cookiesOf(first), /^__Host-allot-session=[\w-]{43}$/);
   assert.equal(await first.evaluate(() => document.cookie + JSON.stringify(localStorage)), "{}");

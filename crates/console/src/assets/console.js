@@ -180,16 +180,18 @@ async function watch() {
   stream = new AbortController();
   const { signal } = stream;
   while (!signal.aborted) {
+    let state = "Console stopped";
     try {
       const response = await call(`/views${location.pathname}${location.search}`, { signal });
       if (response.status === 401) return lock();
+      if (response.status === 429) state = "Too many open windows";
       if (response.body) await readEvents(response.body, show);
     } catch (error) {
       // A network error is a TypeError.
       if (!signal.aborted && !(error instanceof TypeError)) throw error;
     }
     if (signal.aborted) return;
-    setConnection("Console stopped", "bad");
+    setConnection(state, "bad");
     await new Promise((resolve) => setTimeout(resolve, RETRY_INTERVAL_MS));
   }
 }

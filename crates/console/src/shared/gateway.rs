@@ -139,14 +139,14 @@ impl Gateway {
     async fn start_session(&self, tokens: Tokens, headers: &HeaderMap) -> Result<String, LoginError> {
         let token = ForwardedToken::new(self.upstream.clone(), &tokens.id.text)?;
         let connect = |namespace: &str| token.connect(namespace, Box::new(|_| {}));
-        let client = connect(DEFAULT_NAMESPACE).client;
-        let user = user_info(&client).await.map_err(|problem| match problem {
+        let platform = connect(DEFAULT_NAMESPACE);
+        let user = user_info(&platform.client).await.map_err(|problem| match problem {
             Problem::Unauthorized(_) | Problem::Forbidden(_) => LoginError::Untrusted,
             problem => LoginError::Failed(problem.into()),
         })?;
         let name = user.username.ok_or(LoginError::Untrusted)?;
         let named = added_namespaces(headers).map(str::to_owned).chain(self.namespaces.iter().cloned()).collect();
-        let namespaces = namespaces::discover(&client, named, &user.groups.unwrap_or_default()).await;
+        let namespaces = namespaces::discover(&platform, named, &user.groups.unwrap_or_default()).await;
 
         let platform = connect(namespaces.first().map_or(DEFAULT_NAMESPACE, String::as_str));
         let account = self.sessions.account(&name);

@@ -2,11 +2,12 @@
 
 use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::Project;
+use allotment_client::connection::PlatformClient;
+use allotment_client::teams;
 use futures::future::join_all;
 use kube::api::ListParams;
 use kube::{Api, Client};
 
-use crate::cache::MAX_NAMESPACES;
 use crate::context::is_namespace;
 use crate::problem::Problem;
 
@@ -17,13 +18,14 @@ pub(super) const DEFAULT_NAMESPACE: &str = "default";
 /// Returns the namespaces in which the user can list ClusterRequests, starting with the most likely default.
 ///
 /// It tries the `named` ones, those of the user's Projects, and those that have the name of one of the `groups`.
-pub(super) async fn discover(client: &Client, mut named: Vec<String>, groups: &[String]) -> Vec<String> {
+pub(super) async fn discover(platform: &PlatformClient, mut named: Vec<String>, groups: &[String]) -> Vec<String> {
+    let client = &platform.client;
     // With this permission, a list also succeeds in a namespace that does not exist.
     if list_one(Api::all(client.clone())).await.is_ok() {
         return vec![DEFAULT_NAMESPACE.to_owned()];
     }
-    let projects = Api::<Project>::all(client.clone()).list(&ListParams::default().limit(MAX_NAMESPACES as u32)).await;
-    named.extend(projects.into_iter().flatten().filter_map(|project| project.spec.namespace));
+    let projects = teams::list::<Project>(platform).await.unwrap_or_default();
+    named.extend(projects.into_iter().map(|project| project.namespace));
     let names = candidates(&named, groups);
     let results = join_all(names.iter().map(|name| check(client, name))).await;
     names.into_iter().zip(results).filter(|(_, result)| result.is_ok()).map(|(name, _)| name.to_owned()).collect()
