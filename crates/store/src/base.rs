@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use crate::history::SharedTemplate;
 use crate::key::{BASE_PREFIX, is_base};
-use crate::objects::name_of;
+use crate::objects::{Objects, name_of};
 use crate::shared::Proposal;
 use crate::state::{KeySpace, State};
-use crate::{Entry, Expect, Origin, StoreError, Tenant};
+use crate::{Entry, Expect, Origin, Resource, StoreError, Tenant};
 
 impl KeySpace {
     fn holds(&self, entry: &Arc<Entry>) -> bool {
@@ -55,6 +55,11 @@ impl State {
             let mut templates = self.templates.values();
             space.origin = templates.find(|template| template.entries.iter().any(|entry| space.holds(entry))).cloned();
         }
+    }
+
+    /// Returns a collection of a copy's base.
+    pub(crate) fn base_objects(&self, copy: &Tenant, resource: &Resource) -> Option<&Objects> {
+        self.spaces.get(copy)?.base()?.objects(resource)
     }
 
     pub(crate) fn bases(&self) -> Vec<Tenant> {

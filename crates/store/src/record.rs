@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::body::Body;
 use crate::history::{Change, SharedTemplate};
+use crate::objects::{Objects, name_of};
 use crate::{Entry, EventKind, Resource, Revision};
 
 /// Log record: an object's new state.
@@ -38,6 +39,8 @@ pub(crate) const GAP: u8 = 22;
 pub(crate) const SPACE: u8 = 24;
 /// Snapshot record: the key space of a copy, and its base. Replaces [`SPACE`]. Added in format 4.
 pub(crate) const COPY: u8 = 25;
+/// Snapshot record: the first and the last name of a range of objects that a copy shares with its base. Added in format 4.
+pub(crate) const INHERITED: u8 = 26;
 /// Snapshot record: the trailer, with the object count.
 pub(crate) const END: u8 = 23;
 
@@ -224,6 +227,14 @@ impl<'a> Input<'a> {
 
     pub(crate) fn text(&mut self) -> Option<&'a str> {
         std::str::from_utf8(self.bytes()?).ok()
+    }
+
+    /// Decodes an [`INHERITED`] record, after its type. Returns the objects of `base` in its range.
+    pub(crate) fn inherited(&mut self, base: Option<&Objects>) -> Option<Vec<Arc<Entry>>> {
+        let (first, last) = ((self.text()?, self.text()?), (self.text()?, self.text()?));
+        let Some(base) = base else { return Some(Vec::new()) };
+        let start = base.rank(|entry| name_of(entry) < first);
+        Some(base.iter_from(start).take_while(|entry| name_of(entry) <= last).cloned().collect())
     }
 
     pub(crate) fn entry(&mut self) -> Option<RawEntry<'a>> {

@@ -156,6 +156,7 @@ impl Salvage {
                     _ => drop(self.gap_start.get_or_insert_with(|| self.last.clone())),
                 }
             }
+            INHERITED => self.load_inherited(input)?,
             END => self.expected = Some(input.number()?),
             other => skip_history_record(other, input)?,
         }
@@ -175,6 +176,18 @@ impl Salvage {
             None => self.report_gap(format!("all {} of tenant {}", resource.as_str(), tenant.as_str())),
         }
         self.collection = Some((tenant, resource));
+        Some(())
+    }
+
+    fn load_inherited(&mut self, input: &mut Input<'_>) -> Option<()> {
+        let Some((tenant, resource)) = self.collection.clone() else { return input.inherited(None).map(drop) };
+        let entries = input.inherited(self.state.base_objects(&tenant, &resource))?;
+        if entries.is_empty() {
+            self.gap_start.get_or_insert_with(|| self.last.clone());
+        }
+        for entry in entries {
+            self.put(&tenant, entry);
+        }
         Some(())
     }
 

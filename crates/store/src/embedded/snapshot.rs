@@ -1,17 +1,19 @@
 //! Snapshots of all objects and the history at one revision. A snapshot makes earlier log segments obsolete.
 //!
 //! An entry that is shared between tenants, or between objects and events, is written once and referenced by index. It
-//! is therefore still shared after loading.
+//! is therefore still shared after loading. A copy references the objects of its base by name instead, because a
+//! repair loses all indexes after a damaged frame.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
+use std::iter::Peekable;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::files::{FileWriter, Files};
 use super::frame::{self, HEADER_LEN};
 use crate::history::{Change, HistoryLimits, SharedTemplate};
-use crate::objects::Objects;
+use crate::objects::{Objects, name_of};
 use crate::record::*;
 use crate::state::State;
 use crate::{Entry, Event, EventKind, Resource, Revision, Tenant};
@@ -75,12 +77,6 @@ impl StoreSnapshot {
                 indexes.get_or_assign(entry);
             }
         }
-        let bases: BTreeMap<_, _> = self.bases.values().map(|base| (&base.id, &base.entries)).collect();
-        for entries in bases.into_values() {
-            for entry in entries {
-                out.share(&mut indexes, entry).await?;
-            }
-        }
         for event in self.history.iter().flatten().filter_map(Change::event) {
             for entry in [Some(&event.entry), event.previous.as_ref()].into_iter().flatten() {
                 out.share(&mut indexes, entry).await?;
@@ -130,18 +126,27 @@ impl StoreSnapshot {
         if template.is_some() {
             return Ok(());
         }
-        for entry in objects.iter_from(0) {
+        let base = self.bases.get(tenant).and_then(|base| base.objects(resource));
+        let entries: Vec<_> = objects.iter_from(0).collect();
+        let mut entries = entries.into_iter().peekable();
+        while let Some(entry) = entries.next() {
             if out.records == 0 {
                 // Repeat the collection in each frame so that a repair can read the frame on its own.
                 put_collection(&mut out.frame, tenant, resource, "");
                 out.end_record().await?;
             }
-            match indexes.get(entry) {
-                Some(number) => {
+            match (base.and_then(|base| inherited_until(base, entry, &mut entries)), indexes.get(entry)) {
+                (Some(last), _) => {
+                    out.frame.push(INHERITED);
+                    for text in [&entry.namespace, &entry.name, &last.namespace, &last.name] {
+                        put_bytes(&mut out.frame, text.as_bytes());
+                    }
+                }
+                (None, Some(number)) => {
                     out.frame.push(OBJECT_SHARED);
                     put_number(&mut out.frame, number);
                 }
-                None => {
+                (None, None) => {
                     out.frame.push(OBJECT);
                     put_number(&mut out.frame, entry.revision.0);
                     put_entry(&mut out.frame, entry);
@@ -151,6 +156,17 @@ impl StoreSnapshot {
         }
         Ok(())
     }
+}
+
+/// If `first` is an object of `base`, consumes the objects that follow it there too, and returns the last one.
+fn inherited_until<'a>(
+    base: &'a Objects,
+    first: &Arc<Entry>,
+    rest: &mut Peekable<impl Iterator<Item = &'a Arc<Entry>>>,
+) -> Option<&'a Arc<Entry>> {
+    let found = base.get(name_of(first)).filter(|found| Arc::ptr_eq(found, first))?;
+    let following = base.iter_from(base.rank(|entry| name_of(entry) <= name_of(first)));
+    following.map_while(|original| rest.next_if(|entry| Arc::ptr_eq(entry, original))).last().or(Some(found))
 }
 
 fn put_collection(out: &mut Vec<u8>, tenant: &Tenant, resource: &Resource, template: &str) {
@@ -324,6 +340,12 @@ impl Loader {
                 let (tenant, _) = self.collection.clone()?;
                 let entry = self.shared.get(input.number()? as usize)?.clone();
                 self.put(&tenant, entry);
+            }
+            INHERITED => {
+                let (tenant, resource) = self.collection.clone()?;
+                for entry in input.inherited(self.state.base_objects(&tenant, &resource))? {
+                    self.put(&tenant, entry);
+                }
             }
             END => self.ended = input.number()? == self.objects,
             record_type => self.load_history_record(record_type, input)?,

@@ -166,3 +166,37 @@ async fn power_cut_leaves_a_whole_copy_or_none() {
         }
     }
 }
+
+#[tokio::test]
+async fn repair_of_a_base_costs_its_copies_only_the_damaged_objects() {
+    let dir = private_temp_dir();
+    let open = async || Embedded::open(dir.path(), Options::default()).await.unwrap();
+    let store = open().await;
+    create_tenant(&store, base().as_str()).await;
+    // Each of the large objects fills a frame.
+    for (name, len) in [("a", 300_000), ("b", 300_000), ("c", 1), ("d", 1), ("e", 1)] {
+        put(&store, base().as_str(), name, &noise(len, 1)).await;
+    }
+    for tenant in ["0", "1"] {
+        store.commit(copy(tenant)).await.unwrap();
+    }
+    let deleted = key("1", "a", "d");
+    let expect = store.get(&deleted).await.unwrap().unwrap().revision;
+    store.commit(Write::Delete { key: deleted, expect, last: None }).await.unwrap();
+    store.close().await;
+    // This replaces the log with a snapshot.
+    Embedded::open_above(dir.path(), Options::default(), None, crate::Revision(100)).await.unwrap().close().await;
+    let mut files = dir.path().read_dir().unwrap().map(Result::unwrap);
+    let file = files.find(|file| file.file_name().to_string_lossy().starts_with("snapshot-")).unwrap().path();
+    let mut bytes = std::fs::read(&file).unwrap();
+    bytes[450_000] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+
+    assert_eq!(repair(dir.path(), false).await.unwrap().snapshot.unwrap().objects, Some(3));
+    let store = open().await;
+    for (tenant, expected) in [("0", "acde"), ("1", "ace")] {
+        let entries = store.list_tenant(&Tenant::logical(tenant)).await.unwrap().entries;
+        assert_eq!(entries.iter().map(|entry| &*entry.name).collect::<String>(), expected);
+    }
+    store.close().await;
+}
