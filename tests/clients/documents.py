@@ -43,7 +43,9 @@ GROUPS = {
                         "docs/tasks/run-operators-on-workers.md": 8, "docs/tasks/run-a-control-plane.md": 20,
                         "docs/operations/backup-and-restore.md": 13, "docs/operations/encryption.md": 10},
     # These pages get a new platform on a free port.
-    "platform": {"docs/tasks/use-manifests.md": 12, "docs/tasks/request-a-cluster.md": 20,
+    "platform": {"docs/tasks/let-clusters-expire.md": 10, "docs/tasks/run-tests-in-a-cluster.md": 3,
+                 "docs/tasks/connect-argo-cd-or-flux.md": 7,
+                 "docs/tasks/use-manifests.md": 12, "docs/tasks/request-a-cluster.md": 20,
                  "docs/tasks/use-private-profiles.md": 25, "docs/tasks/restrict-to-a-region.md": 14,
                  "docs/tasks/reserve-a-seed.md": 15, "docs/tasks/copy-a-cluster.md": 11},
     "replicas": {"docs/operations/high-availability.md": 11},
