@@ -1,6 +1,6 @@
 //! ClusterSnapshots and their copies, in both modes.
 
-use allotment_api::names::{API_VERSION, FORCE_DELETE};
+use allotment_api::names::API_VERSION;
 use allotment_api::requests::ClusterSnapshot;
 use kube::Client;
 use serde_json::{Value, json};
@@ -86,7 +86,8 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     run("create cluster base --from golden", 1, "different spec");
     run("create cluster newer --from golden --version 1.36", 2, "SnapshotVersionMismatch");
     run("cp backup base unused", 1, "allot create snapshot");
-    check_other_teams(&env, &admin).await;
+    let direct = check_other_teams(&env, &admin).await;
+    let late = abandon_snapshot(&admin, direct).await;
 
     // Neither a new source with the same name, a restart nor a wiped status changes the snapshot.
     let golden = admin.can(Get, &snapshot("team/golden", "base")).await;
@@ -95,7 +96,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     create("base", "Created cluster");
     server.kill();
     env.shorten_lease().await;
-    let _server = Server::start(&env).await;
+    let server = Server::start(&env).await;
     let admin = User(client(&env.kubeconfig()).await);
     eventually(async || admin.send(&MergeStatus(Value::Null), &golden).await).await;
     assert_eq!(
@@ -108,10 +109,18 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     run("get snapshots", 0, "No snapshots found");
     check_copy(&first).await;
     check_copy(&second).await;
+
+    // A copy whose snapshot is gone fails instead of starting empty.
+    server.wait_for_log("released the data of a deleted ClusterSnapshot").await;
+    let mut config = object("ProviderConfig", "late", json!({"providerRef": "local"}));
+    config["apiVersion"] = json!(format!("local.{API_VERSION}"));
+    admin.can(Create, &config).await;
+    admin.wait_for_reason(&late, "ClusterHealthy", "Failed").await;
 }
 
 /// Checks that only the verb `use` opens `team/golden` to a user who can write all kinds that name a snapshot.
-async fn check_other_teams(env: &TestEnv, admin: &User) {
+/// Returns the manifest of a Cluster that is a copy.
+async fn check_other_teams(env: &TestEnv, admin: &User) -> Value {
     admin.can(Create, &builtin("Namespace", "other")).await;
     bind(admin, "other", "guest", "cluster-admin").await;
     bind(admin, "team", "guest", "allotment:requests-edit").await;
@@ -145,23 +154,20 @@ async fn check_other_teams(env: &TestEnv, admin: &User) {
     cluster["spec"]["kubernetes"]["version"] = golden["status"]["content"]["version"].clone();
     let direct = guest.wait_for_reason(&guest.can(Create, &cluster).await, "ClusterHealthy", "AllGood").await;
     assert_eq!(direct["metadata"]["annotations"][ClusterSnapshot::COPY_OF_UID], golden["metadata"]["uid"]);
-
-    check_late_copy(admin, cluster).await;
+    cluster
 }
 
-/// Checks that a copy fails if its snapshot is deleted before its profile is published.
-async fn check_late_copy(admin: &User, mut cluster: Value) {
-    let mut brief = snapshot("team/brief", "base");
-    brief["metadata"]["annotations"][FORCE_DELETE] = json!("true");
+/// Removes a snapshot's finalizer while it waits for a copy whose profile is not published. Returns that Cluster.
+async fn abandon_snapshot(admin: &User, mut cluster: Value) -> Value {
+    let brief = snapshot("team/brief", "base");
     admin.wait_for_reason(&admin.can(Create, &brief).await, "Ready", "Taken").await;
     cluster["metadata"]["name"] = json!("late");
     cluster["metadata"]["annotations"][ClusterSnapshot::COPY_OF] = json!("team/brief");
     cluster["spec"]["clusterProviderRef"]["profile"] = json!("late");
-    admin.can(Create, &cluster).await;
+    admin.wait_for(&admin.can(Create, &cluster).await, |it| it["status"].is_object()).await;
     admin.can(Delete, &brief).await;
+    admin.wait_for_reason(&brief, "Ready", "Deleting").await;
+    admin.can(Merge(json!({"metadata": {"finalizers": null}})), &brief).await;
     admin.wait_for(&brief, Value::is_null).await;
-    let mut config = object("ProviderConfig", "late", json!({"providerRef": "local"}));
-    config["apiVersion"] = json!(format!("local.{API_VERSION}"));
-    admin.can(Create, &config).await;
-    admin.wait_for_reason(&cluster, "ClusterHealthy", "Failed").await;
+    cluster
 }
