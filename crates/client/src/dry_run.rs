@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use allotment_api::names;
-use allotment_api::requests::{ClusterRequest, ClusterRequestStatus};
+use allotment_api::requests::{ClusterRequest, ClusterRequestStatus, ExtendedClusterRequest};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
@@ -98,12 +98,19 @@ async fn submit(
     let Some(name) = name.filter(|_| matches!(&created, Err(kube::Error::Api(status)) if status.code == 409)) else {
         return created.map(Some).map_err(|error| api_error(&error));
     };
-    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
     let existing = requests.get(name).await.map_err(|error| api_error(&error))?;
     let mut changed = serde_json::to_value(&existing)?;
     changed["spec"] = manifest["spec"].clone();
-    let same =
-        serde_json::from_value::<ClusterRequest>(changed.clone()).is_ok_and(|changed| changed.spec == existing.spec);
+    if changed["spec"].is_object()
+        && changed["spec"]["lifetime"].is_null()
+        && let Some(lifetime) = &existing.spec.extensions.lifetime
+    {
+        // It may be a Purpose's default, which the manifest does not repeat.
+        changed["spec"]["lifetime"] = json!(lifetime);
+    }
+    let same = serde_json::from_value::<ExtendedClusterRequest>(changed.clone())
+        .is_ok_and(|changed| changed.spec == existing.spec);
     if same {
         return Ok(None);
     }
