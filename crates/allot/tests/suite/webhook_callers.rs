@@ -1,7 +1,9 @@
 //! Authentication on the webhook listener of `allot controllers`, and objects that bypassed the webhooks.
 
 use allotment_api::catalog::{CloudProfile, Shoot};
-use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{
+    AccessRequest, ClusterRequest, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest,
+};
 use allotment_api::tenancy::Project;
 use allotment_testkit::ports;
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
@@ -114,9 +116,17 @@ async fn objects_that_bypassed_admission_get_no_access_and_can_be_deleted() {
     let grants = Api::<ClusterRequestGrant>::namespaced(admin.clone(), "n");
     let mut grant = json!(grants.get("r").await.expect("the Grant"));
     grant["metadata"] = json!({"name": "blocked"});
+    let source = json!({(ClusterSnapshot::SOURCE_UID): grant["spec"]["clusterRef"]["uid"]});
     create(&grants, grant).await;
+    let snapshots = Api::<ClusterSnapshot>::namespaced(admin.clone(), "n");
+    let metadata = json!({"name": "unchecked", "annotations": source});
+    create(&snapshots, json!({"metadata": metadata, "spec": {"clusterRequestRef": {"name": "r"}}})).await;
+    let copy = json!({"metadata": {"name": "copy"}, "spec": {"purposes": ["mcp"], "snapshotRef": {"name": "any"}}});
+    create(&Api::<ExtendedClusterRequest>::namespaced(admin.clone(), "n"), copy).await;
 
     let _server = Server::start(&env).await;
+    wait_for(&snapshots, "unchecked", |it| it.state().1.contains("without the platform's admission")).await;
+    wait_for(&requests, "copy", |it| json!(it.status)["reason"] == "SnapshotNotAllowed").await;
     patch("forged", json!({"spec": {"ttl": "2h"}})).await.expect("an edit is admitted, but not signed");
     for name in ["forged", "edited"] {
         let is_denied = |request: &AccessRequest| {
