@@ -150,6 +150,13 @@ spec:
                     maxLength: 1024
                     type: string
                 type: object
+              secretFormat:
+                description: 'The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.'
+                enum:
+                - ArgoCD
+                - Flux
+                nullable: true
+                type: string
               ttl:
                 description: Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not expire.
                 maxLength: 64
@@ -408,6 +415,13 @@ spec:
                     maxLength: 1024
                     type: string
                 type: object
+              secretFormat:
+                description: 'The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.'
+                enum:
+                - ArgoCD
+                - Flux
+                nullable: true
+                type: string
               ttl:
                 description: Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not expire.
                 maxLength: 64

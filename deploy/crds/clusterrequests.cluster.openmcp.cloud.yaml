@@ -37,6 +37,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.expiresAt
+      name: Expires
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -59,6 +62,11 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              lifetime:
+                description: Time from the request's creation until the platform deletes it and its access, as a Go duration such as `2h`. Raise it to postpone the deletion. If neither the request nor a Purpose sets one, the request does not expire.
+                maxLength: 64
+                nullable: true
+                type: string
               nodes:
                 description: Number of local nodes. The request gets a dedicated Cluster of the provider `nested`, and a later change scales it. It needs the verb `use-local-nodes` on `nodepools`.
                 format: int32
@@ -81,6 +89,23 @@ spec:
                 maxItems: 16
                 minItems: 1
                 type: array
+              snapshotRef:
+                description: The ClusterSnapshot whose objects the cluster starts with. The cluster is dedicated, and has the kind and version of the source. It needs the verb `use` on the snapshot.
+                nullable: true
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
+                    maxLength: 63
+                    nullable: true
+                    type: string
+                required:
+                - name
+                type: object
               traits:
                 description: 'Required or preferred traits, in addition to those of the Purposes. An entry can also be an expression: `or`, `and` or `xor` with a list of entries, or `not` with one entry.'
                 items:
@@ -170,6 +195,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              expiresAt:
+                description: Time at which `spec.lifetime` ends.
+                format: date-time
+                nullable: true
+                type: string
               findings:
                 description: Unmet requirements of each candidate profile or Cluster, closest match first.
                 items:
@@ -200,6 +230,27 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              granted:
+                description: Version and traits of the granted Cluster, which the requester may not be able to read.
+                nullable: true
+                properties:
+                  copyOf:
+                    description: '`namespace/name` of the ClusterSnapshot that the cluster started from.'
+                    nullable: true
+                    type: string
+                  runsPods:
+                    description: Whether the cluster runs Pods. Unset if its profile does not specify that.
+                    nullable: true
+                    type: boolean
+                  traits:
+                    description: Traits of the cluster.
+                    items:
+                      type: string
+                    type: array
+                  version:
+                    description: Kubernetes version of the cluster.
+                    type: string
+                type: object
               lastReconcileTime:
                 description: Time of the last status update.
                 format: date-time

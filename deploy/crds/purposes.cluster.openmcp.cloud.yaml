@@ -74,11 +74,21 @@ spec:
                 description: Whether each request gets its own Cluster. Defaults to false.
                 nullable: true
                 type: boolean
+              defaultLifetime:
+                description: The `spec.lifetime` of a new request that sets none, as a Go duration. Defaults to `maxLifetime`. If a request has several Purposes, the lowest value applies.
+                maxLength: 64
+                nullable: true
+                type: string
               deletionPolicy:
                 description: Whether an idle Cluster is deleted after `idleGrace` (`WhenIdle`) or kept (`Retain`). A Purpose defaults to `WhenIdle`. Only the platform can set it on a Cluster, and a Cluster without it is kept.
                 enum:
                 - WhenIdle
                 - Retain
+                nullable: true
+                type: string
+              description:
+                description: What the Purpose is for, in one line for users who choose between Purposes.
+                maxLength: 256
                 nullable: true
                 type: string
               idleGrace:
@@ -92,6 +102,11 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              maxLifetime:
+                description: Maximum `spec.lifetime` of a request, as a Go duration. If a request has several Purposes, the lowest value applies. Lowering it does not shorten the lifetime of existing requests.
+                maxLength: 64
+                nullable: true
+                type: string
               maxTenants:
                 description: Maximum number of tenants per shared Cluster. Defaults to 1,000, which is also the upper limit. Lowering it does not evict tenants.
                 format: int32
@@ -166,6 +181,23 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              snapshotRef:
+                description: The ClusterSnapshot whose objects each new cluster starts with. The namespace is required. The Purpose's author needs the verb `use` on the snapshot, and its requesters do not.
+                nullable: true
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  namespace:
+                    description: Namespace of the object. Defaults to the namespace of the referring object.
+                    maxLength: 63
+                    nullable: true
+                    type: string
+                required:
+                - name
+                type: object
               strategy:
                 description: Tie-breaker between equally suitable Clusters or profiles. `Balanced` (the default) prefers the fewest tenants, and `Pack` prefers the most.
                 enum:
@@ -276,6 +308,31 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              offers:
+                description: Types of cluster that tenants can get in every allowed namespace, starting with the preferred one. `allot get purposes` also shows those that are limited to some namespaces or users.
+                items:
+                  description: A type of cluster that a request can get.
+                  properties:
+                    optInTrait:
+                      description: If set, a request gets this type of cluster only if it asks for this trait.
+                      nullable: true
+                      type: string
+                    runsPods:
+                      description: Whether the cluster runs Pods. Unset if its profile does not specify that.
+                      nullable: true
+                      type: boolean
+                    traits:
+                      description: Traits of the cluster.
+                      items:
+                        type: string
+                      type: array
+                    versions:
+                      description: Kubernetes versions, newest first.
+                      items:
+                        type: string
+                      type: array
+                  type: object
+                type: array
               spares:
                 description: Number of available spare Clusters. May lag by a few seconds.
                 format: int64
