@@ -125,7 +125,7 @@ impl State {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
         let snapshot = Snapshot::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
-        State { snapshot: snapshot.with_shoot_names(shoot_name_of), ..State::default() }
+        State { snapshot: snapshot.with_shoot_names(shoot_name_of).with_folded_objects(), ..State::default() }
     }
 
     /// Returns the heartbeat Lease of an external provider.
