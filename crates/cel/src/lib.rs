@@ -25,6 +25,6 @@ pub use activation::Activation;
 pub use budget::Budget;
 pub use dialect::Dialect;
 pub use error::{CompileError, EvalError};
-pub use library::{AccessCheck, AccessDecision, Authorizer};
+pub use library::{AccessCheck, AccessDecision, Authorizer, check_repetitions};
 pub use program::{Environment, Program, ResultType};
 pub use rules::{Exemptions, Rules, check_rules};

@@ -6,6 +6,7 @@
 mod columns;
 mod go_format;
 mod names;
+mod patterns;
 mod selectable;
 mod versions;
 
@@ -81,15 +82,18 @@ fn check_common(crd: &Map, old: Option<&Map>, errors: &mut Vec<FieldError>) {
 
 /// Returns whether the schema or any nested schema has a default.
 fn has_default(schema: &Value) -> bool {
+    let Some(schema) = schema.as_object() else { return false };
+    schema.get("default").is_some_and(|default| !default.is_null()) || nested_schemas(schema).any(has_default)
+}
+
+fn nested_schemas(schema: &Map) -> impl Iterator<Item = &Value> {
     const SINGLE: [&str; 4] = ["not", "items", "additionalProperties", "additionalItems"];
     const LISTS: [&str; 4] = ["allOf", "anyOf", "oneOf", "items"];
     const MAPS: [&str; 4] = ["properties", "patternProperties", "definitions", "dependencies"];
-    let Some(schema) = schema.as_object() else { return false };
     let single = SINGLE.iter().filter_map(|name| schema.get(name));
     let lists = LISTS.iter().flat_map(|name| spec::list(schema, name));
     let maps = MAPS.iter().filter_map(|name| schema.get(name)?.as_object());
-    schema.get("default").is_some_and(|default| !default.is_null())
-        || single.chain(lists).chain(maps.flat_map(|map| map.iter().map(|(_, schema)| schema))).any(has_default)
+    single.chain(lists).chain(maps.flat_map(|map| map.iter().map(|(_, schema)| schema)))
 }
 
 fn check_enum(path: &Path, value: &str, supported: &[&str], errors: &mut Vec<FieldError>) {

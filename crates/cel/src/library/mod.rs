@@ -32,7 +32,7 @@ pub(crate) use lists::sort_by_keys;
 pub(crate) use network::Cidr;
 pub(crate) use quantity::Quantity;
 pub(crate) use regex::Regex;
-pub(crate) use repetitions::check_repetitions;
+pub use repetitions::check_repetitions;
 pub(crate) use semver::Semver;
 pub(crate) use signature::Overload;
 pub(crate) use template::{check_template, template_verbs};

@@ -8,7 +8,7 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::names::dns1035_label;
 use allotment_machinery::schema::{Schema, check_pattern_budget, read_stored, read_structural};
 
-use super::{columns, go_format, selectable};
+use super::{columns, go_format, patterns, selectable};
 use crate::crd::spec::{self, VersionSpec};
 
 /// Checks `spec.versions`. `path` is the path of `spec`.
@@ -48,6 +48,9 @@ pub(super) fn check(crd: &Map, old: Option<&Map>, path: &Path, errors: &mut Vec<
             versions.iter().map(|version| version.schema().map(read_stored)).collect()
         }
     };
+    if has_new_schemas && errors.is_empty() {
+        errors.extend(patterns::check(crd, old, &versions_path));
+    }
     for (version, path) in versions_to_check(&versions, "additionalPrinterColumns", path) {
         let path = path.child("additionalPrinterColumns");
         for (index, column) in spec::list(version.0, "additionalPrinterColumns").iter().enumerate() {
