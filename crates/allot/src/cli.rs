@@ -512,7 +512,7 @@ mod tests {
 
     #[test]
     fn every_command_has_valid_examples() {
-        let root = Cli::command();
+        let (root, mut parser) = (Cli::command(), Cli::command());
         let found = reference::leaf_commands(&root, "allot");
         assert!(found.len() >= 15, "{found:?}");
         for (name, command) in found {
@@ -523,7 +523,7 @@ mod tests {
                 let arguments =
                     example.trim_start_matches("source <(").split(['>', '|', ')']).next().unwrap_or_default();
                 let arguments: Vec<String> = arguments.split_whitespace().map(|word| word.replace('\'', "")).collect();
-                let parsed = Cli::command().try_get_matches_from(&arguments);
+                let parsed = parser.try_get_matches_from_mut(&arguments);
                 assert!(parsed.is_ok(), "{example}: {}", parsed.expect_err("the request is rejected"));
                 examples += 1;
             }

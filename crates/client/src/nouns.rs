@@ -1,5 +1,7 @@
 //! The names of kinds on the command line, and the calls that are the same for all kinds.
 
+use std::borrow::Cow;
+
 use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
@@ -26,6 +28,7 @@ pub struct Noun {
     pub plural: &'static str,
     pub aliases: &'static [&'static str],
     pub is_namespaced: bool,
+    kind: fn(&()) -> Cow<'_, str>,
     url_path: fn(&(), Option<&str>) -> String,
 }
 
@@ -71,14 +74,14 @@ impl Noun {
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
-        Noun { singular, plural, aliases: &[], is_namespaced: true, url_path: K::url_path }
+        Noun { singular, plural, aliases: &[], is_namespaced: true, kind: K::kind, url_path: K::url_path }
     }
 
     const fn cluster_scoped<K>(singular: &'static str, plural: &'static str) -> Self
     where
         K: Resource<DynamicType = (), Scope = ClusterResourceScope>,
     {
-        Noun { singular, plural, aliases: &[], is_namespaced: false, url_path: K::url_path }
+        Noun { singular, plural, aliases: &[], is_namespaced: false, kind: K::kind, url_path: K::url_path }
     }
 
     const fn or(self, aliases: &'static [&'static str]) -> Self {
@@ -88,6 +91,10 @@ impl Noun {
     /// Finds a noun by any of its spellings.
     pub fn find(word: &str) -> Option<&'static Noun> {
         NOUNS.iter().find(|noun| noun.spellings().any(|spelling| spelling == word))
+    }
+
+    pub fn kind(&self) -> Cow<'static, str> {
+        (self.kind)(&())
     }
 
     pub fn spellings(&self) -> impl Iterator<Item = &'static str> {

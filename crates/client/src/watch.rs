@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use allotment_machinery::printable::sanitize;
+use allotment_system::color::REDRAW;
 use allotment_system::exit::Outcome;
 use allotment_system::terminal::{self, Captured};
 use futures::future::LocalBoxFuture;
@@ -21,8 +22,6 @@ use crate::{connection, errors};
 
 /// The minimum ratio of pause to refresh time, which limits the load on a large landscape.
 const PAUSE_FACTOR: u32 = 10;
-/// The escape sequence that moves the cursor home and clears the screen below it, without flicker.
-const REDRAW: &str = "\x1b[H\x1b[J";
 const AGE_UNITS: [char; 5] = ['s', 'm', 'h', 'd', 'y'];
 /// The interval between checks for a closed stdout.
 const STDOUT_POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,6 +3,9 @@
 use std::env;
 use std::io::IsTerminal;
 
+/// The escape sequence that moves the cursor home and clears the screen below it, without flicker.
+pub const REDRAW: &str = "\x1b[H\x1b[J";
+
 const BOLD: &str = "1";
 const RED: &str = "31";
 const GREEN: &str = "32";
@@ -30,6 +33,9 @@ pub(crate) fn states(text: &str) -> String {
 }
 
 fn states_in_line(line: &str) -> String {
+    if let Some(first) = line.strip_prefix(REDRAW) {
+        return format!("{REDRAW}{}", states_in_line(first));
+    }
     if line.contains("   ") && line.chars().all(|c| c.is_ascii_uppercase() || " -/".contains(c)) {
         return paint(line, BOLD);
     }

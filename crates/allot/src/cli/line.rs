@@ -67,7 +67,7 @@ impl Line {
     }
 }
 
-/// Says what to run instead if a verb does not apply to a known noun.
+/// Says what to run instead if a verb has no noun, or does not apply to it.
 fn with_noun_tip(mut error: clap::Error, line: &Line) -> clap::Error {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
     let tip = match (&line.path()[..], word.as_str()) {
@@ -80,6 +80,11 @@ fn with_noun_tip(mut error: clap::Error, line: &Line) -> clap::Error {
         }
         (["create"], noun) if Noun::find(noun).is_some() => {
             "this kind needs a manifest; run `kubectl apply -f FILE` on the platform"
+        }
+        (["create" | "get" | "explain" | "delete" | "share" | "extend"], _)
+            if error.get(ContextKind::SuggestedSubcommand).is_none() =>
+        {
+            "put a noun before the name, as in `allot explain cluster dev`; --help lists the nouns"
         }
         _ => return error,
     };
@@ -113,11 +118,13 @@ mod tests {
     fn verbs_apply_to_every_noun() {
         let nouns = "cluster snapshot access host controlplane nodepool provider purpose project projectgroup shoot seed \
                      seedbinding cloudprofile privatecloudprofile";
+        let mut root = Cli::command();
         for noun in nouns.split(' ') {
             for line in [format!("get {noun} -w"), format!("describe {noun} a"), format!("delete {noun} a")] {
-                parse(&line).unwrap().cli().unwrap();
+                Line(root.try_get_matches_from_mut(format!("allot {line}").split(' ')).unwrap()).cli().unwrap();
             }
         }
+        assert!(parse("create dev").err().unwrap().contains("put a noun"));
         assert!(parse("create shoot a").err().unwrap().contains("kubectl apply"));
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct ByNoun<A> {
 pub(crate) trait Verb: Args {
     /// The names of the subcommands, separated by spaces.
     const NOUNS: &'static str;
-    /// The description and the example, with `NOUN` for the subcommand's name.
+    /// The description and the example, with `NOUN` for the subcommand's name and `KIND` for its kind.
     const HELP: [&'static str; 2];
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct GetObjects {
 impl Verb for GetObjects {
     const NOUNS: &'static str =
         "access controlplanes nodepools providers shoots seeds seedbindings cloudprofiles privatecloudprofiles";
-    const HELP: [&'static str; 2] = ["List NOUN", "allot get NOUN -o wide"];
+    const HELP: [&'static str; 2] = ["List the KINDs", "allot get NOUN -o wide"];
 }
 
 #[derive(Clone, Debug, Args)]
@@ -56,7 +56,7 @@ pub(crate) struct ExplainObject {
 
 impl Verb for ExplainObject {
     const NOUNS: &'static str = "access host nodepool provider project projectgroup seed seedbinding";
-    const HELP: [&'static str; 2] = ["Show the state of the named NOUN", "allot explain NOUN example"];
+    const HELP: [&'static str; 2] = ["Show the state of one KIND", "allot explain NOUN example"];
 }
 
 #[derive(Clone, Debug, Args)]
@@ -69,13 +69,14 @@ pub(crate) struct DeleteObjects {
 impl Verb for DeleteObjects {
     const NOUNS: &'static str = "access controlplane nodepool provider purpose project projectgroup shoot seed \
                                  seedbinding cloudprofile privatecloudprofile";
-    const HELP: [&'static str; 2] = ["Delete the named NOUN", "allot delete NOUN example"];
+    const HELP: [&'static str; 2] = ["Delete KINDs by name", "allot delete NOUN example"];
 }
 
 impl<A: Verb> Subcommand for ByNoun<A> {
     fn augment_subcommands(verb: Command) -> Command {
         verb.subcommands(A::NOUNS.split(' ').filter_map(|name| {
-            let (noun, [about, example]) = (Noun::find(name)?, A::HELP.map(|text| text.replace("NOUN", name)));
+            let noun = Noun::find(name)?;
+            let [about, example] = A::HELP.map(|text| text.replace("NOUN", name).replace("KIND", &noun.kind()));
             let flag =
                 Arg::new("namespace").short('n').long("namespace").value_name("NAMESPACE").value_parser(namespace);
             let command = A::augment_args(Command::new(name))

@@ -12,6 +12,8 @@ use allotment_api::requests::{
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
+use allotment_client::scope::Scope;
+use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_client::{errors, hosts};
 use allotment_core::lifetime::deadline;
 use allotment_system::exit::Outcome;
@@ -44,8 +46,16 @@ pub(super) async fn explain_existing(
     let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
     let grants = Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), namespace);
     let (request, grant) = futures::future::join(requests.get(name), grants.get_opt(name)).await;
-    let mut request =
-        request.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?.fold();
+    let mut hint = String::new();
+    if matches!(&request, Err(kube::Error::Api(status)) if status.code == 404 && status.details.is_some()) {
+        hint = format!(
+            "\nhint: {}",
+            Scope::new(platform.clone(), Some(namespace), STARTUP_TIMEOUT).describe_missing(name).await
+        );
+    }
+    let mut request = request
+        .map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}{hint}", errors::explain(&error)))?
+        .fold();
     // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
         Err(kube::Error::Api(status)) if status.code == 403 => {

@@ -68,7 +68,7 @@ async fn commands_follow_a_cluster_through_its_life() {
         ("delete cluster ", "dev"),
         ("tree -n ", "team"),
         ("create cluster x -p w", "workload"),
-        ("create cluster x --version 1.30", "1.30.14"),
+        ("create cluster x --version 1.30", "1.30.13 1.30.14"),
         ("create cluster x --trait infrastructure/vendor/l", "infrastructure/vendor/local"),
     ] {
         eventually(async || match complete(tenant(), line) {

@@ -38,12 +38,13 @@ pub(super) async fn check(platform: Option<&PlatformClient>) -> Vec<Finding> {
             }
         };
         let contexts = file.names(Section::Contexts);
+        let is_merged = path.ends_with(".kube/config") || contexts.len() > 1 || file.names(Section::Users).len() > 1;
         for name in contexts.iter().copied().filter(|name| name.starts_with(CONTEXT_PREFIX)) {
             let Some(issued) = platform.and_then(|platform| Issued::new(platform, &file, name)) else {
                 skipped += 1;
                 continue;
             };
-            match issued.problem(&path, contexts.len() > 1).await {
+            match issued.problem(&path, is_merged).await {
                 Some(finding) => findings.push(finding),
                 None => current += 1,
             }
