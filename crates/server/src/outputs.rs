@@ -53,14 +53,6 @@ pub(crate) fn check_kubeconfig(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Returns whether `text` is a platform kubeconfig, which `allot up` overwrites at each start.
-pub fn is_written_by_up(text: &str) -> bool {
-    Kubeconfig::parse(text.as_bytes()).is_ok_and(|existing| {
-        let clusters = existing.names(Section::Clusters);
-        !clusters.is_empty() && clusters.iter().all(|name| *name == CLUSTER_NAME)
-    })
-}
-
 /// The validity that a reused kubeconfig must have left, so that the operator has time to free disk space.
 const MIN_VALIDITY_SECS: i64 = 24 * 3600;
 

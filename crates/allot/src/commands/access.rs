@@ -10,13 +10,13 @@ use allotment_client::access::{
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::errors;
+use allotment_client::merge;
 use allotment_system::exit::{Code, Failure, Outcome};
 use anyhow::anyhow;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use zeroize::Zeroizing;
 
-use super::merge;
 use crate::cli::Access;
 use crate::output;
 

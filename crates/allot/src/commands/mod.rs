@@ -22,7 +22,6 @@ mod hosts;
 mod load;
 mod local;
 mod manifests;
-mod merge;
 mod objects;
 mod orphans;
 mod placement;

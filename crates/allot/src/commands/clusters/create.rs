@@ -9,6 +9,8 @@ use allotment_api::reasons::{ConditionType, RequestReadyReason};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, Extensions as _, RequestExtensions};
 use allotment_client::connection::{self, Target};
 use allotment_client::errors;
+use allotment_client::kubeconfig_file::{self, is_stdout};
+use allotment_client::merge;
 use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
@@ -29,11 +31,10 @@ use serde_json::json;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::kubeconfig_file::{self, is_stdout};
 use super::simulation;
 use crate::cli::{ClusterFlags, CreateCluster};
 use crate::commands::release::Installation;
-use crate::commands::{local, merge, request_spec};
+use crate::commands::{local, request_spec};
 use crate::output::{self, note};
 
 /// The label on the requests that this command creates.

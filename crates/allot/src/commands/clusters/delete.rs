@@ -4,12 +4,12 @@ use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{self, Target};
 use allotment_client::deletion::delete;
 use allotment_client::errors;
+use allotment_client::kubeconfig_file;
+use allotment_client::merge;
 use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 
-use super::kubeconfig_file;
 use crate::cli::DeleteCluster;
-use crate::commands::merge;
 use crate::output::note;
 
 /// Deletes the clusters, and returns when their access has ended.

@@ -7,7 +7,6 @@ pub(crate) mod extend;
 pub(crate) mod get;
 mod kind;
 pub(crate) mod kubeconfig;
-mod kubeconfig_file;
 pub(crate) mod nodes;
 pub(crate) mod run;
 pub(crate) mod selection;

@@ -4,12 +4,12 @@ use allotment_api::names::access_secret;
 use allotment_api::requests::AccessRequest;
 use allotment_client::access;
 use allotment_client::connection::{self, ClusterClient, Target};
+use allotment_client::kubeconfig_file;
 use allotment_client::scope::Scope;
 use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_pki::KubeconfigUser;
 use anyhow::bail;
 
-use super::kubeconfig_file;
 use crate::cli::NodeCluster;
 
 /// Connects with the access from `allot create cluster`. Without a name, uses the same cluster as kubectl.

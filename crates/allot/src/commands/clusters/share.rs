@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
+use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
@@ -21,7 +22,6 @@ use allotment_system::shell::{quote, quote_path};
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::rbac::v1 as rbac;
 
-use super::kubeconfig_file::{self, is_stdout};
 use crate::cli::ShareCluster;
 use crate::output::note;
 

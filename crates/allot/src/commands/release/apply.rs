@@ -6,6 +6,7 @@ use std::time::Duration;
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::traits::SIMULATED_ROLLOUTS;
 use allotment_client::connection::{self, ClusterClient, Target};
+use allotment_client::merge;
 use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
 use allotment_core::releases::apply::{ReadinessCheck, release_name};
@@ -20,7 +21,7 @@ use kube::Client;
 
 use super::{dry_run, load};
 use crate::cli::{ExplainFormat, InstallArgs, ReleaseApply, SelectorArgs};
-use crate::commands::{clusters, merge};
+use crate::commands::clusters;
 use crate::output::{self, counted, note};
 
 /// Applies a payload to the selected cluster.

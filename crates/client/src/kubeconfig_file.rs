@@ -2,23 +2,22 @@
 
 use std::path::{Path, PathBuf};
 
-use allotment_client::connection::{CONTEXT_PREFIX, PlatformClient};
-use allotment_client::scope::Scope;
 use allotment_controllers::client::{Kubeconfig, Section};
 use allotment_pki::token_digest;
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Outcome;
-use allotment_system::paths;
+use allotment_system::{paths, terminal};
 use anyhow::{Context as _, bail};
 
-use crate::commands::merge::file::{read_optional, replace};
-use crate::output;
+use crate::connection::{CONTEXT_PREFIX, PlatformClient};
+use crate::merge::file::{read_optional, replace};
+use crate::scope::Scope;
 
 /// The ID of the platform in the home directory.
 const LOCAL: &str = "local";
 
 /// Returns `~/.kube/allot/[PLATFORM/][NAMESPACE/]NAME.kubeconfig`, omitting the local platform and namespace `default`.
-pub(super) fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf> {
+pub fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf> {
     let mut path = paths::cluster_kubeconfigs().context("cannot find your home directory; pass --write-kubeconfig")?;
     let platform = platform_id(&scope.platform);
     if platform != LOCAL {
@@ -33,7 +32,7 @@ pub(super) fn default_path(scope: &Scope, name: &str) -> anyhow::Result<PathBuf>
 
 /// Identifies a platform in paths and in merged contexts. A platform on this machine is identified by its data
 /// directory, because its URL can change.
-pub(super) fn platform_id(platform: &PlatformClient) -> String {
+pub fn platform_id(platform: &PlatformClient) -> String {
     let mut daemons = Daemon::of_kubeconfig(&platform.kubeconfig).into_iter().chain(Daemon::new(None).ok());
     let Some(daemon) = daemons.find(|daemon| daemon.url().as_ref() == Some(&platform.server)) else {
         return platform.server.clone();
@@ -46,12 +45,12 @@ pub(super) fn platform_id(platform: &PlatformClient) -> String {
     format!("{LOCAL}_{:08x}", u32::from_be_bytes([a, b, c, d]))
 }
 
-pub(super) fn is_stdout(path: &Path) -> bool {
+pub fn is_stdout(path: &Path) -> bool {
     path == Path::new("-")
 }
 
 /// Checks that the file may be overwritten, and returns its content.
-pub(super) fn check(path: &Path) -> anyhow::Result<Option<String>> {
+pub fn check(path: &Path) -> anyhow::Result<Option<String>> {
     if is_stdout(path) {
         return Ok(None);
     }
@@ -69,9 +68,9 @@ pub(super) fn check(path: &Path) -> anyhow::Result<Option<String>> {
 }
 
 /// Writes the file atomically with mode 0600.
-pub(super) fn write(path: &Path, text: &str) -> Outcome {
+pub fn write(path: &Path, text: &str) -> Outcome {
     if is_stdout(path) {
-        return output::data(text);
+        return terminal::data(text);
     }
     let before = check(path)?;
     if before.as_deref() == Some(text)
@@ -84,7 +83,7 @@ pub(super) fn write(path: &Path, text: &str) -> Outcome {
 }
 
 /// Removes the file, unless the user has added entries to it.
-pub(super) fn remove(path: &Path) -> anyhow::Result<()> {
+pub fn remove(path: &Path) -> anyhow::Result<()> {
     if read_optional(path)?.as_deref().is_some_and(is_replaceable) {
         std::fs::remove_file(path).with_context(|| format!("cannot remove {}", path.display()))?;
     }

@@ -9,23 +9,23 @@
 //! - A file owned by another user is never replaced, because that would change its owner.
 
 mod edits;
-pub(super) mod file;
+pub(crate) mod file;
 
 use std::fs;
 use std::io::{self, BufRead, IsTerminal, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use allotment_controllers::client::{Kubeconfig, Section};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json as value, yaml};
-use allotment_server::outputs::is_written_by_up;
+use allotment_system::daemon::CLUSTER_NAME;
 use allotment_system::exit::Outcome;
-use allotment_system::paths;
+use allotment_system::{paths, terminal};
 use anyhow::{Context as _, anyhow, bail};
 use serde_json::json;
 
 use self::file::{distinct, read_optional};
-use crate::output;
 
 /// The name of the kubeconfig extension that marks entries written by this command.
 const EXTENSION_NAME: &str = "allotment";
@@ -36,29 +36,29 @@ const LISTS: [(&str, &str); 3] = [("clusters", "cluster"), ("contexts", "context
 const MAX_ATTEMPTS: usize = 20;
 
 /// Returns whether a terminal is available for the confirmation prompt.
-pub(super) fn can_prompt() -> bool {
+pub fn can_prompt() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// The context to merge.
-pub(super) struct Entry<'a> {
+pub struct Entry<'a> {
     /// The name of the context, cluster and user. It identifies the AccessRequest.
-    pub(super) name: &'a str,
+    pub name: &'a str,
     /// The platform's URL, or another stable ID.
-    pub(super) platform: &'a str,
+    pub platform: &'a str,
     /// A kubeconfig with one cluster, one user and one context.
-    pub(super) kubeconfig: &'a str,
+    pub kubeconfig: &'a str,
 }
 
 /// Merges the entry and prints the context name. Skips the prompt if `confirmed` is set.
-pub(super) fn run(entry: &Entry<'_>, confirmed: bool) -> Outcome {
+pub fn run(entry: &Entry<'_>, confirmed: bool) -> Outcome {
     apply(entry, confirmed)?;
-    output::note(&format!("use it with: kubectl --context {} …", entry.name));
-    output::data(entry.name)
+    terminal::note(&format!("use it with: kubectl --context {} …", entry.name));
+    terminal::data(entry.name)
 }
 
 /// Removes the entries that [`apply`] wrote for this name and platform.
-pub(super) fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
+pub fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
     let is_merged = |entry: &Value| owner(entry) == Some((name, platform));
     for path in candidates()? {
         let Some(before) = read_optional(&path)?.filter(|text| text.contains(name)) else { continue };
@@ -88,10 +88,10 @@ pub(super) fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
 }
 
 /// Merges the entry. Skips the prompt if `confirmed` is set.
-pub(super) fn apply(entry: &Entry<'_>, confirmed: bool) -> Outcome {
+pub fn apply(entry: &Entry<'_>, confirmed: bool) -> Outcome {
     let files = candidates()?;
     if listed_files().iter().any(|path| is_cluster_file(path)) {
-        output::note(
+        terminal::note(
             "warning: not merging into a file under ~/.kube/allot; remove it from KUBECONFIG to use the context",
         );
     }
@@ -100,7 +100,7 @@ pub(super) fn apply(entry: &Entry<'_>, confirmed: bool) -> Outcome {
         if try_apply(entry, confirmed, &plan)? {
             return Ok(());
         }
-        output::note(&format!("{} was modified by another process; retrying", plan.path.display()));
+        terminal::note(&format!("{} was modified by another process; retrying", plan.path.display()));
     }
     Err(anyhow!("other processes keep modifying the kubeconfig; nothing was written, try again later").into())
 }
@@ -109,7 +109,7 @@ pub(super) fn apply(entry: &Entry<'_>, confirmed: bool) -> Outcome {
 fn try_apply(entry: &Entry<'_>, confirmed: bool, plan: &Plan) -> anyhow::Result<bool> {
     let path = plan.path.display();
     if !plan.changes() {
-        output::note(&format!("{path} is already up to date"));
+        terminal::note(&format!("{path} is already up to date"));
         return Ok(true);
     }
     if let Some(message) = plan.permission_error(rustix::process::geteuid().as_raw()) {
@@ -124,7 +124,7 @@ fn try_apply(entry: &Entry<'_>, confirmed: bool, plan: &Plan) -> anyhow::Result<
                  delete the entry, or run without --yes to confirm replacing it"
             );
         }
-        description.iter().for_each(|line| output::note(line));
+        description.iter().for_each(|line| terminal::note(line));
     } else if !confirm(&description)? {
         bail!("canceled; {path} was not changed");
     }
@@ -403,13 +403,21 @@ fn marker(entry: &Value) -> Option<&Value> {
 }
 
 /// Prompts for confirmation. The default is no.
-pub(super) fn confirm(lines: &[String]) -> anyhow::Result<bool> {
+pub fn confirm(lines: &[String]) -> anyhow::Result<bool> {
     let mut terminal = io::stderr().lock();
     write!(terminal, "{}\nContinue? [y/N] ", lines.join("\n"))?;
     terminal.flush()?;
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer)?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
+/// Returns whether `text` is a platform kubeconfig, which `allot up` overwrites at each start.
+fn is_written_by_up(text: &str) -> bool {
+    Kubeconfig::parse(text.as_bytes()).is_ok_and(|existing| {
+        let clusters = existing.names(Section::Clusters);
+        !clusters.is_empty() && clusters.iter().all(|name| *name == CLUSTER_NAME)
+    })
 }
 
 #[cfg(test)]
