@@ -102,19 +102,6 @@ async fn copies_share_after_a_restart_and_encryption() {
 #[tokio::test]
 async fn opens_the_recording_of_format_4() {
     let (disk, dir) = (Disk::default(), concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/data/format-4"));
-    if !std::fs::exists(dir).unwrap() {
-        let scratch = private_temp_dir();
-        let store = Embedded::open(scratch.path(), Options::default()).await.unwrap();
-        fill(&store).await;
-        store.close().await;
-        let store = Embedded::open_above(scratch.path(), Options::default(), None, crate::Revision(100)).await.unwrap();
-        store.commit(copy("2")).await.unwrap();
-        store.close().await;
-        std::fs::create_dir(dir).unwrap();
-        for file in scratch.path().read_dir().unwrap().map(Result::unwrap) {
-            std::fs::copy(file.path(), std::path::Path::new(dir).join(file.file_name())).unwrap();
-        }
-    }
     for file in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
         disk.set_bytes(&file.file_name().to_string_lossy(), std::fs::read(file.path()).unwrap());
     }
