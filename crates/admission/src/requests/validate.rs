@@ -252,7 +252,7 @@ fn cluster_request(
         let detail = format!("{rule}, such as {:?}", nearest_prefix(prefix));
         report.errors.push(FieldError::invalid(&spec().child("prefix"), prefix, detail));
     }
-    if request.old_object["status"]["status"] == "Granted" && !only_scales(request, requested) {
+    if request.old_object["status"]["status"] == "Granted" && !applies_after_grant(request, requested) {
         report.warnings.push(
             "the request is already granted: changing its spec does not affect the Grant or the Cluster".to_owned(),
         );
@@ -281,10 +281,12 @@ fn cluster_request(
     }
 }
 
-/// Returns whether an update changes only the number of a request's nodes.
-fn only_scales(request: &Request<'_>, requested: &ClusterRequestSpec) -> bool {
-    [request.object, request.old_object].iter().all(|object| object["spec"]["nodes"].is_number())
-        && ClusterRequestSpec::deserialize(&request.old_object["spec"]).is_ok_and(|old| old == *requested)
+/// Returns whether an update changes only a request's lifetime or the number of its nodes.
+fn applies_after_grant(request: &Request<'_>, requested: &ClusterRequestSpec) -> bool {
+    let (new, old) = (&request.object["spec"], &request.old_object["spec"]);
+    new["nodes"].is_number() == old["nodes"].is_number()
+        && new["snapshotRef"] == old["snapshotRef"]
+        && ClusterRequestSpec::deserialize(old).is_ok_and(|old| old == *requested)
 }
 
 /// Reports the predicted decision as warnings: the outcome, its explanation, then one finding per candidate. `allot

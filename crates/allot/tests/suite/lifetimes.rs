@@ -153,7 +153,7 @@ async fn run_returns_the_exit_code_and_leaves_no_cluster() {
     assert!(!kubeconfig.exists());
     assert!(requests.list(&ListParams::default()).await.expect("a list").items.is_empty());
 
-    let (mut killed, name, _) = start_run(&env, "6s");
+    let (mut killed, name, _) = start_run(&env, "10s");
     wait_for(&requests, &name, |request| request.metadata.generation > Some(1)).await;
     killed.kill().expect("the process runs");
     killed.wait().expect("a status");

@@ -116,7 +116,7 @@ impl TemporaryCluster {
         let (monotonic, wall, name) = (Instant::now(), SystemTime::now(), &self.name);
         let mut reported = None;
         loop {
-            tokio::time::sleep(MAX_RENEWAL_INTERVAL.min(self.arguments.lifetime / 4)).await;
+            tokio::time::sleep(MAX_RENEWAL_INTERVAL.min(self.lifetime_at(Duration::ZERO) / 4)).await;
             // Neither measure depends on the platform's clock. Only the wall clock runs while the machine is suspended.
             let desired = self.lifetime_at(monotonic.elapsed().max(wall.elapsed().unwrap_or_default()));
             let scope = self.scope_for(RENEWAL_TIMEOUT);
