@@ -147,7 +147,8 @@ pub fn table(purposes: &[PurposeOffer], wide: bool) -> String {
 /// Formats a granted cluster as lines of an explanation.
 pub fn granted_lines(granted: &GrantedCluster) -> Vec<String> {
     let version = (!granted.version.is_empty()).then(|| format!("  version    {}", granted.version));
-    let lines = version.into_iter().chain(properties(granted.runs_pods, &granted.traits));
+    let origin = granted.copy_of.as_ref().map(|snapshot| format!("  copy of    ClusterSnapshot {snapshot}"));
+    let lines = version.into_iter().chain(origin).chain(properties(granted.runs_pods, &granted.traits));
     lines.map(|line| sanitize(&line).into_owned()).collect()
 }
 

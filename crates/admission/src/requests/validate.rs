@@ -47,7 +47,10 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
             with_spec(object, report, |spec, report| cluster(spec, snapshot, report));
             report.warnings.extend(upgrades::warning(object, request.old_object, snapshot));
         }
-        "Purpose" => with_spec(object, report, |spec, report| purpose(spec, snapshot, report)),
+        "Purpose" => {
+            let makes_copies = object["spec"]["snapshotRef"].is_object();
+            with_spec(object, report, |spec, report| purpose(spec, makes_copies, snapshot, report));
+        }
         "ClusterRequest" => {
             with_spec(object, report, |spec, report| cluster_request(request, object, spec, snapshot, report))
         }
@@ -193,7 +196,7 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
     duration(cluster.idle_grace.as_deref(), &spec().child("idleGrace"), false, report);
 }
 
-fn purpose(purpose: &PurposeSpec, snapshot: Option<&Snapshot>, report: &mut Report) {
+fn purpose(purpose: &PurposeSpec, makes_copies: bool, snapshot: Option<&Snapshot>, report: &mut Report) {
     traits::check(&purpose.traits, &spec().child("traits"), false, snapshot, report);
     for (field, value, min) in [("maxTenants", purpose.max_tenants, 1), ("maxClusters", purpose.max_clusters, 0)] {
         if let Some(value) = value.filter(|value| *value < min) {
@@ -226,7 +229,7 @@ fn purpose(purpose: &PurposeSpec, snapshot: Option<&Snapshot>, report: &mut Repo
     }
     ceiling(purpose.permission_ceiling.as_deref().unwrap_or_default(), report);
     duration(purpose.idle_grace.as_deref(), &spec().child("idleGrace"), false, report);
-    if purpose.dedicated != Some(true) && purpose.permission_ceiling.is_none() {
+    if purpose.dedicated != Some(true) && !makes_copies && purpose.permission_ceiling.is_none() {
         let text =
             "spec.permissionCeiling is unset: tenants of a shared Cluster can be granted any permission they request";
         report.warnings.push(text.to_owned());

@@ -78,6 +78,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     base.can(Create, &later).await;
     let first = create("first --from golden", "a copy of snapshot team/golden");
     check_copy(&first).await;
+    run("explain request first", 0, "copy of    ClusterSnapshot team/golden");
     let token = base_config.split("token: ").nth(1).and_then(|rest| rest.lines().next()).expect("a token");
     for (kubeconfig, expected) in [(&base_config, 200), (&first, 401)] {
         let holder = User(client_with_token(kubeconfig, token.trim_matches('"')).await);

@@ -143,7 +143,7 @@ impl Snapshot {
         }
         let Some(snapshot) = self.copies.snapshots.get(&key) else {
             let list = format!("`allot get snapshots -n {}`", key.namespace);
-            let message = format!("ClusterSnapshot {key} does not exist; {list} lists those that do");
+            let message = format!("ClusterSnapshot {key} does not exist; run {list} for the names");
             return Err(refusal(CopyReason::SnapshotNotFound, message));
         };
         let Some(content) = snapshot.usable_content() else {
@@ -184,6 +184,12 @@ impl Snapshot {
 }
 
 impl Aggregated {
+    /// Returns the message suffix for a copy of a logical cluster with unmet traits. Adding a host would not help it.
+    pub(super) fn copy_advice(&self) -> Option<&'static str> {
+        let advice = "; a copy is a logical cluster like its source, so remove the traits or use another snapshot";
+        self.demands.iter().any(|demand| demand.written == LOGICAL_COPY).then_some(advice)
+    }
+
     /// Returns whether [`Snapshot::require_copy`] has narrowed the requirements.
     pub(super) fn is_copy(&self) -> bool {
         self.demands.iter().any(|demand| matches!(demand.written.as_str(), LOGICAL_COPY | VIRTUAL_COPY))

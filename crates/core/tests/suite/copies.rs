@@ -99,6 +99,8 @@ fn request_is_denied_until_its_snapshot_can_be_copied() {
     with_pods["traits"] = json!([{"trait": COMPUTE}]);
     assert_eq!(fixture.request("newer", newer), "SnapshotVersionMismatch");
     assert_eq!(fixture.request("pods", with_pods), "NoProfileWithTrait");
+    let status = &fixture.store.get("ClusterRequest", "team", "pods").expect("the request")["status"];
+    assert!(status["message"].as_str().is_some_and(|it| it.ends_with("use another snapshot")), "{status}");
     fixture.put(purpose("other", json!({"snapshotRef": {"namespace": "team", "name": "other"}})));
     assert_eq!(fixture.request("both", copy("other")), "ConflictingSnapshots");
     fixture.scheduler.snapshot.set_copy_admitted(&ObjectKey::new("team", "unchecked"), false);

@@ -184,11 +184,12 @@ impl Snapshot {
         let message = match reason {
             RequestReason::NoProfileWithTrait => {
                 let intended = traits.iter().find_map(|(_, written)| self.intended_trait(written, from));
+                let advice = requirements.copy_advice().filter(|_| intended.is_none());
                 let traits: Vec<String> = traits.into_iter().map(|(_, written)| format!("{written:?}")).collect();
                 format!(
                     "no profile of a ready ClusterProvider has all required traits: the closest does not satisfy {}{}",
                     traits.join(" and "),
-                    suggest(intended)
+                    advice.map_or_else(|| suggest(intended), str::to_owned)
                 )
             }
             RequestReason::VersionNotOffered => {
