@@ -38,7 +38,7 @@ pub async fn list(reader: &impl Reader, namespace: &str) -> Result<Vec<PurposeOf
         PurposeOffer::new(
             name,
             spec.extensions.description.unwrap_or_default(),
-            spec.base.dedicated == Some(true),
+            spec.base.dedicated == Some(true) || spec.extensions.snapshot_ref.is_some(),
             review,
         )
     };
