@@ -62,10 +62,12 @@ fn only_allowed_namespaces_learn_of_a_restricted_profile() {
     assert_eq!(fixture.review("blue", "workload"), json!({"offers": [local, aws]}));
     assert_eq!(fixture.review("red", "workload"), json!({"offers": [local]}));
     assert_eq!(fixture.status("Purpose", "", "workload")["offers"], json!([local]));
-    for (namespace, is_suggested) in [("blue", true), ("red", false)] {
-        fixture.put(request(namespace, "typo", json!({"purposes": ["mcp"], "traits": [{"trait": "aws"}]})));
-        let message = fixture.status("ClusterRequest", namespace, "typo")["message"].to_string();
-        assert_eq!(message.contains("x/aws"), is_suggested, "{message}");
+    for (namespace, name, required) in
+        [("blue", "typo", "aws"), ("red", "typo", "aws"), ("blue", "pods", COMPUTE), ("red", "pods", COMPUTE)]
+    {
+        fixture.put(request(namespace, name, json!({"purposes": ["mcp"], "traits": [{"trait": required}]})));
+        let message = fixture.status("ClusterRequest", namespace, name)["message"].to_string();
+        assert_eq!(message.contains("x/aws"), namespace == "blue", "{message}");
     }
 }
 

@@ -102,6 +102,16 @@ impl Snapshot {
         }
     }
 
+    /// Returns the opt-in trait of a profile that meets all requirements.
+    fn missing_opt_in(&self, requirements: &Aggregated, from: &str) -> Option<&str> {
+        self.profiles.iter().find_map(|(provider, profiles)| {
+            profiles.iter().find_map(|(name, entry)| {
+                let opt_in = entry.profile.opt_in_trait.as_deref().filter(|_| !requirements.is_copy())?;
+                self.unmet_by_profile(provider, name, entry, requirements, from).is_empty().then_some(opt_in)
+            })
+        })
+    }
+
     /// Returns the trait that an unpublished name probably means. It ignores the profiles of other namespaces.
     fn intended_trait(&self, name: &str, from: &str) -> Option<&str> {
         let allowed = self.profiles.values().flat_map(BTreeMap::values).filter(|it| self.profile_allows(it, from));
@@ -185,11 +195,14 @@ impl Snapshot {
             RequestReason::NoProfileWithTrait => {
                 let intended = traits.iter().find_map(|(_, written)| self.intended_trait(written, from));
                 let advice = requirements.copy_advice().filter(|_| intended.is_none());
+                let fix = match self.missing_opt_in(requirements, from) {
+                    Some(name) => format!("; add the trait {name:?}, which opts in to a profile that has them"),
+                    None => advice.map_or_else(|| suggest(intended), str::to_owned),
+                };
                 let traits: Vec<String> = traits.into_iter().map(|(_, written)| format!("{written:?}")).collect();
                 format!(
-                    "no profile of a ready ClusterProvider has all required traits: the closest does not satisfy {}{}",
-                    traits.join(" and "),
-                    advice.map_or_else(|| suggest(intended), str::to_owned)
+                    "no profile of a ready ClusterProvider has all required traits: the closest does not satisfy {}{fix}",
+                    traits.join(" and ")
                 )
             }
             RequestReason::VersionNotOffered => {
