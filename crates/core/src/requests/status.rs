@@ -78,7 +78,10 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
             Some(_) | None => {}
         }
     }
-    new.last_reconcile_time = Some(Time(whole_seconds(now)));
+    // Adding `granted` to the status of an earlier release leaves the released fields unchanged.
+    let is_backfill = old_granted.is_none() && granted.is_some() && equal_except_findings(old, &new);
+    new.last_reconcile_time =
+        if is_backfill { old.last_reconcile_time.clone() } else { Some(Time(whole_seconds(now))) };
     let keeps_granted = old_granted.is_none() || granted == old_granted;
     if keeps_granted && keeps_all_fields(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
         return Plan::WriteStatus(apply_status(Kind::ClusterRequest, &request.metadata, |text| {
