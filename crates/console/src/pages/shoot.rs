@@ -1,5 +1,7 @@
 //! One Shoot, as `allot explain shoot` describes it.
 
+use allotment_api::reasons::PlacementReason;
+use allotment_api::tenancy::SeedBinding;
 use allotment_client::shoot::explain_stored;
 use allotment_core::catalog::{Candidate, ProfileKey, ProfileKind, UsedEntry, Verdict};
 use allotment_core::placement::ShootEntry;
@@ -24,8 +26,9 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let report = explain_stored(&reader, namespace, shoot).await?;
     let entry = ShootEntry::from(report.shoot.clone());
     let state = ShootState::of(&entry);
+    let can_read_bindings = cx.list_all::<SeedBinding>().await.is_ok();
     let seeds = match &report.placement {
-        Some(placement) => seed_table(cx, &report, placement),
+        Some(placement) => seed_table(cx, &report, placement, can_read_bindings),
         None => ui::empty("Seeds are not available", "The platform does not serve Seeds, or you cannot list them."),
     };
     let body = html! {
@@ -89,7 +92,7 @@ fn details(cx: &Context, namespace: &str, report: &ShootReport, entry: &ShootEnt
     ui::facts(facts)
 }
 
-fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -> Markup {
+fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport, can_read_bindings: bool) -> Markup {
     let is_certain = is_certain(report, placement);
     let row = |SeedVerdict { seed, failures }: &SeedVerdict| {
         let failures: Vec<_> = failures.iter().filter(|failure| placement.is_known(failure.reason)).collect();
@@ -103,8 +106,10 @@ fn seed_table(cx: &Context, report: &ShootReport, placement: &PlacementReport) -
         let reasons = html! {
             @if failures.is_empty() && !is_host && !is_certain { "Depends on objects that you cannot read." }
             @for failure in failures {
+                @let is_foreign = !can_read_bindings && failure.reason == PlacementReason::SeedReserved;
+                @let cause = if is_foreign { "is reserved by another team" } else { failure.cause.as_str() };
                 div.finding {
-                    (ui::explained(&format!("The Seed {}", failure.cause), failure.reason.as_str()))
+                    (ui::explained(&format!("The Seed {cause}"), failure.reason.as_str()))
                     div.small.muted { (ui::sentence(&failure.remedy)) }
                 }
             }
