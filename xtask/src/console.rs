@@ -12,7 +12,7 @@ use crate::{artifacts, assets};
 
 const DIR: &str = "tests/console";
 /// The screenshot that the README shows, and its place in the repository.
-const README_SCREENSHOT: (&str, &str) = ("overview-light-1280.png", "docs/images/console.png");
+const README_SCREENSHOT: (&str, &str) = ("requests-light-1280.png", "docs/images/console.png");
 
 /// Installs Chromium, Node.js and the npm packages if they are missing.
 pub(crate) fn install() -> Result<()> {

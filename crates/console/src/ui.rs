@@ -9,6 +9,7 @@ mod prose;
 use std::collections::BTreeMap;
 
 use allotment_views::format::age;
+use allotment_views::lifetime::remaining;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use maud::{Markup, Render, html};
@@ -244,6 +245,7 @@ fn relative(at: Timestamp, now: Timestamp) -> String {
     let (start, end) = (at.min(now), at.max(now));
     let span = match (end.as_second() - start.as_second()) / SECONDS_PER_YEAR {
         years @ 2.. => format!("{years}y"),
+        _ if at.as_second() > now.as_second() => return remaining(at, now),
         _ => age(Some(start), end),
     };
     if at > now { format!("in {span}") } else { format!("{span} ago") }

@@ -400,6 +400,7 @@ document.addEventListener("input", ({ target }) => {
   } else if (target instanceof HTMLInputElement && target.dataset.param) {
     debounce("filter", TYPING_DELAY_MS, () => setParameter(target));
   } else if (target instanceof Element) {
+    target.closest("form")?.querySelector(".outcome")?.replaceChildren();
     const form = target.closest("[data-preview]")?.closest("form");
     if (form && target.matches("[data-reload]")) debounce("reload", TYPING_DELAY_MS, () => reload(form));
     else if (form) debounce("preview", TYPING_DELAY_MS, () => preview(form));

@@ -53,11 +53,11 @@ pub(crate) async fn show(cx: &Context) -> View {
                 capacity(cx, purposes, clusters.as_ref().ok(), requests.as_ref().ok())
             })))
             div.stack {
-                @if let Ok(providers) = &providers { (ui::card("Providers", providers::table(cx, providers))) }
                 (ui::card("Unhealthy clusters", ui::or_problem(&clusters, unhealthy)))
                 (ui::card_with("Expiring soon", format!("Next {EXPIRY_DAYS} days"), expiring))
             }
         }
+        @if let Ok(providers) = &providers { (ui::card("Providers", providers::table(cx, providers))) }
         @if !hosts.is_empty() { (ui::card("Hosts", hosts::table(cx, &hosts))) }
     };
     Ok(Page::new("Overview", body).subtitle("What is waiting, and why").actions(new_button()))

@@ -2,6 +2,7 @@
 
 use allotment_api::requests::{ClusterProvider, Profile};
 use allotment_api::traits::{COMPUTE, WORKERLESS};
+use allotment_views::offer::version_ranges;
 use allotment_views::overview::{ClusterSummary, ProviderSummary};
 use maud::{Markup, html};
 
@@ -21,11 +22,12 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
     let provider = cx.get::<ClusterProvider>("", name).await?;
     let status = provider.status.clone().unwrap_or_default();
     let row = |profile: &Profile| {
+        let versions: Vec<String> = profile.supported_versions.iter().map(|entry| entry.version.clone()).collect();
         let traits: Vec<&str> = profile.supported_traits.iter().filter_map(|entry| entry.key()).collect();
         cells![
             profile.name,
             summaries::pods_badge(profile_runs_pods(profile)),
-            lists::inline(&profile.supported_versions, |entry| html! { (entry.version) }),
+            ui::text(&version_ranges(&versions)),
             html! { @for name in &traits { div { code.path { (name) } } } },
             lists::optional(profile.opt_in_trait.as_ref()),
         ]

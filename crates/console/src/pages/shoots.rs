@@ -101,7 +101,13 @@ fn row(cx: &Context, key: &ObjectKey, shoot: &ShootSummary) -> Vec<Markup> {
     let ShootState { label, tone, problem } = &shoot.state;
     cells![
         links::shoot(&key.namespace, &key.name),
-        html! { (ui::badge(*tone, label)) @if let Some(problem) = problem { div.small.muted { (ui::sentence(problem)) } } },
+        html! {
+            (ui::badge(*tone, label))
+            @if let Some(problem) = problem {
+                @if *tone == Tone::Warning { p { "It waits for a Seed. Open it to see why." } }
+                div.small.muted { (ui::sentence(problem)) }
+            }
+        },
         lists::optional(shoot.seed.as_ref().map(|seed| seeds::link(cx, seed))),
         lists::optional(shoot.region.as_ref()),
         lists::optional(shoot.usage.profile.as_ref().map(profile_link)),
