@@ -354,6 +354,12 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
     let server = start(&key).await;
     let workload = Workload::create(&env).await;
     let mut versions = vec![workload.verify().await];
+    check(&env, "create snapshot golden --cluster dev", 0, "contains 1 Secret");
+    let copy = |name| {
+        let line = format!("create cluster {name} --from golden --static --write-kubeconfig -");
+        Workload { kubeconfig: check(&env, &line, 0, "copy of snapshot"), secret: workload.secret.clone() }
+    };
+    copy("early");
     check(&env, "store new-key wrong", 0, "Added key");
     let wrong_key = format!("--encryption-key-file=wrong {}", etcd.flags().join(" "));
     check(&env, &format!("store migrate --to etcd --data-dir data {wrong_key}"), 14, "add that key");
@@ -387,4 +393,7 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
     check(&env, &format!("restore direct {elsewhere}"), 0, "default/dev");
     let _server = start(&elsewhere).await;
     assert!(workload.verify().await > versions[1] + 1_000_000_000);
+    for name in ["early", "late"] {
+        copy(name).verify().await;
+    }
 }
