@@ -49,7 +49,10 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
         };
         let reserved = |key: &&String| key.starts_with(names::PLATFORM_PREFIX) && !is_open(key);
         if let Some(key) = keys.filter(reserved).find(|key| after[key.as_str()] != before[key.as_str()]) {
-            return forbidden(format!("metadata.{section}[{key}]"));
+            return Err(Denial::Forbidden(format!(
+                "metadata.{section}[{key}] may only be written by the platform; in an exported manifest, remove the \
+                 annotations, labels and finalizers that the platform has added"
+            )));
         }
     }
     // A finalizer also identifies a Cluster's provider. Removing one would leak a control plane, and adding one would

@@ -118,7 +118,11 @@ impl Installation {
 }
 
 async fn warn_about_downgrade(client: &Client, payload: &Payload) -> Outcome {
-    if let Some(warning) = releases::observe_record(client).await?.downgrade_warning(&payload.info.version) {
+    let record = releases::observe_record(client).await.map_err(|error| {
+        let hint = "check the target; a release needs administrator access to a dedicated cluster";
+        Failure::new(Code::Failed, format!("{error}\nhint: {hint}"))
+    })?;
+    if let Some(warning) = record.downgrade_warning(&payload.info.version) {
         note(&format!("warning: {warning}"));
     }
     Ok(())
