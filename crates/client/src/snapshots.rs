@@ -8,6 +8,7 @@ use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_system::exit::{Code, Failure};
 use allotment_views::snapshot::SnapshotSummary;
 use anyhow::anyhow;
+use kube::ResourceExt as _;
 
 use crate::errors;
 use crate::listing::{ListError, PAGE_SIZE};
@@ -50,10 +51,14 @@ pub fn parse_reference(text: &str) -> Result<ObjectRef, String> {
 
 /// Takes a snapshot of the ClusterRequest `cluster`, and waits until it is ready.
 ///
-/// An existing snapshot is an error, because it would not hold the cluster's current objects.
+/// An existing snapshot is an error, because it would not hold the cluster's current objects. A failed one is replaced.
 pub async fn create(scope: &Scope, name: &str, cluster: &str) -> Result<SnapshotContent, Failure> {
     let (api, namespace) = (scope.api::<ClusterSnapshot>(), &scope.namespace);
     let delete = format!("`allot delete snapshot {}`", scope.arguments(name));
+    let existing = scope.get::<ClusterSnapshot>(name).await?;
+    if let Some(failed) = existing.filter(|it| it.annotations().contains_key(ClusterSnapshot::FAILURE)) {
+        scope.delete(&failed).await?;
+    }
     api.create(&post_params(), &ClusterSnapshot::of_request(name, cluster)).await.map_err(|error| {
         if is_conflict(&error) {
             anyhow!(

@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Delete, Get, Merge, MergeStatus};
 use crate::garden::{User, builtin};
-use crate::harness::{Server, TestEnv, allot, client, client_from, client_with_token, code, eventually, impersonate};
+use crate::harness::{
+    Server, TestEnv, allot, client, client_from, client_with_token, code, embedded_only, eventually, impersonate,
+};
 use crate::permissions::restricted_kubeconfig;
 
 fn object(kind: &str, key: &str, spec: Value) -> Value {
@@ -78,6 +80,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     base.can(Create, &later).await;
     let first = create("first --from golden", "a copy of snapshot team/golden");
     check_copy(&first).await;
+    create("first --from golden", "is not copied again");
     run("explain request first", 0, "copy of    ClusterSnapshot team/golden");
     let token = base_config.split("token: ").nth(1).and_then(|rest| rest.lines().next()).expect("a token");
     for (kubeconfig, expected) in [(&base_config, 200), (&first, 401)] {
@@ -171,4 +174,24 @@ async fn abandon_snapshot(admin: &User, mut cluster: Value) -> Value {
     admin.can(Merge(json!({"metadata": {"finalizers": null}})), &brief).await;
     admin.wait_for(&brief, Value::is_null).await;
     cluster
+}
+
+#[tokio::test]
+async fn snapshot_that_exceeded_the_quota_is_replaced_by_the_next_attempt() {
+    embedded_only!("the limit does not depend on the mode");
+    let env = TestEnv::new();
+    let _server = Server::start_with(&env, &["--tenant-max-objects=250"]).await;
+    let command = || {
+        let mut command = allot(&env);
+        command.env("KUBECONFIG", env.kubeconfig());
+        command
+    };
+    check_command(&mut command(), "create cluster base", 0, "Created cluster");
+    let take = |number: &usize| format!("create snapshot s{number} --cluster base");
+    let fails =
+        |number: &usize| !command().args(take(number).split(' ')).output().expect("allot runs").status.success();
+    let failed = (0..20).find(fails).expect("the quota ends");
+    check_command(&mut command(), &take(&failed), 2, "exceeded quota");
+    check_command(&mut command(), "delete snapshot s0", 0, "Deleted snapshot");
+    check_command(&mut command(), &take(&failed), 0, "Created snapshot");
 }

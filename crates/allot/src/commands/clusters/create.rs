@@ -236,6 +236,14 @@ pub(crate) async fn ensure_request(
             if let Some(nodes) = nodes.filter(|_| nodes != nodes_of(&existing)) {
                 requests::scale(scope, &existing, nodes).await?;
             }
+            let is_ready = existing.status.is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
+            if is_ready && extensions.snapshot_ref.is_some() {
+                note(&format!(
+                    "warning: an existing cluster is not copied again, even if its snapshot was replaced; for a new \
+                     copy, first run `allot delete cluster {}`",
+                    scope.arguments(name)
+                ));
+            }
             return Ok(false);
         }
     }
