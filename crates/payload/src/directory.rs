@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use allotment_core::releases::{PAYLOAD_DIRECTORIES, retain_payload_files};
+use allotment_core::releases::{PAYLOAD_DIRECTORIES, Payload, retain_payload_files};
 use anyhow::{Context as _, Result, ensure};
 
 use super::files::{Budget, Files};
+
+/// The file that makes a directory an OCI image layout.
+pub(super) const OCI_MARKER: &str = "oci-layout";
 
 /// Reads the payload under a canonical path.
 pub(super) fn read(root: &Path) -> Result<Files> {
@@ -38,6 +41,23 @@ pub(super) fn read(root: &Path) -> Result<Files> {
         files.insert(path, bytes);
     }
     Ok(files)
+}
+
+/// Returns the directories beside the manifests of a payload that was read from a directory. Their files do not count.
+pub fn skipped_directories(payload: &Payload) -> Vec<PathBuf> {
+    let root = Path::new(&payload.info.image);
+    if !root.is_absolute() || root.join(OCI_MARKER).exists() {
+        return Vec::new();
+    }
+    let mut parents: Vec<_> = PAYLOAD_DIRECTORIES.iter().map(|name| root.join(name)).filter(|it| it.is_dir()).collect();
+    if parents.is_empty() {
+        parents.push(root.to_owned());
+    }
+    let entries = parents.iter().filter_map(|parent| fs::read_dir(parent).ok()).flatten().flatten();
+    let visible = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
+    let mut skipped: Vec<_> = visible.map(|entry| entry.path()).filter(|path| path.is_dir()).collect();
+    skipped.sort();
+    skipped
 }
 
 /// Opens a regular file under a canonical path.

@@ -13,7 +13,6 @@ use super::image::{self, BlobStore, Descriptor, ImageManifest, read_json};
 use super::tar_file::TarFile;
 
 pub(super) const INDEX: &str = "index.json";
-pub(super) const MARKER: &str = "oci-layout";
 
 /// An OCI image layout.
 pub(super) enum Layout {

@@ -17,4 +17,5 @@ mod registry;
 mod tar_file;
 mod zstd;
 
+pub use directory::skipped_directories;
 pub use loader::{Loader, is_local};

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use super::docker_archive::{self, MANIFEST, saved_images};
 use super::files::{self, Files};
 use super::layers::Layers;
-use super::layout::{INDEX, Layout, MARKER};
+use super::layout::{INDEX, Layout};
 use super::tar_file::TarFile;
 use super::{directory, registry};
 
@@ -75,7 +75,7 @@ fn read_path(path: &str, tag: Option<&str>) -> Result<(String, Files)> {
 }
 
 fn read_directory(path: &Path, tag: Option<&str>) -> Result<Files> {
-    if path.join(MARKER).exists() {
+    if path.join(directory::OCI_MARKER).exists() {
         return Layout::Directory(path.to_owned()).read(tag);
     }
     ensure!(tag.is_none(), NO_TAGS);
@@ -85,7 +85,7 @@ fn read_directory(path: &Path, tag: Option<&str>) -> Result<Files> {
 /// Reads a tar file that contains a saved image, or the payload's files directly.
 fn read_archive(path: &Path, tag: Option<&str>) -> Result<Files> {
     let archive = TarFile::index(path)?;
-    if archive.size(MARKER).is_some() {
+    if archive.size(directory::OCI_MARKER).is_some() {
         return Layout::Archive(archive).read(tag);
     }
     if let Some(images) = archive.open(MANIFEST).ok().and_then(saved_images) {

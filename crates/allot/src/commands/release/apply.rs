@@ -13,6 +13,7 @@ use allotment_core::releases::apply::{ReadinessCheck, release_name};
 use allotment_core::releases::graph::Mode;
 use allotment_core::releases::{Payload, ProfileOrigin};
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_payload::skipped_directories;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::progress::Progress;
@@ -39,7 +40,10 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
     let (payload, is_platform, client) = with_timeout(timeout, Box::pin(prepare)).await?;
     let remaining = timeout.saturating_sub(started.elapsed()).max(timeout.min(STARTUP_TIMEOUT));
     if is_platform {
-        confirm_platform(arguments)?;
+        confirm(arguments, "the target is the platform itself; to apply to one of its clusters, pass --cluster NAME")?;
+    }
+    if arguments.pass.prune && !skipped_directories(&payload).is_empty() {
+        confirm(arguments, "--prune deletes the objects whose manifests have moved to a skipped directory")?;
     }
     let options = ApplyOptions {
         selector,
@@ -128,11 +132,12 @@ async fn warn_about_downgrade(client: &Client, payload: &Payload) -> Outcome {
     Ok(())
 }
 
-fn confirm_platform(arguments: &ReleaseApply) -> Outcome {
-    let warning = "warning: the target is the platform itself; to apply to one of its clusters, pass --cluster NAME";
+/// Warns about a risk. On a terminal, it asks whether to continue.
+fn confirm(arguments: &ReleaseApply, risk: &str) -> Outcome {
+    let warning = format!("warning: {risk}");
     if arguments.yes || arguments.dry_run || !merge::can_prompt() {
-        note(warning);
-    } else if !merge::confirm(&[warning.to_owned()])? {
+        note(&warning);
+    } else if !merge::confirm(&[warning])? {
         return Err(Failure::new(Code::Failed, "cancelled; nothing was applied"));
     }
     Ok(())

@@ -7,7 +7,7 @@ use allotment_controllers::releases::PayloadSource as _;
 use allotment_core::releases::{
     Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities, intended_capability,
 };
-use allotment_payload::Loader;
+use allotment_payload::{Loader, skipped_directories};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::progress::Progress;
 use serde::Serialize;
@@ -67,7 +67,14 @@ pub(crate) async fn load(reference: &str) -> Result<Arc<Payload>, Failure> {
     progress.hint(format!("loading {}", output::sanitize(reference)));
     let payload = Loader.load(reference).await;
     progress.end();
-    Ok(payload?)
+    let payload = payload?;
+    for path in skipped_directories(&payload) {
+        output::note(&format!(
+            "warning: skipping {}; a payload has no subdirectories, so move any manifests out of it",
+            output::sanitize(&path.to_string_lossy())
+        ));
+    }
+    Ok(payload)
 }
 
 /// Prints a report as JSON or YAML, or else prints the result of `text`.

@@ -160,3 +160,13 @@ fn lint_reports_mistakes_that_apply_would_hit() {
     let (_, stderr) = workspace.run("release lint p --capabilities Consol", 1);
     assert!(stderr.contains("did you mean Console?"), "{stderr}");
 }
+
+#[test]
+fn warns_about_a_subdirectory_beside_the_manifests() {
+    let workspace = Workspace::new();
+    for file in ["a.yaml", "shop/b.yaml", ".git/c.yaml"] {
+        workspace.write(&format!("payload/{file}"), config_map("a"));
+    }
+    let (_, warnings) = workspace.run("release list payload", 0);
+    assert!(warnings.contains("payload/shop; a payload has no sub") && !warnings.contains(".git"), "{warnings}");
+}
