@@ -55,7 +55,7 @@ fn server_options(flags: &Apiserver) -> Result<ServerOptions, String> {
     }
     for (flag, values) in [("--feature-gates", &flags.feature_gates), ("--runtime-config", &flags.runtime_config)] {
         if !values.is_empty() {
-            tracing::warn!("ignoring {flag}={}; the defaults of Kubernetes 1.36 apply", values.join(","));
+            tracing::warn!("ignoring {flag}={}; the defaults of the served version apply", values.join(","));
         }
     }
     let mut options = ServerOptions::default();
