@@ -1,6 +1,7 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
+use allotment_core::requests::waives_idle_grace;
 use allotment_views::tree::is_lost;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
@@ -73,6 +74,9 @@ async fn release(
         && delete_now(scope, &cluster, request).await?
     {
         return Ok(format!("Deleted cluster {name}."));
+    }
+    if waives_idle_grace(request) {
+        return Ok(format!("Released cluster {name}. The platform deletes it as soon as it is idle.{caveat}"));
     }
     let grace = &resolved.idle_grace;
     Ok(format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.{caveat}"))

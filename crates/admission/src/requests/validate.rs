@@ -10,7 +10,8 @@ use allotment_api::requests::{
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::{
-    DELETE_RELEASED, Forecast, Snapshot, Version, forecast, forecast_with_all_findings, is_well_formed, nearest_prefix,
+    DELETE_RELEASED, Forecast, SKIP_IDLE_GRACE, Snapshot, Version, forecast, forecast_with_all_findings,
+    is_well_formed, nearest_prefix,
 };
 use allotment_machinery::duration::Duration;
 use allotment_machinery::field::{FieldError, Path};
@@ -84,7 +85,7 @@ pub(crate) fn annotations(request: &Request<'_>, report: &mut Report) {
             check(MAX_REQUESTS_PER_NAMESPACE, is_limit, "must be a whole number, or \"unlimited\"");
             &[OPERATOR_CREATED, DENY_NODE_PORTS]
         }
-        "ClusterRequest" => &[DELETE_RELEASED],
+        "ClusterRequest" => &[DELETE_RELEASED, SKIP_IDLE_GRACE],
         _ => &[],
     };
     for flag in flags {

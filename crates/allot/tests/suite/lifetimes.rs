@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
 use allotment_api::names::API_VERSION;
-use allotment_api::requests::{AccessRequest, ClusterRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ExtendedClusterRequest};
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Secret};
-use kube::Api;
 use kube::api::{DeleteParams, ListParams};
+use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
@@ -155,7 +155,12 @@ async fn run_returns_the_exit_code_and_leaves_no_cluster() {
 
     let (mut killed, name, _) = start_run(&env, "10s");
     wait_for(&requests, &name, |request| request.metadata.generation > Some(1)).await;
+    let platform = client(&env.kubeconfig()).await;
+    let clusters = Api::<Cluster>::all(platform.clone()).list(&ListParams::default()).await.expect("a list");
+    let own = clusters.iter().find(|it| it.spec.tenants.iter().any(|tenant| tenant.name == name)).expect("a Cluster");
     killed.kill().expect("the process runs");
     killed.wait().expect("a status");
     wait_for_deletion(&requests, &name).await;
+    let clusters = Api::<Cluster>::namespaced(platform, &own.namespace().expect("a namespace"));
+    wait_for_deletion(&clusters, &own.name_any()).await;
 }

@@ -114,7 +114,7 @@ fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Op
     let orphan = tenant_of(cluster, uid)?;
     Some(ClusterPlan::ReleaseOrphan {
         confirm: ConfirmAbsent { request: tenant_key(orphan), uid: orphan.request_uid.clone() },
-        write: release_write(cluster, &orphan.request_uid)?,
+        write: release_write(cluster, &orphan.request_uid, None)?,
     })
 }
 

@@ -55,7 +55,7 @@ pub use local_nodes::{LOCAL_NODES_DENIAL, has_local_nodes, requested_nodes};
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
 pub use prefixes::{is_canonical, is_well_formed, nearest_prefix, owns};
 pub use queue::{QueueOrder, Rank};
-pub use released::{DELETE_RELEASED, asks_to_delete_released};
+pub use released::{DELETE_RELEASED, SKIP_IDLE_GRACE, asks_to_delete_released, waives_idle_grace};
 pub use request::{decide_request, tenant_of};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{

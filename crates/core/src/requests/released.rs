@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest, Tenant};
 
 use super::cluster::stores_landscape;
 use super::snapshot::{Snapshot, in_namespace, once_dedicated};
@@ -16,6 +16,19 @@ use crate::write::ObjectKey;
 /// The annotation with which a ClusterRequest asks for the deletion of everything that its namespace has released.
 #[doc(hidden)]
 pub const DELETE_RELEASED: &str = "allotment.dev/delete-released";
+
+/// The annotation with which a ClusterRequest waives the `idleGrace` of its own dedicated Cluster.
+#[doc(hidden)]
+pub const SKIP_IDLE_GRACE: &str = "allotment.dev/skip-idle-grace";
+
+/// The annotation that keeps that waiver on the released Cluster. It holds the request's UID.
+pub(super) const IDLE_GRACE_WAIVED_BY: &str = "cluster.openmcp.cloud/idle-grace-waived-by";
+
+/// Returns whether a request's dedicated Cluster is deleted as soon as it is idle, unless it is retained.
+#[doc(hidden)]
+pub fn waives_idle_grace(request: &ClusterRequest) -> bool {
+    annotation(&request.metadata, SKIP_IDLE_GRACE) == Some("true")
+}
 
 /// Returns whether a request asks for the deletion of released data. A terminating one does not, because the fate of
 /// its own data would depend on timing.
@@ -47,7 +60,11 @@ impl Snapshot {
 
     /// Returns whether the former tenant of an unused dedicated Cluster has waived its `idleGrace`.
     pub(super) fn skips_idle_grace(&self, cluster: &Cluster) -> bool {
-        once_dedicated(cluster) && cluster.spec.tenants.iter().all(|tenant| self.deletes_released(&tenant.namespace))
+        let waived_by = annotation(&cluster.metadata, IDLE_GRACE_WAIVED_BY);
+        let has_waived = |tenant: &Tenant| {
+            waived_by == Some(tenant.request_uid.as_str()) || self.deletes_released(&tenant.namespace)
+        };
+        once_dedicated(cluster) && cluster.spec.tenants.iter().all(has_waived)
     }
 
     pub(super) fn deletes_released(&self, namespace: &str) -> bool {

@@ -22,7 +22,8 @@ use super::forecast::{Destination, destination};
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::Plan;
 use super::prefixes;
-use super::snapshot::Snapshot;
+use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
+use super::snapshot::{Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
 use crate::metadata::{annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
 use crate::write::{Body, Kind, ObjectKey, Write, apply_status, write_json};
@@ -340,16 +341,20 @@ fn decide_deletion(snapshot: &Snapshot, key: &ObjectKey, request: &ClusterReques
 
 /// Releases the request's capacity on a Cluster. Returns `None` if it has none there.
 fn release(snapshot: &Snapshot, key: &ObjectKey, uid: &str) -> Option<Plan> {
-    let write = release_write(snapshot.clusters.get(key)?, uid)?;
+    let cluster = snapshot.clusters.get(key)?;
+    let tenant = tenant_of(cluster, uid)?;
+    let request = snapshot.request(&tenant_key(tenant)).filter(|request| request.metadata.uid.as_deref() == Some(uid));
+    let is_waived = tenant.prefix.is_empty() && request.is_some_and(waives_idle_grace);
+    let write = release_write(cluster, uid, is_waived.then(|| json!({IDLE_GRACE_WAIVED_BY: uid})))?;
     Some(Plan::ReleaseRoom { cluster: key.clone(), write })
 }
 
 /// Marks the tenant as released. The entry stays, to quarantine its prefix and to prevent reuse of a dedicated Cluster.
-pub(crate) fn release_write(cluster: &Cluster, uid: &str) -> Option<Write> {
+pub(crate) fn release_write(cluster: &Cluster, uid: &str, annotations: Option<Value>) -> Option<Write> {
     let mut tenants = cluster.spec.tenants.clone();
     let tenant = tenants.iter_mut().find(|tenant| tenant.request_uid == uid && !tenant.released)?;
     tenant.released = true;
-    Some(patch_tenants(&cluster.metadata, &tenants.iter().collect::<Vec<_>>(), None))
+    Some(patch_tenants(&cluster.metadata, &tenants.iter().collect::<Vec<_>>(), annotations))
 }
 
 fn grant_status(request: &ClusterRequest, grant: &ClusterRequestGrant, phase: GrantPhase) -> Option<Plan> {

@@ -2,7 +2,7 @@
 
 use allotment_api::names::{MAX_REQUESTS_PER_NAMESPACE, OPERATOR_CREATED, REQUESTED_BY_TENANT};
 use allotment_api::requests::{Cluster, Tenant};
-use allotment_core::requests::DELETE_RELEASED;
+use allotment_core::requests::{DELETE_RELEASED, SKIP_IDLE_GRACE};
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
@@ -181,4 +181,21 @@ fn annotated_request_deletes_only_what_its_namespace_has_released() {
     fixture.store.edit("ClusterRequest", "team", "kept", &json!({"metadata": {"annotations": null}}));
     fixture.converge();
     assert!(prefixes(&fixture, true).is_empty());
+}
+
+#[test]
+fn request_skips_the_idle_grace_only_of_its_own_cluster() {
+    for (policy, expected) in [("WhenIdle", [true, false]), ("Retain", [true, true])] {
+        let mut fixture = Fixture::new();
+        fixture.store.edit("Purpose", "", "mcp", &json!({"spec": {"deletionPolicy": policy}}));
+        for (name, value) in [("old", "false"), ("run", "true")] {
+            let mut request = request("team", name, json!({"purposes": ["mcp"]}));
+            request["metadata"]["annotations"] = json!({SKIP_IDLE_GRACE: value});
+            fixture.create(request);
+            fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", name)));
+            fixture.converge();
+        }
+        let exists = |name: &str| fixture.store.all("Cluster").any(|(_, it)| it["spec"]["tenants"][0]["name"] == name);
+        assert_eq!(["old", "run"].map(exists), expected, "{policy}");
+    }
 }

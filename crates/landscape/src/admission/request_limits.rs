@@ -10,7 +10,7 @@ use allotment_api::requests::{ClusterRequest, Purpose};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::{NamespaceUsage, Object, Snapshot};
+use allotment_core::requests::{DELETE_RELEASED, NamespaceUsage, Object, Snapshot};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::patch::merge;
@@ -104,7 +104,8 @@ impl RequestLimits {
             format!(
                 "{idle_clusters} Clusters of Purpose {purpose:?} that namespace {namespace:?} has released still exist, \
                  and it can have {} of them and of requests together; deleting requests does not help, so retry after \
-                 the Purpose's idleGrace, which is 5m by default",
+                 the Purpose's idleGrace, which is 5m by default, or delete all released data of the namespace by \
+                 annotating one of its existing ClusterRequests with {DELETE_RELEASED}=true",
                 limit.saturating_mul(2)
             )
         } else {

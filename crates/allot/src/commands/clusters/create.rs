@@ -55,7 +55,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let name = arguments.object.name.as_str();
     let flags = &arguments.flags;
     let (scope, installation) = prepare(target, arguments.object.namespace.as_deref(), flags).await?;
-    let is_submitted = submit(&scope, name, flags, arguments.lifetime).await?;
+    let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
     let request = wait_until_ready(&scope, name).await?;
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
     let (access, stored) = tokio::join!(ensure_access(&scope, &request, flags), requests::get(&scope, name));
@@ -139,6 +139,7 @@ pub(super) async fn submit(
     name: &str,
     flags: &ClusterFlags,
     lifetime: Option<Duration>,
+    annotations: &[(&str, &str)],
 ) -> Result<bool, Failure> {
     let spec = request_spec::spec(&flags.spec_args);
     typos::check(scope, name, spec.clone()).await?;
@@ -148,7 +149,7 @@ pub(super) async fn submit(
     extensions.nodes = flags.nodes;
     extensions.snapshot_ref.clone_from(&flags.from);
     extensions.lifetime = lifetime.map(lifetime::format);
-    Ok(ensure_request(scope, name, spec, &extensions).await?)
+    Ok(ensure_request(scope, name, spec, &extensions, annotations).await?)
 }
 
 /// Waits for a granted request's nodes and for access. Also returns the notes about the cluster.
@@ -195,6 +196,7 @@ pub(crate) async fn ensure_request(
     name: &str,
     flags: ClusterRequestSpec,
     extensions: &RequestExtensions,
+    annotations: &[(&str, &str)],
 ) -> anyhow::Result<bool> {
     let has_flags = flags != ClusterRequestSpec::default();
     let mut desired = ClusterRequest::new(name, flags);
@@ -202,6 +204,9 @@ pub(crate) async fn ensure_request(
         desired.spec.purposes.push(DEFAULT_PURPOSE.to_owned());
     }
     desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
+    for &(key, value) in annotations {
+        desired.annotations_mut().insert(key.to_owned(), value.to_owned());
+    }
     let nodes = extensions.nodes;
     let nodes_of = |request: &ClusterRequest| RequestExtensions::of(request).nodes;
     match requests::get(scope, name).await? {

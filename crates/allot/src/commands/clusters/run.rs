@@ -14,6 +14,7 @@ use allotment_client::scope::Scope;
 use allotment_client::wait::with_timeout;
 use allotment_client::{deletion, errors};
 use allotment_core::lifetime;
+use allotment_core::requests::SKIP_IDLE_GRACE;
 use allotment_machinery::env::Entropy as _;
 use allotment_system::duration;
 use allotment_system::env::RandomBytes;
@@ -96,7 +97,8 @@ impl TemporaryCluster {
 
     async fn create(&self, installation: Option<Installation>, kubeconfig: &Path) -> Outcome {
         let (scope, name, flags, started) = (&self.scope, &self.name, &self.arguments.flags, Instant::now());
-        create::submit(scope, name, flags, Some(self.lifetime_at(Duration::ZERO))).await?;
+        create::submit(scope, name, flags, Some(self.lifetime_at(Duration::ZERO)), &[(SKIP_IDLE_GRACE, "true")])
+            .await?;
         let request = create::wait_with_hint(scope, name, "to wait longer, raise --timeout").await?;
         let (granted, notes) = create::ensure_access(scope, &request, flags).await?;
         write_private(kubeconfig, create::render_kubeconfig(scope, name, flags, &granted)?.as_bytes())?;
