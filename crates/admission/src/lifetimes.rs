@@ -30,11 +30,11 @@ impl LifetimeChange {
         self.old.as_ref().map_or_else(|| Some(format(default)), |old| RequestExtensions::of(old).lifetime)
     }
 
-    /// Validates the lifetime, and returns warnings.
+    /// Validates the lifetime.
     ///
     /// # Errors
-    /// Rejects a malformed lifetime, a change that evades a Purpose's maximum, and an extension that is too late.
-    pub fn validate(&self, now: Timestamp) -> Result<Vec<String>, FieldError> {
+    /// Rejects a malformed lifetime, a change that evades a Purpose's maximum, a late extension, and a past deadline.
+    pub fn validate(&self, now: Timestamp) -> Result<(), FieldError> {
         let (path, text) = (Path::new("spec").child("lifetime"), RequestExtensions::of(&self.new).lifetime);
         let (old, requested) = (self.old.as_ref(), parse("lifetime", text.as_deref())?.unwrap_or(Duration::MAX));
         let stored = old.map(|old| lifetime::of(old).unwrap_or(Duration::MAX));
@@ -64,8 +64,13 @@ impl LifetimeChange {
             });
         }
         let overdue = changed.map(|old| lifetime::age(old, now)).filter(|age| *age >= requested);
-        let warn = |age| format!("{path} counts from the creation {} ago, so the request expires now", format(age));
-        Ok(overdue.map(warn).into_iter().collect())
+        let Some((age, text)) = overdue.zip(text) else { return Ok(()) };
+        let detail = format!(
+            "counts from the creation {} ago, so the deadline would be in the past; set a longer lifetime, or run \
+             `allot delete cluster` to delete the cluster now",
+            format(age)
+        );
+        Err(FieldError::invalid(&path, text.as_str(), detail))
     }
 
     /// Returns the limits of the Purposes that `request` has and `except` lacks.
@@ -154,7 +159,7 @@ mod tests {
     #[test]
     fn no_edit_evades_the_maximum() {
         for (old, new, expected) in [
-            ("", "pr 8h", "Ok([])"),
+            ("", "pr 8h", "Ok(())"),
             ("", "pr", "at most 8h"),
             ("", "free,pr,ci 2h", "at most 1h"),
             ("", "free 2d", "units h, m and s"),
@@ -162,12 +167,14 @@ mod tests {
             ("pr 8h", "pr 9h", "at most 8h"),
             ("pr 8h", "pr", "at most 8h"),
             ("pr 8h", "free 8h", "cannot remove"),
-            ("pr 8h denied", "free 9h", "Ok([])"),
+            ("pr 8h denied", "free 9h", "Ok(())"),
             ("free", "free,ci", "at most 1h"),
-            ("ci 9h", "ci 5h", "Ok([])"),
-            ("ci", "ci,free", "Ok([])"),
+            ("ci 9h", "ci 5h", "Ok(())"),
+            ("ci", "ci,free", "Ok(())"),
             ("free 1h expired", "free 2h", "already being deleted"),
             ("free", "free 5m", "creation 10m ago"),
+            ("free 2h", "free 6s", "allot delete cluster"),
+            ("free 6s", "free,ci 6s", "Ok(())"),
         ] {
             let result = format!("{:?}", change(old, new).validate(Timestamp::from_second(600).unwrap()));
             assert!(result.contains(expected), "{old} -> {new}: {result}");

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
+use std::time::Instant;
 
 use allotment_api::names::API_VERSION;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ExtendedClusterRequest};
@@ -69,6 +70,7 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
         "spec": {"dedicated": true, "defaultLifetime": "2h", "maxLifetime": "4h"}});
     admin.can(Create, &purpose).await;
 
+    let created = Instant::now();
     let request = tenant.can(Create, &object("ClusterRequest", "pr", json!({"purposes": ["preview"]}))).await;
     assert_eq!(request["spec"]["lifetime"], "2h");
     admin.wait_for(&request, |it| it["status"]["expiresAt"].is_string()).await;
@@ -105,7 +107,8 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     assert_eq!(list_status(&text(&secrets.get(name).await.expect("a Secret"), "value")).await, 200);
     assert_eq!(secrets.get("flux-kubeconfig").await.expect("the other Secret").data, None);
 
-    tenant.can(edit(json!({"lifetime": "1s"})), &request).await;
+    let soon = format!("{}s", created.elapsed().as_secs() + 5);
+    tenant.can(edit(json!({"lifetime": soon})), &request).await;
     wait_for_deletion(&Api::<ClusterRequest>::namespaced(admin.0.clone(), "default"), "pr").await;
     for name in ["pr", "argo", "flux"] {
         wait_for_deletion(&Api::<AccessRequest>::namespaced(admin.0.clone(), "default"), name).await;

@@ -53,7 +53,7 @@ impl InProcessAdmission for Lifetimes {
                 |object: &Value| serde_json::from_slice::<PurposeExtensions>(&object.get("spec")?.to_vec()).ok();
             decode(request.object).map(|new| validate_purpose(&new, decode(request.old).as_ref()))
         } else {
-            self.change(request).await?.map(|change| change.validate(self.0.clock.now()))
+            self.change(request).await?.map(|change| change.validate(self.0.clock.now()).map(|()| Vec::new()))
         };
         result.unwrap_or(Ok(Vec::new())).map_err(|error| denial_error(Denial::Invalid(vec![error]), request))
     }
