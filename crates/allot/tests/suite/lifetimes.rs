@@ -118,7 +118,7 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     check("extend cluster pr", 1, "may have expired");
     let events =
         Api::<Event>::namespaced(admin.0.clone(), "default").list(&ListParams::default()).await.expect("a list");
-    for reason in ["ExpiringSoon", "LifetimeEnded"] {
+    for reason in ["SecretNameTaken", "ExpiringSoon", "LifetimeEnded"] {
         assert!(events.iter().any(|event| event.reason.as_deref() == Some(reason)), "{reason}");
     }
 }

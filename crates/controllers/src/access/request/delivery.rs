@@ -6,15 +6,18 @@ use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::{Api, ResourceExt};
+use kube::{Api, Resource as _, ResourceExt};
 
 use super::{AccessController, CLUSTER_TIMEOUT};
 use crate::access::secret::{self, Credential};
 use crate::contract::records;
-use crate::framework::{ObjectKey, ReconcileError, Writer, is_conflict, is_not_found};
+use crate::framework::{ObjectKey, ReconcileError, Writer, emit, is_conflict, is_not_found, new_event};
 use crate::providers::external::objects;
 use crate::remote::rbac::{self, MANAGER};
 use crate::requests::cache::{AccessSecret, is_opaque};
+
+/// The reason of the Event that reports the use of the fallback name.
+const SECRET_NAME_TAKEN: &str = "SecretNameTaken";
 
 impl AccessController {
     /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret, or as
@@ -90,13 +93,27 @@ impl AccessController {
         let written = match self.upsert_secret(request, &desired).await? {
             Some(written) => written,
             None => {
-                desired.metadata.name = Some(fallback_secret_name(&request.uid().unwrap_or_default()));
+                let (taken, fallback) = (desired.name_any(), fallback_secret_name(&request.uid().unwrap_or_default()));
+                if taken != fallback {
+                    // The Event comes first, because nothing repeats this step once the Secret exists.
+                    self.warn_of_taken_name(request, &taken, &fallback).await?;
+                }
+                desired.metadata.name = Some(fallback);
                 let secret = ObjectKey::of(&desired.metadata);
                 self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
             }
         };
         self.cache.apply_response(AccessSecret::read(&written));
         Ok(())
+    }
+
+    async fn warn_of_taken_name(&self, request: &AccessRequest, taken: &str, fallback: &str) -> kube::Result<()> {
+        let message = format!(
+            "Secret {taken:?} does not belong to this AccessRequest, so the platform uses Secret {fallback:?}; refer \
+             to that name, or create the AccessRequest under another name"
+        );
+        let event = new_event(self.env.now(), request.object_ref(&()), "Warning", SECRET_NAME_TAKEN, &message);
+        emit(&self.client, &event).await
     }
 
     /// Creates or updates the Secret. Returns `None` if an unrelated Secret has its name.
