@@ -1,4 +1,4 @@
-# The team lets the namespace `argocd` request access to the cluster `shop`.
+# The team lets the namespace `argocd` request access to the cluster `shop`. This needs the role `admin` in `team-a`.
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: AccessPolicy
 metadata:
