@@ -28,9 +28,9 @@ pub enum Extension {
     FromCreation(Duration),
 }
 
-/// Parses a lifetime or an extension that a user typed.
+/// Parses a lifetime or an extension that a user typed: a Go duration, or one with whole days.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let length = duration::parse(text)?;
+    let length = duration::parse(text).or_else(|error| lifetime::parse(text).ok_or(error))?;
     let is_valid = (Duration::from_secs(1)..=MAX_LIFETIME).contains(&length) && length.subsec_nanos() == 0;
     is_valid.then_some(length).ok_or_else(|| "must be whole seconds from 1s to 3650d, such as 30m or 2h".to_owned())
 }
@@ -81,4 +81,16 @@ pub async fn limits(scope: &Scope, purposes: &[String]) -> Limits {
         limits.add(&purpose.name_any(), &purpose.spec.extensions);
     }
     limits
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_go_durations_and_days() {
+        for (text, seconds) in [("1.5h", Some(5400)), ("1d", Some(86_400)), ("-1.5h", None), ("0.5s", None)] {
+            assert_eq!(parse(text).ok(), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
 }
