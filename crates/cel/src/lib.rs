@@ -20,6 +20,7 @@ mod parse;
 mod program;
 mod rules;
 mod value;
+mod versions;
 
 pub use activation::Activation;
 pub use budget::Budget;
@@ -28,3 +29,4 @@ pub use error::{CompileError, EvalError};
 pub use library::{AccessCheck, AccessDecision, Authorizer, check_repetitions};
 pub use program::{Environment, Program, ResultType};
 pub use rules::{Exemptions, Rules, check_rules};
+pub use versions::check_libraries;

@@ -7,7 +7,7 @@ use crate::budget::Budget;
 use crate::error::CompileError;
 
 /// Maximum length in code points, as in Kubernetes.
-const MAX_CODE_POINTS: usize = 100_000;
+pub(crate) const MAX_CODE_POINTS: usize = 100_000;
 
 /// Maximum depth of the syntax tree, which every later pass traverses recursively. Kubernetes allows 250 levels, and
 /// does not count the balanced trees of `&&` and `||`.
@@ -112,7 +112,7 @@ fn syntax_error(source: &str, error: &cel::ParseError) -> CompileError {
 }
 
 /// Returns the significant tokens up to the first invalid one, at which the parser also stops.
-fn tokens(source: &str) -> Vec<Token> {
+pub(crate) fn tokens(source: &str) -> Vec<Token> {
     let mut lexer = Lexer::new(source);
     std::iter::repeat_with(|| lexer.lex())
         .take_while(|token| !matches!(token.kind, TokenKind::TokEnd | TokenKind::TokError))

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
 
 use super::Minor;
-use super::rules::accessors::{is_set, items, string};
+use super::rules::Errors;
+use super::rules::accessors::{is_set, items, object_at, string, strings};
+use super::rules::addresses::{is_ambiguity, validate_endpoint_ip};
 
 const CONTAINERS: &str = "containers|initContainers|ephemeralContainers";
 
@@ -176,6 +178,41 @@ pub(super) fn validate(kind: &str, minor: Minor, old: Option<&Map>, object: &Map
         }
     }
     errors
+}
+
+/// Removes the errors of the gate `StrictIPCIDRValidation` if it is off, and returns them as warnings.
+///
+/// Only fields that Allotment does not interpret are exempt, because Rust and Go parse such addresses differently.
+pub(super) fn allow_legacy_addresses(
+    kind: &str,
+    minor: Minor,
+    object: &Map,
+    errors: &mut Vec<FieldError>,
+) -> Vec<String> {
+    // A long list may be truncated, and hide other errors.
+    if errors.is_empty() || errors.len() > MAX_ERRORS || !minor.is_before(36) {
+        return Vec::new();
+    }
+    let fields: &[&str] = match kind {
+        "NetworkPolicy" => &[".ipBlock."],
+        "Service" => &["spec.externalIPs[", "spec.LoadBalancerSourceRanges[", "/load-balancer-source-ranges]"],
+        _ if locate("PodSpec", kind).is_some() => &["spec.hostAliases[", "spec.dnsConfig.nameservers["],
+        _ => &[],
+    };
+    let is_legacy = |path: &Path| fields.iter().any(|field| path.to_string().contains(field));
+    let allowed: Vec<_> = errors.extract_if(.., |error| is_ambiguity(error) && is_legacy(&error.path)).collect();
+    // The strategy skips this check for an ambiguous address.
+    if let Some(spec) = object_at(object, &["spec"]).filter(|_| kind == "Service" && errors.is_empty()) {
+        let mut special = Errors::default();
+        for (index, ip) in strings(spec, "externalIPs").enumerate() {
+            validate_endpoint_ip(ip, &Path::new("spec").child("externalIPs").index(index), &mut special);
+        }
+        errors.extend(special.into_vec());
+    }
+    if minor.is_before(33) && kind != "Service" {
+        return Vec::new();
+    }
+    allowed.iter().map(|error| format!("{}: from Kubernetes 1.36, the value {}", error.path, error.detail)).collect()
 }
 
 impl Gated {

@@ -7,6 +7,7 @@ mod apiregistration;
 mod apps;
 mod autoscaling;
 mod batch;
+mod cel_libraries;
 pub(crate) mod certificates;
 mod core;
 pub(crate) mod devices;

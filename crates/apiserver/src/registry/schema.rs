@@ -96,6 +96,12 @@ pub trait Schema: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Removes the errors that only a later Kubernetes version than the schema's reports, and returns warnings.
+    #[doc(hidden)]
+    fn drop_gated_errors(&self, _object: &Map, _errors: &mut Vec<FieldError>) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Validates an update of the status subresource (422).
     fn validate_status(&self, old: &Map, object: &Map) -> Vec<FieldError> {
         self.validate(Some(old), object)

@@ -1,5 +1,7 @@
 //! Tries objects whose fate depends on a feature gate.
 
+use std::ops::Range;
+
 use allotment_apiserver::server::ServerOptions;
 use allotment_machinery::yaml;
 use anyhow::Result;
@@ -12,7 +14,7 @@ use crate::embedded::EmbeddedServer;
 #[derive(Debug, PartialEq)]
 pub(super) struct Outcome {
     text: String,
-    since: Option<u64>,
+    versions: Range<u64>,
     status: u16,
     is_kept: bool,
 }
@@ -36,7 +38,8 @@ pub(super) async fn try_cases(client: &mut Client) -> Result<Vec<Outcome>> {
         let created: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let text = case["text"].as_str().unwrap_or_default().to_owned();
         let is_kept = created["spec"].to_string().contains(&text);
-        outcomes.push(Outcome { text, since: case["since"].as_u64(), status: response.status, is_kept });
+        let versions = case["since"].as_u64().unwrap_or(0)..case["until"].as_u64().unwrap_or(u64::MAX);
+        outcomes.push(Outcome { text, versions, status: response.status, is_kept });
     }
     Ok(outcomes)
 }
@@ -55,7 +58,7 @@ async fn gated_field_or_value_is_stored_only_from_the_version_that_enables_it() 
         let server = EmbeddedServer::start_as(&dir, ServerOptions::default(), &format!("1.{minor}.0")).await?;
         let mut outcomes = try_cases(&mut Client::new(server.target().clone())).await?;
         server.stop().await;
-        outcomes.retain(|outcome| outcome.is_kept != (Some(minor) >= outcome.since));
+        outcomes.retain(|outcome| outcome.is_kept != outcome.versions.contains(&minor));
         assert_eq!(outcomes, [], "1.{minor}");
     }
     Ok(())

@@ -1,5 +1,5 @@
-# From the minor version `since`, the spec of the created object contains `text`. The object is a Job with the given
-# fields in its spec, Pod or container, unless the case has a `path` and a `spec`.
+# From the minor version `since` and before `until`, the spec of the created object contains `text`. The object is a
+# Job with the given fields in its spec, Pod or container, unless the case has a `path` and a `spec`.
 - {since: 31, text: successPolicy, job: {completionMode: Indexed, completions: 2, successPolicy: {rules: [{succeededCount: 1}]}}}
 - since: 31
   text: matchLabelKeys
@@ -78,3 +78,68 @@
   text: capacity
   path: /apis/resource.k8s.io/v1/namespaces/default/resourceclaimtemplates
   spec: {spec: {devices: {requests: [{name: a, exactly: {deviceClassName: a, capacity: {requests: {memory: 1Gi}}}}]}}}
+- {until: 36, text: 10.0.0.1/8, path: /apis/networking.k8s.io/v1/namespaces/default/networkpolicies, spec: {ingress: [{from: [{ipBlock: {cidr: 10.0.0.1/8}}]}]}}
+- {until: 36, text: "010.0.0.1", path: /api/v1/namespaces/default/services, spec: {ports: [{port: 80}], externalIPs: ["010.0.0.1"]}}
+- {until: 30, text: "127.0.0.01", path: /api/v1/namespaces/default/services, spec: {ports: [{port: 80}], externalIPs: ["127.0.0.01"]}}
+- {until: 36, text: "010.0.0.2", pod: {hostAliases: [{ip: "010.0.0.2", hostnames: [a]}], dnsConfig: {nameservers: ["::ffff:10.0.0.3"]}}}
+- since: 30
+  text: quoted
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "['quoted.sort()'].all(a, a != '')"}]
+- since: 31
+  text: isIP
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "isIP('a')"}]
+- since: 32
+  text: uuid
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "format.uuid().validate('a').hasValue()"}]
+- since: 32
+  text: labelSelector
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "authorizer.group('').resource('pods').labelSelector('a').check('list').allowed()"}]
+- since: 33
+  text: exists
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "[1].exists(i, v, i < v)"}]
+- since: 33
+  text: first
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "[1].first().hasValue()"}]
+- since: 33
+  text: unwrapOpt
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "[optional.of(1)].unwrapOpt() == [1]"}]
+- since: 35
+  text: sort
+  path: /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  spec:
+    matchConstraints: {resourceRules: [{apiGroups: [a], apiVersions: [v1], resources: [b], operations: [CREATE]}]}
+    validations: [{expression: "[2, 1].sort()[0] == 1"}]
+- since: 34
+  text: isSemver
+  path: /apis/apiextensions.k8s.io/v1/customresourcedefinitions
+  name: things.example.com
+  spec:
+    group: example.com
+    scope: Cluster
+    names: {plural: things, kind: Thing}
+    versions:
+      - name: v1
+        served: true
+        storage: true
+        schema: {openAPIV3Schema: {type: object, properties: {s: {type: string, x-kubernetes-validations: [{rule: isSemver(self)}]}}}}

@@ -34,6 +34,11 @@ pub(crate) fn validate_canonical_ip(text: &str, path: &Path, errors: &mut Errors
     Some(parsed)
 }
 
+/// Returns whether an error of [`validate_ip`] or [`validate_cidr`] is about an address that parses but is ambiguous.
+pub(crate) fn is_ambiguity(error: &FieldError) -> bool {
+    ["leading 0s", "IPv4-mapped", "beyond the prefix length"].iter().any(|part| error.detail.contains(part))
+}
+
 /// Returns a warning if an IPv6 address is not in canonical form.
 pub(crate) fn ip_warning(text: &str, path: &Path) -> Option<String> {
     let address: Ipv6Addr = text.parse().ok()?;

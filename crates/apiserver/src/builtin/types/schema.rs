@@ -12,7 +12,7 @@ use crate::builtin::types::canonical;
 use crate::builtin::types::defaults;
 use crate::builtin::types::expand;
 use crate::builtin::types::{self, Message};
-use crate::builtin::{Minor, gates};
+use crate::builtin::{Minor, cel_libraries, gates};
 use crate::registry::{DecodeError, Decoded, PatchError, Published, Schema};
 
 /// The schema of one built-in kind in one version of Kubernetes.
@@ -70,7 +70,16 @@ impl Schema for TypeSchema {
     }
 
     fn validate(&self, old: Option<&Map>, object: &Map) -> Vec<FieldError> {
-        self.gated_kind().map(|kind| gates::validate(kind, self.minor, old, object)).unwrap_or_default()
+        let Some(kind) = self.gated_kind() else { return Vec::new() };
+        let mut errors = gates::validate(kind, self.minor, old, object);
+        errors.extend(cel_libraries::validate(kind, self.minor, old, object));
+        errors
+    }
+
+    fn drop_gated_errors(&self, object: &Map, errors: &mut Vec<FieldError>) -> Vec<String> {
+        self.gated_kind()
+            .map(|kind| gates::allow_legacy_addresses(kind, self.minor, object, errors))
+            .unwrap_or_default()
     }
 
     fn type_ref(&self) -> Option<TypeRef<'_>> {
