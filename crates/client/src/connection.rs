@@ -175,8 +175,15 @@ async fn connect_explicit(target: &Target, retry: Retry, observe: OnResponse) ->
 
 /// Builds a client from the text of a kubeconfig that Allotment wrote.
 pub fn from_text(kubeconfig: &str) -> anyhow::Result<kube::Client> {
+    from_text_with_limit(kubeconfig, usize::MAX)
+}
+
+/// Like [`from_text`], with a limit on the size of each response.
+pub(crate) fn from_text_with_limit(kubeconfig: &str, max_response_bytes: usize) -> anyhow::Result<kube::Client> {
     let selection = Kubeconfig::parse(kubeconfig.as_bytes()).and_then(|parsed| Selection::new(&parsed, None));
-    selection.map_err(|error| unusable(&[], &error))?.client(Retry::ReadsAndWrites, Box::new(|_| {}))
+    let mut selection = selection.map_err(|error| unusable(&[], &error))?;
+    selection.config = selection.config.with_max_response_bytes(max_response_bytes);
+    selection.client(Retry::ReadsAndWrites, Box::new(|_| {}))
 }
 
 /// Returns a client for the selected API server, which may not be running yet.

@@ -16,6 +16,8 @@ use crate::{access, connection, errors};
 
 /// Maximum number of Pods to read, which is one page of the console.
 const MAX_PODS: usize = 50;
+/// Each row has the metadata of a Pod, whose size a tenant chooses.
+const MAX_RESPONSE_BYTES: usize = 2 << 20;
 /// A page waits for the list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -55,7 +57,7 @@ pub async fn list(trusted_urls: &[&str], secret: &Secret, namespace: Option<&str
         .header(http::header::ACCEPT, "application/json;as=Table;v=v1;g=meta.k8s.io")
         .extension(RequestTimeout(LIST_TIMEOUT))
         .body(Vec::new())?;
-    let client = connection::from_text(&kubeconfig.to_yaml())?;
+    let client = connection::from_text_with_limit(&kubeconfig.to_yaml(), MAX_RESPONSE_BYTES)?;
     let table: Value = client.request(request).await.map_err(|error| anyhow!(errors::explain(&error)))?;
     Ok(Some(PodList {
         pods: table["rows"].as_array().into_iter().flatten().map(summarize).collect(),
