@@ -102,7 +102,7 @@ async fn correctable(cx: &Context, form: &Form) -> Result<Option<ExtendedCluster
         };
     }
     match cx.fetch::<ExtendedClusterRequest>(form.namespace()?, form.name()?).await {
-        Ok(existing) if request_status::denial(&existing.clone().fold()).is_some() => Ok(Some(existing)),
+        Ok(existing) if verdict(&existing.clone().fold()) == Some(Verdict::Denied) => Ok(Some(existing)),
         Ok(_) => Err(Problem::Invalid("A cluster with this name exists. Choose another name.".to_owned())),
         Err(Problem::NotFound(_) | Problem::Forbidden(_)) => Ok(None),
         Err(problem) => Err(problem),
@@ -119,9 +119,8 @@ fn desired(
     let (mut request, length) =
         (existing.unwrap_or_else(new), form.parse("lifetime", "Delete after", lifetime::parse)?);
     let age = request.creation_timestamp().map(|created| cx.now.duration_since(created.0).unsigned_abs());
-    if length.zip(age).is_some_and(|(length, age)| length <= age) {
-        return Err(invalid("Delete after", "this time has passed since the request was created; choose a longer one"));
-    }
+    // The form counts from now, and `spec.lifetime` from the request's creation.
+    let length = length.map(|length| length + age.unwrap_or_default());
     request.spec.base = form.spec()?;
     request.spec.extensions.snapshot_ref = form.parse("from", "Start from", snapshots::parse_reference)?;
     request.spec.extensions.lifetime = length.map(allotment_core::lifetime::format);
