@@ -3,7 +3,10 @@
 use std::sync::{Arc, Mutex};
 
 use allotment_api::names;
-use allotment_api::requests::{ClusterRequest, ClusterRequestStatus, ExtendedClusterRequest};
+use allotment_api::requests::{
+    ClusterRequest, ClusterRequestStatus, ExtendedClusterRequest, ExtendedClusterRequestSpec, Extensions as _,
+    RequestExtensions,
+};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
@@ -63,12 +66,14 @@ pub fn ask_for_all_findings(manifest: &mut Value) {
 
 /// Adds the findings that a request's status omits, as far as a dry run shows them to the user.
 pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterRequest) {
+    let mut spec = ExtendedClusterRequestSpec::default();
+    (spec.base, spec.extensions) = (request.spec.clone(), RequestExtensions::of(request));
     let is_current = |status: &&mut ClusterRequestStatus| status.observed_generation == request.metadata.generation;
     let Some(status) = request.status.as_mut().filter(is_current).filter(|status| status.findings_omitted > Some(0))
     else {
         return;
     };
-    let mut manifest = json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": request.spec});
+    let mut manifest = json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": spec});
     ask_for_all_findings(&mut manifest);
     let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     // A user who may only read requests still gets the status.
