@@ -12,6 +12,7 @@ use std::path::Path;
 use allotment_store::{
     Embedded, OpenError, Options, Records, Revision, Store as _, TransferError, read_directory, write_directory,
 };
+use allotment_system::daemon::CONFIG_FLAG;
 use allotment_system::data_dir::marker::{MARKER_FILE, Marker};
 use allotment_system::data_dir::{DataDir, unusable};
 use allotment_system::exit::Failure;
@@ -141,7 +142,11 @@ impl Location for DirectoryLocation {
         self.dir.set_url((*url != format!("https://{address}")).then_some(url))?;
         // The directory may have belonged to a replica. Its next restart must use the embedded store.
         if let Ok(mut flags) = self.dir.flags() {
-            flags.retain(|flag| !flag.starts_with("--etcd-"));
+            flags.retain(|flag| !flag.starts_with("--etcd-") && !flag.starts_with("--url="));
+            // With a configuration file, a restart keeps only a URL that is among the flags.
+            if flags.iter().any(|flag| flag.starts_with(CONFIG_FLAG)) {
+                flags.extend(self.dir.url()?.map(|url| format!("--url={url}")));
+            }
             self.dir.set_flags(&flags)?;
         }
         if let Some(uid) = platform {
