@@ -186,11 +186,14 @@ pub(super) fn validate(kind: &str, minor: Minor, old: Option<&Map>, object: &Map
 pub(super) fn allow_legacy_addresses(
     kind: &str,
     minor: Minor,
+    old: Option<&Map>,
     object: &Map,
     errors: &mut Vec<FieldError>,
 ) -> Vec<String> {
+    // After an upgrade, a stored address must not block changes of finalizers or the status.
+    let is_stored = || old.is_some_and(|old| ["spec", "template"].iter().all(|name| old.get(name) == object.get(name)));
     // A long list may be truncated, and hide other errors.
-    if errors.is_empty() || errors.len() > MAX_ERRORS || !minor.is_before(36) {
+    if errors.is_empty() || errors.len() > MAX_ERRORS || !(minor.is_before(36) || is_stored()) {
         return Vec::new();
     }
     let fields: &[&str] = match kind {

@@ -365,7 +365,7 @@ fn validate(cx: &Context, resource: &RegisteredResource, object: &Map) -> Result
     let metadata = object.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
     let mut errors = resource.version().schema.validate(None, object);
     errors.extend(resource.kind.strategy.validate(Operation::Create, object));
-    for text in resource.version().schema.drop_gated_errors(object, &mut errors) {
+    for text in resource.version().schema.drop_gated_errors(None, object, &mut errors) {
         cx.warn(text);
     }
     if resource.kind.strategy.metadata_checks().core {

@@ -407,7 +407,7 @@ fn validate(
         _ => schema.validate(Some(old), new),
     });
     errors.extend(resource.kind.strategy.validate(operation, new));
-    for text in schema.drop_gated_errors(new, &mut errors) {
+    for text in schema.drop_gated_errors(Some(old), new, &mut errors) {
         cx.warn(text);
     }
     *warnings = schema.validate_rules_as(cx.tenant.cel_dialect, Some(old), new, &mut errors);

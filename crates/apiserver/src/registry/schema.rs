@@ -98,7 +98,7 @@ pub trait Schema: Debug + Send + Sync + 'static {
 
     /// Removes the errors that only a later Kubernetes version than the schema's reports, and returns warnings.
     #[doc(hidden)]
-    fn drop_gated_errors(&self, _object: &Map, _errors: &mut Vec<FieldError>) -> Vec<String> {
+    fn drop_gated_errors(&self, _old: Option<&Map>, _object: &Map, _errors: &mut Vec<FieldError>) -> Vec<String> {
         Vec::new()
     }
 

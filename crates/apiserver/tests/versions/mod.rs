@@ -191,3 +191,14 @@ async fn tenants_of_one_minor_version_share_their_kinds() {
     let pods = |id| Some(fixture.server.tenant(&Tenant::logical(id))?.registry().find("", "v1", "pods")?.kind);
     assert!(Arc::ptr_eq(&pods("a").expect("a kind"), &pods("b").expect("a kind")));
 }
+
+#[tokio::test]
+async fn object_with_a_legacy_address_stays_writable_after_an_upgrade() {
+    let fixture = serving("1.35.0").await;
+    let legacy =
+        allotment_machinery::patch::merge::apply(pod("p"), json!({"spec": {"hostAliases": [{"ip": "010.0.0.1"}]}}));
+    fixture.create(PODS, legacy.clone()).await;
+    fixture.set_version("a", "1.36.0").await;
+    assert_eq!(fixture.patch(&format!("{PODS}/p"), &json!({"metadata": {"labels": {"a": "b"}}})).await.code, 200);
+    assert_eq!(fixture.send("POST", PODS, &legacy).await.code, 422);
+}

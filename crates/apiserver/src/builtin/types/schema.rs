@@ -36,7 +36,11 @@ impl TypeSchema {
 
     /// Returns the kind, unless this is the newest version, which has all gates of [`gates`] on.
     fn gated_kind(&self) -> Option<&str> {
-        (self.minor < Minor::NEWEST).then(|| self.name.rsplit('.').next())?
+        (self.minor < Minor::NEWEST).then(|| self.kind())
+    }
+
+    fn kind(&self) -> &str {
+        self.name.rsplit('.').next().unwrap_or_default()
     }
 
     fn message(&self) -> Result<&'static Message, DecodeError> {
@@ -76,10 +80,8 @@ impl Schema for TypeSchema {
         errors
     }
 
-    fn drop_gated_errors(&self, object: &Map, errors: &mut Vec<FieldError>) -> Vec<String> {
-        self.gated_kind()
-            .map(|kind| gates::allow_legacy_addresses(kind, self.minor, object, errors))
-            .unwrap_or_default()
+    fn drop_gated_errors(&self, old: Option<&Map>, object: &Map, errors: &mut Vec<FieldError>) -> Vec<String> {
+        gates::allow_legacy_addresses(self.kind(), self.minor, old, object, errors)
     }
 
     fn type_ref(&self) -> Option<TypeRef<'_>> {
