@@ -53,6 +53,7 @@ macro_rules! string_enums {
 mod catalog;
 mod common;
 mod controlplanes;
+mod delivery;
 mod hosts;
 mod lifetimes;
 mod nodes;
@@ -65,6 +66,7 @@ mod tenancy;
 pub use catalog::CatalogReason;
 pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
+pub use delivery::DeliveryReason;
 pub use hosts::{HostCondition, HostReason};
 pub use lifetimes::LifetimeReason;
 pub use nodes::{NodeCondition, NodeReason};
@@ -81,6 +83,7 @@ pub use tenancy::{MembershipState, ProjectPhase, TenancyReason};
 pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     common::ENUM_DOCS,
     requests::ENUM_DOCS,
+    delivery::ENUM_DOCS,
     lifetimes::ENUM_DOCS,
     snapshots::ENUM_DOCS,
     catalog::ENUM_DOCS,

@@ -1,6 +1,7 @@
 //! Writes and deletes the Secret that delivers an AccessRequest's credentials.
 
 use allotment_api::names::{ACCESS_BY, access_secret};
+use allotment_api::reasons::DeliveryReason;
 use allotment_api::requests::{AccessRequest, OidcIssuer};
 use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
@@ -15,9 +16,6 @@ use crate::framework::{ObjectKey, ReconcileError, Writer, emit, is_conflict, is_
 use crate::providers::external::objects;
 use crate::remote::rbac::{self, MANAGER};
 use crate::requests::cache::{AccessSecret, is_opaque};
-
-/// The reason of the Event that reports the use of the fallback name.
-const SECRET_NAME_TAKEN: &str = "SecretNameTaken";
 
 impl AccessController {
     /// Issues a token and writes it to the Secret. Returns the digest of the endpoint in the Secret, or as
@@ -112,7 +110,8 @@ impl AccessController {
             "Secret {taken:?} does not belong to this AccessRequest, so the platform uses Secret {fallback:?}; refer \
              to that name, or create the AccessRequest under another name"
         );
-        let event = new_event(self.env.now(), request.object_ref(&()), "Warning", SECRET_NAME_TAKEN, &message);
+        let event =
+            new_event(self.env.now(), request.object_ref(&()), "Warning", DeliveryReason::SecretNameTaken, &message);
         emit(&self.client, &event).await
     }
 
