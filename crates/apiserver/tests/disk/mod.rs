@@ -1,6 +1,7 @@
 //! The API's behavior when the disk fails: writes are rejected with a clear message, and reads continue.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -12,8 +13,8 @@ use crate::{CONFIG_MAPS, config_map};
 
 /// Starts a server on a simulated disk.
 async fn serve(disk: &Disk) -> Fixture<Embedded> {
-    // Without preallocation, a full disk fails the next write.
-    let options = Options { log_reserve_bytes: 0, ..Options::default() };
+    // Without preallocation, a full disk fails the next write. Sealing an idle log would take the injected fault.
+    let options = Options { log_reserve_bytes: 0, rest_after: Duration::from_secs(3600), ..Options::default() };
     Fixture::with_store(Embedded::open_on(Arc::new(disk.clone()), options).await.expect("opens")).await
 }
 
