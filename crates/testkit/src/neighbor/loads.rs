@@ -135,7 +135,7 @@ impl Load {
                 running.repeat(lists, &Request { headers, ..lists.request("GET", &path, None) }, 16).await;
             }
             Load::Patterns => running.use_patterns(patterns, &mut rng).await,
-            Load::Policies => running.use_policies(policies, &mut rng).await,
+            Load::Policies => running.use_policies(policies, size, &mut rng).await,
             Load::Aggregation => {
                 for _ in 0..15 {
                     running.create(roles, CLUSTER_ROLES, &manifests::aggregated_role(rng.below(1 << 30)), 1).await;
@@ -285,16 +285,17 @@ impl Running {
         }
     }
 
-    async fn use_policies(&mut self, caller: &Caller, rng: &mut Rng) {
+    async fn use_policies(&mut self, caller: &Caller, size: Size, rng: &mut Rng) {
         let group = "/apis/admissionregistration.k8s.io/v1";
-        for index in 0..30 + rng.below(11) {
+        for index in 0..size.pick(6, 30 + rng.below(11)) {
             let (policy, binding) = manifests::slow_policy(&format!("slow-{index}"), rng);
             self.create(caller, &format!("{group}/validatingadmissionpolicies"), &policy, 1).await;
             self.create(caller, &format!("{group}/validatingadmissionpolicybindings"), &binding, 1).await;
         }
         let account = json!({"metadata": {"generateName": "a-"}}).to_string();
         let request = caller.request("POST", &caller.core("serviceaccounts?dryRun=All"), Some(account.into()));
-        self.repeat(caller, &request, 30 + rng.below(20)).await;
+        // The server finishes these requests after their clients have gone, which delays the user's next loads.
+        self.repeat(caller, &request, size.pick(6, 30 + rng.below(20))).await;
     }
 
     async fn fill_groups(&mut self, platform: &Caller, rng: &mut Rng) -> Result<()> {
