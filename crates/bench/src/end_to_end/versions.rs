@@ -26,9 +26,11 @@ async fn measure(binary: &Path, version: &str) -> Result<[Throughput; 2]> {
     let (server, _) = start_platform(binary, dir.path()).await?;
     let mut create = Command::new(binary);
     create.env("HOME", dir.path()).env("KUBECONFIG", &server.kubeconfig);
-    let output = create.args(["create", "cluster", "test", "--version", version]).output()?;
+    let output = create
+        .args(["create", "cluster", "test", "--version", version, "--static", "--write-kubeconfig=-"])
+        .output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let client = client(Kubeconfig::read_from(dir.path().join(".kube/allot/test.kubeconfig"))?).await?;
+    let client = client(Kubeconfig::from_yaml(str::from_utf8(&output.stdout)?)?).await?;
     let count = scaled(COUNT);
     let numbers = || futures::stream::iter(0..count).map(Ok);
     let creates = numbers().try_for_each_concurrent(MAX_CONCURRENCY, async |number| {
