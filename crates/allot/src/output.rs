@@ -4,11 +4,24 @@ use allotment_system::exit::Outcome;
 use allotment_views::format::ordered;
 use serde::Serialize;
 
-use crate::cli::Format;
+use crate::cli::{ExplainFormat, Format};
 
 pub(crate) use allotment_machinery::printable::{counted, sanitize};
 pub(crate) use allotment_system::terminal::{data, is_stdout_open, note};
 pub(crate) use allotment_views::format::{json, lines, pretty, table, yaml};
+
+/// Renders a report as JSON or YAML, or else returns the result of `text`.
+pub(crate) fn render(
+    format: ExplainFormat,
+    report: &impl Serialize,
+    text: impl FnOnce() -> String,
+) -> anyhow::Result<String> {
+    Ok(match format {
+        ExplainFormat::Json => json(report)?,
+        ExplainFormat::Yaml => yaml(report)?,
+        ExplainFormat::Text => text(),
+    })
+}
 
 /// Writes one object as JSON, YAML or its name. The default and `wide` formats write the result of `line`.
 pub(crate) fn object(

@@ -9,7 +9,7 @@ use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::doctor::{Finding, Status, render};
 
 use super::local;
-use crate::cli::{Doctor, ExplainFormat, Settings};
+use crate::cli::{Doctor, Settings};
 use crate::output;
 
 const CHECK: &str = "programs";
@@ -19,11 +19,7 @@ pub(super) async fn run(target: &Target, arguments: Doctor) -> Outcome {
     findings.push(in_path("kubectl", "install it from https://kubernetes.io/docs/tasks/tools/"));
     findings.push(in_path("allot", "add its directory to PATH, so that shared kubeconfigs can renew their tokens"));
     findings.extend(connection::selected_daemon(target).iter().flat_map(server_programs));
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&findings)?,
-        ExplainFormat::Yaml => output::yaml(&findings)?,
-        ExplainFormat::Text => render(&findings),
-    })?;
+    output::data(&output::render(arguments.output, &findings, || render(&findings))?)?;
     if findings.iter().any(|finding| finding.status == Status::Failed) {
         Err(Failure::silent(Code::Failed))
     } else {

@@ -3,7 +3,7 @@
 use allotment_client::connection::{self, Target};
 use allotment_system::exit::Outcome;
 
-use crate::cli::{ByNoun, DeleteObjects, ExplainFormat, ExplainObject, Format, GetObjects};
+use crate::cli::{ByNoun, DeleteObjects, ExplainObject, Format, GetObjects};
 use crate::output::{self, note};
 
 pub(super) async fn get(target: &Target, command: ByNoun<GetObjects>) -> Outcome {
@@ -31,11 +31,7 @@ pub(super) async fn explain(target: &Target, command: ByNoun<ExplainObject>) -> 
     let ByNoun { noun, namespace, arguments } = command;
     let platform = connection::discover(target).await?.connect().await?;
     let table = noun.get(&platform, namespace.as_ref().unwrap_or(&platform.namespace), &arguments.name).await?;
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&table.objects().first())?,
-        ExplainFormat::Yaml => output::yaml(&table.objects().first())?,
-        ExplainFormat::Text => table.explain(),
-    })
+    output::data(&output::render(arguments.output, &table.objects().first(), || table.explain())?)
 }
 
 pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> Outcome {

@@ -7,7 +7,7 @@ use allotment_system::exit::Outcome;
 use allotment_views::offer::{self, PurposeOffer};
 use anyhow::bail;
 
-use crate::cli::{ExplainFormat, ExplainPurpose, Format, GetPurposes};
+use crate::cli::{ExplainPurpose, Format, GetPurposes};
 use crate::output::{self, note};
 
 pub(crate) async fn get(target: &Target, arguments: GetPurposes) -> Outcome {
@@ -38,11 +38,7 @@ pub(crate) async fn get(target: &Target, arguments: GetPurposes) -> Outcome {
 pub(crate) async fn explain(target: &Target, arguments: ExplainPurpose) -> Outcome {
     let (namespace, purposes) = list(target, arguments.namespace).await?;
     let purpose = find(&purposes, &arguments.name)?;
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(purpose)?,
-        ExplainFormat::Yaml => output::yaml(purpose)?,
-        ExplainFormat::Text => purpose.as_text(&namespace),
-    })
+    output::data(&output::render(arguments.output, purpose, || purpose.as_text(&namespace))?)
 }
 
 /// Returns the selected namespace and its offers.

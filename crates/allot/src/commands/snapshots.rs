@@ -9,7 +9,7 @@ use allotment_views::snapshot::{describe, notes, table};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use crate::cli::{CreateSnapshot, DeleteSnapshot, ExplainFormat, ExplainSnapshot, Format, GetSnapshots};
+use crate::cli::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, Format, GetSnapshots};
 use crate::output::{self, note};
 
 pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcome {
@@ -52,11 +52,7 @@ pub(super) async fn explain(target: &Target, arguments: ExplainSnapshot) -> Outc
     let platform = connection::discover(target).await?.connect().await?;
     let namespace = arguments.object.namespace.as_deref().unwrap_or(&platform.namespace);
     let snapshot = snapshots::get(&platform, namespace, &arguments.object.name).await?;
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&snapshot)?,
-        ExplainFormat::Yaml => output::yaml(&snapshot)?,
-        ExplainFormat::Text => snapshot.explain(),
-    })
+    output::data(&output::render(arguments.output, &snapshot, || snapshot.explain())?)
 }
 
 pub(super) async fn delete(target: &Target, arguments: DeleteSnapshot) -> Outcome {

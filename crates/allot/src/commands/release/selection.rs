@@ -79,11 +79,7 @@ pub(crate) async fn load(reference: &str) -> Result<Arc<Payload>, Failure> {
 
 /// Prints a report as JSON or YAML, or else prints the result of `text`.
 pub(super) fn print(format: ExplainFormat, report: &impl Serialize, text: impl FnOnce() -> String) -> Outcome {
-    let text = match format {
-        ExplainFormat::Json => output::json(report)?,
-        ExplainFormat::Yaml => output::yaml(report)?,
-        ExplainFormat::Text => text(),
-    };
+    let text = output::render(format, report, text)?;
     if text.is_empty() { Ok(()) } else { output::data(&text) }
 }
 
