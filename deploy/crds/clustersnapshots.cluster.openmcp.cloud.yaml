@@ -100,7 +100,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               content:
-                description: What the snapshot holds. It is set while the snapshot is ready.
+                description: Summary of the stored objects. It is set while the snapshot is ready.
                 nullable: true
                 properties:
                   bytes:

@@ -87,7 +87,7 @@ spec:
                 nullable: true
                 type: string
               description:
-                description: What the Purpose is for, in one line for users who choose between Purposes.
+                description: One-line summary of the intended use, for users who choose between Purposes.
                 maxLength: 256
                 nullable: true
                 type: string

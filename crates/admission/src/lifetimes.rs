@@ -13,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 
 /// A write of a ClusterRequest's spec. Both objects are folded.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct LifetimeChange {
     /// The request as it would be stored.
     pub new: ClusterRequest,
@@ -23,6 +24,15 @@ pub struct LifetimeChange {
 }
 
 impl LifetimeChange {
+    /// Describes a create, or an update of `old`.
+    pub fn new(
+        new: ClusterRequest,
+        old: Option<ClusterRequest>,
+        purposes: BTreeMap<String, PurposeExtensions>,
+    ) -> Self {
+        LifetimeChange { new, old, purposes }
+    }
+
     /// Returns the lifetime for a request that omits it although a Purpose sets one. An update keeps the stored value.
     pub fn default_lifetime(&self) -> Option<String> {
         let is_omitted = RequestExtensions::of(&self.new).lifetime.is_none();

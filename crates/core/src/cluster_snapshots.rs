@@ -17,7 +17,7 @@ use crate::metadata::{annotation, has_finalizer};
 use crate::requests::{Snapshot, is_provisioned, supports_snapshots};
 use crate::write::ObjectKey;
 
-/// What the store has answered in the current reconcile.
+/// The store's latest response in the current reconcile.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Stored {
@@ -33,6 +33,7 @@ pub enum Stored {
 
 /// The next step for a ClusterSnapshot that is not terminating.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub enum SnapshotPlan {
     /// Write this metadata.
     Update(ClusterSnapshot),

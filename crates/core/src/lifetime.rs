@@ -108,6 +108,7 @@ impl Countdown {
 
 /// The next step towards a request's expiry.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub enum ExpiryPlan {
     /// Decide again after this time, or else when the request changes.
     Wait(Option<Duration>),

@@ -188,7 +188,7 @@ impl Template {
     }
 }
 
-/// What a tenant was created from.
+/// The source of a tenant's initial objects.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

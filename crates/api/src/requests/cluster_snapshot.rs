@@ -47,7 +47,7 @@ pub struct ClusterSnapshotStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
-    /// What the snapshot holds. It is set while the snapshot is ready.
+    /// Summary of the stored objects. It is set while the snapshot is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<SnapshotContent>,
 }

@@ -127,7 +127,7 @@ impl Extensions for RequestStatusExtensions {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct PurposeExtensions {
-    /// What the Purpose is for, in one line for users who choose between Purposes.
+    /// One-line summary of the intended use, for users who choose between Purposes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub description: Option<String>,

@@ -1,4 +1,4 @@
-//! What the server contributes to writing and dropping a base, the hidden tenant that holds a snapshot (ADR 77).
+//! Storage checks and shared kinds for bases, the hidden tenants that hold snapshots (ADR 77).
 
 use std::sync::Arc;
 

@@ -81,6 +81,7 @@ impl ExpiryController {
                 }
                 Step::AWAIT_CHANGE
             }
+            _ => Step::AWAIT_CHANGE,
         })
     }
 

@@ -103,6 +103,7 @@ impl SnapshotController {
                     Next::Change
                 })
             }
+            _ => Step::AWAIT_CHANGE,
         })
     }
 

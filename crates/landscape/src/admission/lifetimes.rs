@@ -74,7 +74,7 @@ impl Lifetimes {
         }
         let decode = |object: &Value| serde_json::from_str(std::str::from_utf8(&object.to_vec()).ok()?).ok();
         let [new, old] = objects.map(|object| decode(object).map(ExtendedClusterRequest::fold));
-        Ok(new.map(|new| LifetimeChange { new, old, purposes }))
+        Ok(new.map(|new| LifetimeChange::new(new, old, purposes)))
     }
 
     /// Returns whether the platform itself depends on the request, or `allot bootstrap` copies it.

@@ -135,6 +135,7 @@ impl SnapshotAdmission {
                 let mark = snapshot.and_then(|it| it.uid()).map(|uid| (ClusterSnapshot::COPY_OF_UID, uid));
                 Ok(Approval { mark, ..Approval::default() })
             }
+            Some(other) => Err(denial_error(Denial::Forbidden(format!("no rule allows {other:?}")), request)),
         }
     }
 
