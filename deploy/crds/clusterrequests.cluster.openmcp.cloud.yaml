@@ -195,6 +195,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              countedAge:
+                description: Age of the request without downtime, as last recorded. A restarted platform counts on from this value.
+                nullable: true
+                type: string
               expiresAt:
                 description: Time at which `spec.lifetime` ends.
                 format: date-time

@@ -67,6 +67,9 @@ pub struct RequestExtensions {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct RequestStatusExtensions {
+    /// Age of the request without downtime, as last recorded. A restarted platform counts on from this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counted_age: Option<String>,
     /// Time at which `spec.lifetime` ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
