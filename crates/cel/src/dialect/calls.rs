@@ -7,7 +7,7 @@ use crate::budget::Budget;
 use crate::check::Type;
 use crate::declaration::Declaration;
 use crate::error::EvalError;
-use crate::library::{CONVERSIONS, Function, Overload, describe};
+use crate::library::{Function, FunctionKind as Kind, Overload, describe};
 use crate::value::{List, Outcome, Value, compare};
 
 /// Calls a function as kube-apiserver does. `overload` is set if the static types allow only one.
@@ -17,18 +17,18 @@ pub(crate) fn call<'a>(
     arguments: &[Value<'a>],
     budget: &mut Budget,
 ) -> Outcome<'a> {
-    let holds = match (function.name, arguments) {
-        ("_==_" | "_!=_", [_, Value::Null]) => return function.call(arguments, budget),
-        ("_==_", [left, right]) => equal(left, right, budget)?.ok_or(EvalError::NoOverload)?,
-        ("_!=_", [left, right]) => equal(left, right, budget)? != Some(true),
-        ("@in", [wanted, Value::List(list)]) => contains(list, wanted, budget)?,
-        ("sets.contains", [Value::List(left), Value::List(right)]) => contains_all(left, right, budget)?,
-        ("sets.equivalent", [Value::List(left), Value::List(right)]) => {
+    let holds = match (function.kind, arguments) {
+        (Kind::Equal | Kind::NotEqual, [_, Value::Null]) => return function.call(arguments, budget),
+        (Kind::Equal, [left, right]) => equal(left, right, budget)?.ok_or(EvalError::NoOverload)?,
+        (Kind::NotEqual, [left, right]) => equal(left, right, budget)? != Some(true),
+        (Kind::In, [wanted, Value::List(list)]) => contains(list, wanted, budget)?,
+        (Kind::SetsContains, [Value::List(left), Value::List(right)]) => contains_all(left, right, budget)?,
+        (Kind::SetsEquivalent, [Value::List(left), Value::List(right)]) => {
             contains_all(left, right, budget)? && contains_all(right, left, budget)?
         }
-        ("_+_", [Value::List(left), Value::List(right)]) => return concat(left, right, budget).map(Value::List),
-        (name, _) => {
-            check_arguments(name, overload.and_then(|overload| overload.parameters.first()), arguments, budget)?;
+        (Kind::Add, [Value::List(left), Value::List(right)]) => return concat(left, right, budget).map(Value::List),
+        (kind, _) => {
+            check_arguments(kind, overload.and_then(|overload| overload.parameters.first()), arguments, budget)?;
             return function.call(arguments, budget);
         }
     };
@@ -37,21 +37,21 @@ pub(crate) fn call<'a>(
 
 /// Rejects arguments that the libraries would accept. `declared` is the static type of the first one.
 fn check_arguments(
-    name: &str,
+    kind: Kind,
     declared: Option<&Type<'_>>,
     arguments: &[Value<'_>],
     budget: &mut Budget,
 ) -> Result<(), EvalError> {
-    let fits = match (name, arguments, declared) {
-        ("format", [_, values], _) => return check_printable(values, budget),
-        ("min" | "max" | "sum" | "isSorted", [Value::List(list)], _) if list.len() > 0 => {
+    let fits = match (kind, arguments, declared) {
+        (Kind::Format, [_, values], _) => return check_printable(values, budget),
+        (Kind::Aggregate, [Value::List(list)], _) if list.len() > 0 => {
             let first = list.get(0, budget)?;
             match declared {
                 Some(Type::List(item)) => !has_lost_type(&first, item),
                 _ => compare(&first, &first, budget) != Err(EvalError::NoOverload),
             }
         }
-        (_, [value], Some(declared)) => !(has_lost_type(value, declared) && CONVERSIONS.contains(&name)),
+        (Kind::Conversion, [value], Some(declared)) => !has_lost_type(value, declared),
         _ => true,
     };
     if fits { Ok(()) } else { Err(EvalError::NoOverload) }

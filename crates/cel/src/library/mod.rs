@@ -67,8 +67,7 @@ static FUNCTIONS: LazyLock<BTreeMap<&'static str, Function>> = LazyLock::new(|| 
     let mut functions = BTreeMap::new();
     for (library, (signatures, _)) in LIBRARIES.iter().enumerate() {
         for (name, overload) in signature::parse_table(signatures) {
-            let function =
-                functions.entry(name).or_insert(Function { name, overloads: Vec::new(), libraries: Vec::new() });
+            let function = functions.entry(name).or_insert_with(|| Function::new(name));
             function.overloads.push(overload);
             if !function.libraries.contains(&library) {
                 function.libraries.push(library);
@@ -83,17 +82,52 @@ pub(crate) fn find(name: &str) -> Option<&'static Function> {
     FUNCTIONS.get(name)
 }
 
+/// The groups of functions that a dialect treats specially.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum FunctionKind {
+    Index,
+    Equal,
+    NotEqual,
+    In,
+    Add,
+    SetsContains,
+    SetsEquivalent,
+    Format,
+    /// Compares or adds the items of a list.
+    Aggregate,
+    Conversion,
+    Other,
+}
+
 /// All overloads of one name.
 pub(crate) struct Function {
     pub(crate) name: &'static str,
+    pub(crate) kind: FunctionKind,
     pub(crate) overloads: Vec<Overload>,
     /// The positions in [`LIBRARIES`] of the libraries that declare the name.
     libraries: Vec<usize>,
 }
 
 impl Function {
+    fn new(name: &'static str) -> Self {
+        let kind = match name {
+            "_[_]" | "_[?_]" => FunctionKind::Index,
+            "_==_" => FunctionKind::Equal,
+            "_!=_" => FunctionKind::NotEqual,
+            "@in" => FunctionKind::In,
+            "_+_" => FunctionKind::Add,
+            "sets.contains" => FunctionKind::SetsContains,
+            "sets.equivalent" => FunctionKind::SetsEquivalent,
+            "format" => FunctionKind::Format,
+            "min" | "max" | "sum" | "isSorted" => FunctionKind::Aggregate,
+            _ if CONVERSIONS.contains(&name) => FunctionKind::Conversion,
+            _ => FunctionKind::Other,
+        };
+        Function { name, kind, overloads: Vec::new(), libraries: Vec::new() }
+    }
+
     pub(crate) fn is_index(&self) -> bool {
-        matches!(self.name, "_[_]" | "_[?_]")
+        self.kind == FunctionKind::Index
     }
 
     /// Calls the overload that accepts the values.
