@@ -3,6 +3,7 @@
 //! [`service`] parses each request into a [`request::RequestInfo`], resolves the tenant, authenticates and authorizes
 //! it. A generic handler in `endpoints` then serves the resource found in the [`registry`].
 
+mod abandoned;
 pub mod audit;
 pub mod auth;
 mod body;

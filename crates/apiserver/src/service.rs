@@ -2,7 +2,8 @@
 //!
 //! # Guarantees
 //! - Every request gets a well-formed response. Errors are a `Status`, except for a plain text 404 on unknown paths.
-//! - Dropping the future of a write does not cancel it: it finishes in the background. Reads are cancelled.
+//! - Dropping the future of a write does not cancel it: it finishes in the background, unless it has yet to
+//!   evaluate an admission policy. Reads are cancelled.
 //! - A panic fails its request with 500 and does not stop the server.
 
 mod pods;
@@ -30,6 +31,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use crate::abandoned;
 use crate::audit::{AUDIT_ID, Audit, audit_id};
 use crate::auth::{self, Attributes, Decision, UserInfo};
 use crate::body::{RequestBody, ResponseBody};
@@ -140,7 +142,7 @@ impl Drop for RequestFuture {
         if let Some(work) = self.work.take().filter(|_| self.is_write)
             && let Ok(runtime) = Handle::try_current()
         {
-            self.server.tasks().spawn_on(work, &runtime);
+            self.server.tasks().spawn_on(abandoned::scope(work), &runtime);
         }
     }
 }

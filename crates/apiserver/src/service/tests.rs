@@ -137,8 +137,11 @@ async fn start_with(store: Arc<dyn Store>, admission: Vec<Arc<dyn InProcessAdmis
 }
 
 fn create(name: &str) -> Request<Full<Bytes>> {
-    let body = format!(r#"{{"metadata": {{"name": "{name}"}}}}"#);
-    let request = Request::post("/api/v1/namespaces/default/configmaps").header("content-type", "application/json");
+    post("/api/v1/namespaces/default/configmaps", format!(r#"{{"metadata": {{"name": "{name}"}}}}"#))
+}
+
+fn post(path: &str, body: String) -> Request<Full<Bytes>> {
+    let request = Request::post(path).header("content-type", "application/json");
     let mut request = request.body(Full::new(Bytes::from(body))).expect("a request");
     request.extensions_mut().insert(UserInfo::in_process("system:test", &[GROUP_MASTERS]));
     request
@@ -166,6 +169,32 @@ async fn dropped_write_completes_in_the_background() {
     let completed = service.handle(create("whole")).await.expect("infallible");
     assert_eq!(completed.status(), 201);
     tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");
+}
+
+#[tokio::test]
+async fn dropped_write_evaluates_no_policy_and_is_not_stored() {
+    let store = Memory::new(0, HistoryLimits::default());
+    let server = start(&store).await;
+    let service = ApiService::new(server.clone());
+    let policy = r#"{"failurePolicy": "Ignore", "validations": [{"expression": "true"}], "matchConstraints":
+        {"resourceRules": [{"operations": ["*"], "apiGroups": [""], "apiVersions": ["*"], "resources": ["*"]}]}}"#;
+    let binding = r#"{"policyName": "p", "validationActions": ["Deny"]}"#;
+    for (plural, spec) in [("policies", policy), ("policybindings", binding)] {
+        let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}");
+        let request = post(&path, format!(r#"{{"metadata": {{"name": "p"}}, "spec": {spec}}}"#));
+        assert_eq!(service.handle(request).await.expect("infallible").status(), 201);
+    }
+    let user = UserInfo { name: "remote".to_owned(), groups: vec![GROUP_MASTERS.to_owned()], ..UserInfo::default() };
+    let [mut dropped, mut awaited] = [create("same"), create("same")];
+    dropped.extensions_mut().insert(user.clone());
+    awaited.extensions_mut().insert(user);
+    // The request drops its extensions when it ends.
+    let (running, mut ended) = tokio::sync::mpsc::channel::<()>(1);
+    dropped.extensions_mut().insert(running);
+    drop(service.handle(dropped));
+    ended.recv().await;
+    assert_eq!(service.handle(awaited).await.expect("infallible").status(), 201);
+    server.stop().await;
 }
 
 #[tokio::test]

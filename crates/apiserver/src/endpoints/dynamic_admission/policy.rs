@@ -9,6 +9,7 @@ use super::evaluation::compile_conditions;
 use super::matching::Matcher;
 use super::params::{self, ParamKind, ParamRef};
 use super::request::{Request, View};
+use crate::abandoned;
 use crate::builtin::accessors::{items, object, string, strings};
 use crate::builtin::admissionregistration::expressions::{Compiler, Expression, Inputs, Returns};
 use crate::builtin::admissionregistration::spec;
@@ -125,13 +126,15 @@ impl Policy {
         }
     }
 
-    /// Returns the values of the policy's variables.
+    /// Returns the values of the policy's variables for one evaluation. An error, such as a client that has gone,
+    /// rejects the write whatever the `failurePolicy` is.
     pub(super) async fn inputs<'a>(
         &'a self,
         request: &'a Request<'_>,
         view: &'a View<'_>,
         params: &'a Value,
     ) -> Result<Inputs<'a>, ApiError> {
+        abandoned::check()?;
         let (namespace, params) = (request.namespace_object().await?, self.param_kind.as_ref().and(Some(params)));
         Ok(Inputs { namespace, params, variables: &self.variables, ..view.inputs() })
     }
