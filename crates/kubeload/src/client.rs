@@ -17,12 +17,14 @@ use hyper::{
     header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER, USER_AGENT},
 };
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::net::TcpStream;
+use tokio::{io::BufReader, net::TcpStream};
 
 use crate::target::Target;
 
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
+/// Without a buffer, rustls makes a system call for every 4 KiB.
+const READ_BUFFER_BYTES: usize = 64 << 10;
 /// The bytes that `Keep::Head` stores, which cover a list's metadata.
 pub(crate) const HEAD_BYTES: usize = 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -221,6 +223,7 @@ async fn connect(target: &Arc<Target>) -> Result<Sender> {
     match &target.tls {
         None => handshake(target, TokioIo::new(stream)).await,
         Some((connector, name)) => {
+            let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
             let stream = connector.connect(name.clone(), stream).await.context("TLS handshake")?;
             if !target.http1 {
                 ensure!(

@@ -3,10 +3,10 @@
 //! Bodies are built by concatenation. A response is searched for the needed field and parsed only if that fails, which
 //! keeps the generator cheap and equally fast for every server.
 
-use std::fmt;
+use std::{fmt, sync::LazyLock};
 
 use bytes::Bytes;
-use memchr::memmem;
+use memchr::memmem::Finder;
 use serde::{Deserialize, Deserializer, de::IgnoredAny, de::SeqAccess, de::Visitor};
 
 /// A seeded pseudo-random number generator (xorshift64*).
@@ -148,11 +148,18 @@ impl Crd {
 
 /// Returns the string value of the first field with this name.
 pub(crate) fn first_string<'a>(body: &'a [u8], member: &str) -> Option<&'a str> {
-    let mut rest = body;
-    let key = format!("\"{member}\"");
+    string_after(body, &Finder::new(&format!("\"{member}\"")))
+}
+
+/// Returns the first resourceVersion. Preparing a search costs more than running it, so all calls share one.
+pub(crate) fn resource_version(body: &[u8]) -> Option<&str> {
+    static KEY: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new("\"resourceVersion\""));
+    string_after(body, &KEY)
+}
+
+fn string_after<'a>(mut rest: &'a [u8], key: &Finder<'_>) -> Option<&'a str> {
     loop {
-        let at = memmem::find(rest, key.as_bytes())?;
-        rest = rest.get(at + key.len()..)?;
+        rest = rest.get(key.find(rest)? + key.needle().len()..)?;
         let value = rest.trim_ascii_start();
         if let Some(value) = value.strip_prefix(b":").map(<[u8]>::trim_ascii_start).and_then(|v| v.strip_prefix(b"\""))
         {

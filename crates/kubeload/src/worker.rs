@@ -16,7 +16,7 @@ use hyper::Method;
 
 use crate::{
     client::{APPLY_PATCH, Channel, HEAD_BYTES, JSON, Keep, MERGE_PATCH, Reply},
-    objects::{ConfigMaps, Object, Random, first_string, query_escape},
+    objects::{ConfigMaps, Object, Random, first_string, query_escape, resource_version},
     pacer::Pacer,
     stats::Recorder,
 };
@@ -419,7 +419,7 @@ impl Worker {
     }
 
     fn replied_version(&mut self) -> Option<String> {
-        let version = first_string(&self.body, "resourceVersion").map(str::to_owned);
+        let version = resource_version(&self.body).map(str::to_owned);
         if version.is_none() {
             self.violate("reply has no resourceVersion");
         }

@@ -18,14 +18,17 @@ use bytes::Bytes;
 use clap::Args;
 use http_body_util::BodyExt;
 use hyper::{Method, body::Incoming};
-use memchr::{memchr, memmem};
+use memchr::{
+    memchr,
+    memmem::{self, Finder},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{Run, RunArgs};
 use crate::{
     client::{Channel, JSON, Keep},
     host::Sampler,
-    objects::{ConfigMaps, WatchEvent, first_string},
+    objects::{ConfigMaps, WatchEvent, resource_version},
     pacer::Pacer,
     report::{Report, per_sec},
     stats::Recorder,
@@ -100,7 +103,8 @@ pub(crate) async fn run(args: &RunArgs, watch_args: &WatchArgs) -> Result<Report
         let request = channel.request(Method::GET, &path, None, Bytes::new())?;
         let response = channel.send(request).await.context("open a watch")?;
         ensure!(response.status() == 200, "a watch returned {}", response.status());
-        let watcher = Watcher { epoch, prefix: prefix.clone(), counter: counter.clone(), log: Log::default(), channel };
+        let prefix = Finder::new(prefix.as_bytes()).into_owned();
+        let watcher = Watcher { epoch, prefix, counter: counter.clone(), log: Log::default(), channel };
         watcher_tasks.push(tokio::spawn(watcher.listen(response.into_body(), stop.clone())));
     }
 
@@ -170,7 +174,7 @@ async fn write(
                 recorder.received_bytes += reply.received_bytes;
                 if reply.status == 201 {
                     recorder.success(reply.finished.saturating_duration_since(from));
-                    let version = first_string(&body, "resourceVersion").and_then(|v| v.parse().ok()).unwrap_or(0);
+                    let version = resource_version(&body).and_then(|v| v.parse().ok()).unwrap_or(0);
                     let write =
                         Write { sent_nanos: nanos(epoch, from), replied_nanos: nanos(epoch, reply.finished), version };
                     written.push((number as u32, write));
@@ -208,7 +212,7 @@ async fn drain(counters: &[Arc<AtomicU64>], expected: u64) -> bool {
 
 struct Watcher {
     epoch: Instant,
-    prefix: Arc<str>,
+    prefix: Finder<'static>,
     counter: Arc<AtomicU64>,
     log: Log,
     /// Held so that the connection stays open.
@@ -218,11 +222,12 @@ struct Watcher {
 impl Watcher {
     async fn listen(mut self, mut body: Incoming, stop: CancellationToken) -> Log {
         let mut pending: Vec<u8> = Vec::new();
+        let mut stopped = std::pin::pin!(stop.cancelled());
         loop {
             let frame = tokio::select! {
                 biased;
                 frame = body.frame() => frame,
-                () = stop.cancelled() => break,
+                () = stopped.as_mut() => break,
             };
             let Some(Ok(frame)) = frame else {
                 self.log.ended_early = true;
@@ -257,25 +262,26 @@ impl Watcher {
     }
 
     fn event(&mut self, line: &[u8], nanos: u64) {
-        match read_added(line, self.prefix.as_bytes()) {
+        match read_added(line, &self.prefix) {
             Some((number, version)) => self.log.seen.push(Seen { number, version, nanos }),
-            None if is_foreign(line, &self.prefix) => {}
+            None if is_foreign(line, &String::from_utf8_lossy(self.prefix.needle())) => {}
             None => self.log.unexpected += 1,
         }
     }
 }
 
 /// Returns the object's number and resourceVersion, if the line is an ADDED event of this run.
-fn read_added(line: &[u8], prefix: &[u8]) -> Option<(u32, u64)> {
-    let added = at_either_end(line, b"\"ADDED\"")
+fn read_added(line: &[u8], prefix: &Finder<'_>) -> Option<(u32, u64)> {
+    let added = line.starts_with(br#"{"type":"ADDED""#)
+        || at_either_end(line, b"\"ADDED\"")
         || serde_json::from_slice::<WatchEvent>(line).is_ok_and(|e| e.kind == "ADDED");
     if !added {
         return None;
     }
-    let after = line.get(memmem::find(line, prefix)? + prefix.len()..)?;
+    let after = line.get(prefix.find(line)? + prefix.needle().len()..)?;
     let digits = after.iter().take_while(|b| b.is_ascii_digit()).count();
     let number = std::str::from_utf8(after.get(..digits)?).ok()?.parse().ok()?;
-    Some((number, first_string(line, "resourceVersion")?.parse().ok()?))
+    Some((number, resource_version(line)?.parse().ok()?))
 }
 
 /// Searches both ends of a line, because `type` can precede or follow the object.
@@ -433,13 +439,13 @@ mod tests {
     #[test]
     fn events_may_contain_whitespace() {
         let line = br#"{"type": "ADDED","object":{"metadata":{"name": "kl-r1-42","resourceVersion": "77"}}}"#;
-        assert_eq!(read_added(line, b"kl-r1-"), Some((42, 77)));
+        assert_eq!(read_added(line, &Finder::new("kl-r1-")), Some((42, 77)));
         let type_last = br#"{"object":{"metadata":{"name":"kl-r1-42","resourceVersion":"77"}},"type":"ADDED"}"#;
-        assert_eq!(read_added(type_last, b"kl-r1-"), Some((42, 77)));
+        assert_eq!(read_added(type_last, &Finder::new("kl-r1-")), Some((42, 77)));
         assert_eq!(
             read_added(
                 br#"{"type":"DELETED","object":{"metadata":{"name":"kl-r1-42","resourceVersion":"77"}}}"#,
-                b"kl-r1-"
+                &Finder::new("kl-r1-")
             ),
             None
         );
