@@ -6,6 +6,7 @@
 //! The body of a response with the status 101 has no content, and reading it serves the upgraded connection. That
 //! connection keeps its slot, and the listener's timeouts no longer apply to it.
 
+mod batched_writes;
 mod connection;
 mod limits;
 mod slots;
@@ -46,6 +47,7 @@ use crate::tls::{Peer, tenant_of_server_name};
 pub use connection::ConnectionState;
 pub use limits::Limits;
 
+use batched_writes::BatchedWrites;
 use connection::{EvictionRank, TimeoutCheck, TrackedBody};
 use slots::{Slot, Slots};
 use write_timeout::WriteTimeout;
@@ -219,7 +221,7 @@ impl Server {
         match result {
             Ok(Ok(stream)) => {
                 let peer = Peer::from_connection(stream.get_ref().1);
-                self.http(stream, peer, &slot.state).await;
+                self.http(BatchedWrites::new(stream), peer, &slot.state).await;
             }
             Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
             Err(_) => tracing::debug!(%from, "TLS handshake timed out"),
