@@ -253,7 +253,8 @@ impl Server {
             state: Arc::clone(state),
             streams: Arc::new(Semaphore::new(self.limits.streams as usize)),
         };
-        let handler = service_fn(move |request| handler.clone().handle(request));
+        let handler = Arc::new(handler);
+        let handler = service_fn(move |request| Arc::clone(&handler).handle(request));
         let builder = self.builder();
         let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), handler);
         let mut connection = std::pin::pin!(connection);
@@ -335,7 +336,6 @@ async fn wait_for_timeout(state: &ConnectionState) -> CloseMode {
 }
 
 /// The HTTP service of one connection.
-#[derive(Clone)]
 struct ConnectionService {
     service: Arc<dyn DynHandler>,
     tasks: TaskTracker,
@@ -348,24 +348,24 @@ struct ConnectionService {
 }
 
 impl ConnectionService {
-    async fn handle(self, mut request: Request<Incoming>) -> Result<Response<TrackedBody>, Infallible> {
+    async fn handle(self: Arc<Self>, mut request: Request<Incoming>) -> Result<Response<TrackedBody>, Infallible> {
         let guard = self.state.begin();
         let extensions = request.extensions_mut();
-        if let Ok(stream) = self.streams.acquire_owned().await {
+        if let Ok(stream) = Arc::clone(&self.streams).acquire_owned().await {
             extensions.insert(StreamPermit { _permit: Arc::new(stream) });
         }
         extensions.insert(Arc::clone(&self.state));
-        if let Some(certificates) = self.certificates {
+        if let Some(certificates) = self.certificates.clone() {
             extensions.insert(certificates);
         }
-        if let Some(tenant) = self.tenant {
+        if let Some(tenant) = self.tenant.clone() {
             extensions.insert(tenant);
         }
         let mut response = self.service.answer(request).await;
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             self.state.upgraded.store(true, Ordering::Relaxed);
             let tunnel = TrackedBody::new(std::mem::take(response.body_mut()), self.state.begin());
-            self.tasks.spawn(self.stop.run_until_cancelled_owned(tunnel.collect()));
+            self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(tunnel.collect()));
         }
         Ok(response.map(|body| TrackedBody::new(body, guard)))
     }
