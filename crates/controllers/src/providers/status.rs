@@ -15,6 +15,7 @@ use allotment_core::providers::{
 use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
+use super::external::RECHECK_INTERVAL;
 use super::{Config, OfferedProfile, ProviderRegistry};
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 use crate::requests::cache::{LOCAL, RequestsCache, State};
@@ -172,7 +173,7 @@ impl Reconcile for ProviderController {
         let built_in = package.and_then(|package| self.providers.by_package(&package));
         let (readiness, again) = match built_in {
             Some(built_in) => built_in.readiness().await,
-            None => (Readiness::Ready, None),
+            None => (Readiness::Ready, Some(RECHECK_INTERVAL)),
         };
         if !self.stop_obsolete(key).await? {
             return Ok(Next::After(STOP_POLL_INTERVAL));

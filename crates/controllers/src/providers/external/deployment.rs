@@ -1,16 +1,14 @@
 //! Runs provider images as Deployments on a Kubernetes cluster, with the same startup contract as executables.
 
 use std::fmt;
-use std::sync::Mutex;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
-use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, ResourceExt};
-use serde_json::Value;
 
+use super::applied::AppliedObjects;
 use super::{RunSpec, Runner, RunnerError, StateCallback, objects};
 use crate::framework::with_timeout;
 
@@ -18,8 +16,7 @@ use crate::framework::with_timeout;
 pub struct Deployments {
     client: Client,
     environment: String,
-    /// The objects that this process last applied, by ClusterProvider.
-    applied: Mutex<std::collections::BTreeMap<String, Vec<Value>>>,
+    applied: AppliedObjects,
 }
 
 impl fmt::Debug for Deployments {
@@ -31,17 +28,13 @@ impl fmt::Debug for Deployments {
 impl Deployments {
     /// Creates a runner for the landscape named `environment`.
     pub fn new(client: Client, environment: String) -> Self {
-        Deployments { client, environment, applied: Mutex::default() }
+        Deployments { client, environment, applied: AppliedObjects::default() }
     }
 
     /// Returns whether the namespace enforces the Pod Security Standard `restricted`.
     async fn is_restricted(&self) -> kube::Result<bool> {
         let namespace = with_timeout(Api::<Namespace>::all(self.client.clone()).get(SYSTEM_NAMESPACE)).await?;
         Ok(namespace.labels().get("pod-security.kubernetes.io/enforce").is_some_and(|level| level == "restricted"))
-    }
-
-    fn applied(&self) -> std::sync::MutexGuard<'_, std::collections::BTreeMap<String, Vec<Value>>> {
-        self.applied.lock().ignore_poison()
     }
 }
 
@@ -72,7 +65,8 @@ impl Runner for Deployments {
             environment: &self.environment,
         };
         let desired = deployment_objects(&deployed);
-        if self.applied().get(&spec.provider) == Some(&desired) {
+        let is_current = self.applied.is_current(&self.client, &spec.provider, &desired).await;
+        if is_current.map_err(failed("check", &spec.provider))? {
             return Ok(Run::Running);
         }
         let is_restricted = self.is_restricted().await.map_err(failed("start", &spec.provider))?;
@@ -83,14 +77,14 @@ impl Runner for Deployments {
             }
             objects::apply(&self.client, &object).await.map_err(failed("start", &spec.provider))?;
         }
-        self.applied().insert(spec.provider.clone(), desired);
+        self.applied.insert(&spec.provider, desired);
         Ok(Run::Running)
     }
 
     async fn end(&self, provider: &str) -> Result<Removal, RunnerError> {
         let deployed = ProviderDeployment { provider, image: "", pull_secrets: &[], environment: &self.environment };
         // Removal completes only after the Pods have terminated, so two instances never share an identity.
-        self.applied().remove(provider);
+        self.applied.remove(provider);
         let mut remaining = false;
         for object in deployment_objects(&deployed).iter().rev() {
             remaining |= !objects::delete(&self.client, object).await.map_err(failed("stop", provider))?;

@@ -6,6 +6,7 @@
 //! can read the Secrets that its ProviderConfigs reference and that are labelled for it. `ExternalProviders::remove`
 //! stops the process, revokes the permissions and deletes the Lease last, so the Lease marks an unfinished cleanup.
 
+mod applied;
 mod configs;
 mod consents;
 mod credentials;
@@ -14,7 +15,7 @@ pub(crate) mod objects;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
@@ -24,13 +25,14 @@ use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use async_trait::async_trait;
 use kube::{Client, ResourceExt};
-use serde_json::Value;
 use tracing::debug;
 
 use super::{AdminAccess, ProviderError};
 use crate::error::RunnerError;
 use crate::framework::{Env, ObjectKey, ReconcileError, Registry, emit_warning, error_chain};
 use crate::requests::cache::RequestsCache;
+use applied::AppliedObjects;
+pub(crate) use applied::RECHECK_INTERVAL;
 use configs::ConfigWatches;
 use consents::{Consents, Readable};
 use credentials::CredentialExchange;
@@ -112,8 +114,7 @@ pub struct ExternalProviders {
     configs: ConfigWatches,
     consents: Consents,
     exchange: Arc<CredentialExchange>,
-    /// The objects that this process last applied, by ClusterProvider.
-    applied: Mutex<BTreeMap<String, Vec<Value>>>,
+    applied: AppliedObjects,
     /// The denied Secrets that were last reported, by ClusterProvider.
     denied: Mutex<BTreeMap<String, BTreeSet<String>>>,
 }
@@ -139,12 +140,8 @@ impl ExternalProviders {
         registry.task(exchange.clone().run());
         let configs = ConfigWatches::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
         let consents = Consents::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
-        let (applied, denied) = (Mutex::default(), Mutex::default());
+        let (applied, denied) = (AppliedObjects::default(), Mutex::default());
         Arc::new(ExternalProviders { client, cache, env, runner, configs, consents, exchange, applied, denied })
-    }
-
-    fn applied(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Value>>> {
-        self.applied.lock().ignore_poison()
     }
 
     /// Checks that a package can run as an external provider, and returns its API group.
@@ -163,7 +160,7 @@ impl ExternalProviders {
 
     /// Returns whether objects or a process may exist for the provider.
     pub(crate) fn has_resources(&self, provider: &str) -> bool {
-        self.cache.read().lease_of(provider).is_some() || self.applied().contains_key(provider)
+        self.cache.read().lease_of(provider).is_some() || self.applied.contains(provider)
     }
 
     /// Ensures that the provider's identity exists and its package is running.
@@ -183,19 +180,18 @@ impl ExternalProviders {
             // The provider may predate this process. Keep its access to Secrets until the watches have synced.
             desired.retain(|object| !(object["kind"] == "Role" && object["metadata"]["namespace"] == SYSTEM_NAMESPACE));
         }
-        let up_to_date = self.applied().get(&name) == Some(&desired);
-        if !(up_to_date && has_lease) {
+        if !(has_lease && self.applied.is_current(&self.client, &name, &desired).await?) {
             for object in &desired {
                 objects::apply(&self.client, object).await?;
             }
-            self.applied().insert(name.clone(), desired);
+            self.applied.insert(&name, desired);
         }
         let pull_secrets = provider.spec.package_pull_secret.iter().map(|secret| secret.name.clone()).collect();
         let run_spec = RunSpec { provider: name, package: provider.spec.package.clone(), pull_secrets };
         let run = self.runner.ensure(&run_spec).await?;
         if matches!(run, Run::Failed { .. }) {
             // The identity may have been deleted, so reapply it in the next reconcile.
-            self.applied().remove(&run_spec.provider);
+            self.applied.remove(&run_spec.provider);
         }
         Ok(run)
     }
@@ -254,7 +250,7 @@ impl ExternalProviders {
         if remaining || !objects::force_delete(&self.client, lease).await? {
             return Ok(Removal::Going);
         }
-        self.applied().remove(provider);
+        self.applied.remove(provider);
         self.denied.lock().ignore_poison().remove(provider);
         Ok(Removal::Gone)
     }

@@ -19,6 +19,10 @@ pub(crate) async fn apply(client: &Client, object: &Value) -> Result<DynamicObje
     api(client, object).patch(name(object), &PatchParams::apply(MANAGER).force(), &Patch::Apply(object)).await
 }
 
+pub(super) async fn exists(client: &Client, object: &Value) -> Result<bool, kube::Error> {
+    Ok(api(client, object).get_opt(name(object)).await?.is_some())
+}
+
 /// Deletes the object and returns whether it no longer exists. A Deployment exists until its Pods have terminated.
 pub(crate) async fn delete(client: &Client, object: &Value) -> Result<bool, kube::Error> {
     let params = match object["kind"] == "Deployment" {
