@@ -32,14 +32,19 @@ use crate::framework::{ObjectKey, Writer, emit, new_event, redacted_error, with_
 use crate::providers::{ClusterContext, Health, Provider as _, ProviderError, Removal};
 
 const MAX_REJECTION_BYTES: usize = 1024;
+/// Shoot annotation: the digest of the last update that reached the Shoot.
+const LAST_UPDATE: &str = "gardener.cluster.openmcp.cloud/last-update";
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Record {
     garden: Address,
     /// The template that the Shoot was created from.
     template: ShootTemplate,
-    /// The Shoot as it was last sent. Updates send only the difference, so they keep Gardener's own changes.
+    /// The Shoot as it was sent before `update`. Updates send only the difference, so they keep Gardener's own changes.
     sent: Value,
+    /// The Shoot of the last update. It is recorded first, so it may never have reached the garden.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    update: Option<Value>,
 }
 
 /// A Cluster's record and what it points to.
@@ -163,7 +168,7 @@ impl Gardener {
             return Err(unusable(format!("profile {}: {LOCAL_NODES_DENIAL}", context.profile)));
         }
         let sent = self.render(context, cluster, &template, None)?;
-        let record = Record { garden: Address::of(&config.spec), template, sent };
+        let record = Record { garden: Address::of(&config.spec), template, sent, update: None };
         let garden = self.connect(&record.garden).await?;
         self.save(context, old, &record).await?;
         garden.create(&record.sent).await.map_err(garden_fault)
@@ -176,11 +181,13 @@ impl Gardener {
         Located { secret, record, garden, .. }: &Located,
         shoot: &DynamicObject,
     ) -> Result<(), Fault> {
-        let sent =
-            self.render(context, cluster, &record.template, record.sent["spec"]["kubernetes"]["version"].as_str())?;
-        let Some(patch) = merge_diff(&record.sent, &sent) else { return Ok(()) };
-        garden.patch(shoot, patch).await.map_err(garden_fault)?;
-        Ok(self.save(context, Some(secret), &Record { sent, ..record.clone() }).await?)
+        let received = last_received(shoot, &record.sent, record.update.as_ref());
+        let version = received["spec"]["kubernetes"]["version"].as_str();
+        let desired = self.render(context, cluster, &record.template, version)?;
+        let Some(patch) = update_patch(received, &desired) else { return Ok(()) };
+        let record = Record { sent: received.clone(), update: Some(desired), ..record.clone() };
+        self.save(context, Some(secret), &record).await?;
+        garden.patch(shoot, patch).await.map(drop).map_err(garden_fault)
     }
 
     fn render(
@@ -257,6 +264,22 @@ impl Gardener {
     }
 }
 
+/// Returns `update` if it has reached the Shoot, and otherwise `sent`.
+fn last_received<'a>(shoot: &DynamicObject, sent: &'a Value, update: Option<&'a Value>) -> &'a Value {
+    update.filter(|update| shoot.annotations().get(LAST_UPDATE) == Some(&digest(update))).unwrap_or(sent)
+}
+
+/// Returns the patch from `received` to `desired`, which also marks the Shoot as having received it.
+fn update_patch(received: &Value, desired: &Value) -> Option<Value> {
+    let mut patch = merge_diff(received, desired)?;
+    patch["metadata"]["annotations"][LAST_UPDATE] = json!(digest(desired));
+    Some(patch)
+}
+
+fn digest(shoot: &Value) -> String {
+    allotment_pki::sha256(shoot.to_string().as_bytes()).map(|byte| format!("{byte:02x}")).concat()
+}
+
 /// Describes a failed request to the garden. It quotes only rejections, which say what to change.
 pub(super) fn garden_fault(error: kube::Error) -> Fault {
     match &error {
@@ -288,4 +311,24 @@ fn name(context: &ClusterContext) -> String {
 
 fn record_name(context: &ClusterContext) -> String {
     format!("gardener-{}", records::uid_hash(&context.uid))
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_core::write::merge_apply;
+
+    use super::*;
+
+    #[test]
+    fn reverts_an_interrupted_update_only_if_it_reached_the_shoot() {
+        let [sent, update] = ["testing", "production"].map(|it| json!({"metadata": {}, "spec": {"purpose": it}}));
+        let revert = |shoot: &Value| {
+            let shoot = serde_json::from_value(shoot.clone()).unwrap();
+            update_patch(last_received(&shoot, &sent, Some(&update)), &sent)
+        };
+        let mut shoot = sent.clone();
+        assert_eq!(revert(&shoot), None);
+        merge_apply(&mut shoot, &update_patch(&sent, &update).unwrap());
+        assert_eq!(revert(&shoot).unwrap()["spec"], sent["spec"]);
+    }
 }
