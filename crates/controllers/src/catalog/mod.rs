@@ -6,6 +6,7 @@ mod cached;
 mod expiry_timer;
 mod profiles;
 mod refresh;
+mod repeats;
 mod setup;
 mod undecodable;
 

@@ -17,6 +17,7 @@ use kube::api::ObjectMeta;
 use super::cache::{CatalogCache, State, key_of, profile_of};
 use super::cached::{CachedForm, Entry};
 use super::refresh::refresh_for_removal;
+use super::repeats::{MAX_IMMEDIATE_REPEATS, Repeats};
 use crate::framework::{
     Cached, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, with_timeout,
 };
@@ -34,16 +35,31 @@ pub(crate) struct ProfileController {
     env: Env,
     /// Events for status changes that were written but not yet reported.
     pending_events: Mutex<HashMap<ObjectKey, Vec<PendingEvent>>>,
+    repeats: Mutex<HashMap<ObjectKey, Repeats>>,
 }
 
 impl ProfileController {
     pub(crate) fn new(client: Client, cache: Arc<CatalogCache>, env: Env) -> Self {
         let executor = Executor::new(client.clone(), MANAGER, cache.clone());
-        ProfileController { client, executor, cache, env, pending_events: Mutex::default() }
+        ProfileController { client, executor, cache, env, pending_events: Mutex::default(), repeats: Mutex::default() }
     }
 
     fn decide(&self, profile: &ProfileKey) -> ProfilePlan {
         self.cache.with(|catalog| decide_profile(catalog, profile, self.env.now()))
+    }
+
+    /// Returns the profile's recent writes, and forgets those of a deleted profile.
+    fn repeats(&self, profile: &ProfileKey) -> Repeats {
+        let exists = self.cache.with(|catalog| match profile {
+            _ if catalog.undecodable(profile).is_some() => true,
+            ProfileKey::Cloud(name) => catalog.profile(name).is_some(),
+            ProfileKey::Private(key) => catalog.private(key).is_some(),
+        });
+        let (mut all, key) = (self.repeats.lock().ignore_poison(), key_of(profile));
+        if !exists {
+            all.remove(&key);
+        }
+        all.get(&key).copied().unwrap_or_default()
     }
 
     /// Returns whether the schema has rejected a write of a private profile that has no spec. A retry would fail too.
@@ -231,6 +247,10 @@ impl Reconcile for ProfileController {
             if before.as_ref().is_some_and(|before| plan.repeats(before)) {
                 break;
             }
+            let next = self.repeats(&profile).next(&plan);
+            if let Some((delay, _)) = next.filter(|(delay, _)| !delay.is_zero()) {
+                return Ok(Next::After(delay));
+            }
             let applied = match self.apply(&profile, &plan).await {
                 Err(error) if self.is_unwritable(&profile, &error) => {
                     self.emit(&profile, EventReason::Invalid, UNWRITABLE_MESSAGE).await?;
@@ -238,6 +258,12 @@ impl Reconcile for ProfileController {
                 }
                 applied => applied?,
             };
+            if let Some((_, repeats)) = next {
+                if repeats.count == MAX_IMMEDIATE_REPEATS {
+                    tracing::warn!(%profile, "another client keeps changing the status or finalizer, backing off");
+                }
+                self.repeats.lock().ignore_poison().insert(key.clone(), repeats);
+            }
             if applied {
                 return Ok(Next::Change);
             }
@@ -363,5 +389,24 @@ mod tests {
             assert_eq!(events.len(), expected_attempts, "{code}: {writes:?}");
             assert!(events.iter().all(|event| event.contains("DeletionBlocked")), "{events:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn backs_off_from_a_reverted_status_until_the_profile_changes() {
+        let cache = Arc::new(CatalogCache::default());
+        let profiles = ProfileController::new(server(|_| 200).0, cache.clone(), fixed_env());
+        let reconcile_without_status = async |revision: u32, generation: i64| {
+            let profile = json!({"spec": {"type": "local"}, "metadata": {"name": "central", "uid": "c",
+                "resourceVersion": revision.to_string(), "generation": generation, "finalizers": ["allotment.dev/catalog"]}});
+            profiles.reconcile(&insert_profile(&cache, profile)).await.unwrap()
+        };
+        for repeat in 0..=MAX_IMMEDIATE_REPEATS {
+            assert_eq!(reconcile_without_status(100 + repeat, 2).await, Next::Change);
+        }
+        let Next::After(delay) = reconcile_without_status(200, 2).await else { panic!("expected a delay") };
+        tokio::time::advance(delay).await;
+        assert_eq!(reconcile_without_status(201, 2).await, Next::Change);
+        assert_eq!(reconcile_without_status(202, 2).await, Next::After(delay * 2));
+        assert_eq!(reconcile_without_status(203, 3).await, Next::Change);
     }
 }
