@@ -48,7 +48,7 @@ pub(super) struct PassState {
     /// The number of objects that were applied or deleted.
     pub(super) written: usize,
     pub(super) pruned: Vec<ObjectId>,
-    /// The entries of the deletions and Jobs that have finished since the last checkpoint.
+    /// The entries of the deletions and Jobs that have changed since the last checkpoint.
     pub(super) unsaved: BTreeMap<ObjectId, Entry>,
     errors: Vec<(usize, ApplyError)>,
     /// The checks that run after the last stage.
@@ -140,9 +140,9 @@ impl<'a> Pass<'a> {
         self.finish_all(rollouts).await;
     }
 
-    /// Stores the finished deletions and Jobs, which an interrupted pass must not repeat. Chains that arrive during a
+    /// Stores the deletions and finished Jobs, which an interrupted pass must not repeat. Chains that arrive during a
     /// write share the next one.
-    async fn checkpoint(&self) -> Result<(), ApplyError> {
+    pub(super) async fn checkpoint(&self) -> Result<(), ApplyError> {
         let mut recorder = self.recorder.lock().await;
         let entries = std::mem::take(&mut self.state().unsaved);
         if entries.is_empty() {

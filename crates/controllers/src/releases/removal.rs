@@ -19,6 +19,9 @@ impl Pass<'_> {
         let is_deleted = match self.observe(id).await? {
             Some((object, live)) if fingerprint::is_deletion_target(&entry, &live) => {
                 entry.fingerprint = fingerprint::of_identity(&live);
+                // Record the target first, so that the pass after a crash spares a new object with the same name.
+                self.state().unsaved.insert(id.clone(), entry.clone());
+                self.checkpoint().await?;
                 self.request_deletion(&object, &live).await?
             }
             _ => true,

@@ -126,13 +126,17 @@ async fn resumes_an_update_after_every_write(cluster: &Cluster<'_>, audit: &Audi
         let is_complete = apply_until(&cluster.client, &release, limit).await;
         let latest = cluster.get(VERSION).await["status"]["history"][0].take();
         assert_eq!(latest["version"] == version && latest["state"] == "Completed", is_complete);
+        let is_recreated = cluster.get(&config_map_path(DELETED)).await.is_null();
+        if is_recreated {
+            cluster.send("POST", "/api/v1/namespaces/default/configmaps", config_map(DELETED, json!({}))).await;
+        }
         cluster.run(&["apply", &release]);
         assert_order(&TASKS, &audit.take_writes());
         for name in TASKS {
             let expected = json!((name != DELETED).then_some(&version));
             assert_eq!(cluster.get(&config_map_path(name)).await["data"]["version"], expected, "{name}");
         }
-        assert_eq!(cluster.get(&config_map_path(DELETED)).await, Value::Null);
+        assert_eq!(cluster.get(&config_map_path(DELETED)).await.is_object(), is_recreated, "{limit} writes");
         cluster.wait_for_condition("Available", "message", &version).await;
         cluster.run(&["apply", &release]);
         assert_eq!(audit.take_writes(), [""; 0]);
