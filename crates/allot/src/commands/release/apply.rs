@@ -9,7 +9,7 @@ use allotment_client::connection::{self, ClusterClient, Target};
 use allotment_client::merge;
 use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
-use allotment_core::releases::apply::{ReadinessCheck, release_name};
+use allotment_core::releases::apply::{ClusterRecord, ReadinessCheck, release_name};
 use allotment_core::releases::graph::Mode;
 use allotment_core::releases::{Payload, ProfileOrigin};
 use allotment_machinery::sync::IgnorePoison as _;
@@ -34,16 +34,23 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
         let ClusterClient { client, server } = clusters::selection::connect(target, &arguments.selection).await?;
         let name = arguments.selection.cluster.as_ref().map(|name| format!("cluster {name} at ")).unwrap_or_default();
         note(&format!("Target: {name}{server}"));
-        warn_about_downgrade(&client, &payload).await?;
-        Ok((payload, connection::is_platform(&client).await, client))
+        let record = check_record(&client, &payload).await?;
+        Ok((payload, record, connection::is_platform(&client).await, client))
     };
-    let (payload, is_platform, client) = with_timeout(timeout, Box::pin(prepare)).await?;
+    let (payload, record, is_platform, client) = with_timeout(timeout, Box::pin(prepare)).await?;
     let remaining = timeout.saturating_sub(started.elapsed()).max(timeout.min(STARTUP_TIMEOUT));
     if is_platform {
         confirm(arguments, "the target is the platform itself; to apply to one of its clusters, pass --cluster NAME")?;
     }
     if arguments.pass.prune && !skipped_directories(&payload).is_empty() {
         confirm(arguments, "--prune deletes the objects whose manifests have moved to a skipped directory")?;
+    }
+    // The pass reports a payload that cannot be rendered.
+    if arguments.pass.prune
+        && let Ok(decisions) = payload.explain(&selector)
+        && let Some(risk) = record.unrelated_warning(decisions.iter().map(|decision| &decision.manifest.id))
+    {
+        confirm(arguments, &risk)?;
     }
     let options = ApplyOptions {
         selector,
@@ -114,14 +121,15 @@ impl Installation {
 
     /// Applies the release, and describes the result on stderr.
     pub(crate) async fn apply(self, client: &Client, timeout: Duration) -> Result<Report, Failure> {
-        warn_about_downgrade(client, &self.payload).await?;
+        check_record(client, &self.payload).await?;
         let report = apply(client, &self.payload, &ApplyOptions { timeout: Some(timeout), ..self.options }).await?;
         note(&describe(&report));
         Ok(report)
     }
 }
 
-async fn warn_about_downgrade(client: &Client, payload: &Payload) -> Outcome {
+/// Reads the cluster's record, and warns if the payload is a downgrade.
+async fn check_record(client: &Client, payload: &Payload) -> Result<ClusterRecord, Failure> {
     let record = releases::observe_record(client).await.map_err(|error| {
         let hint = "check the target; a release needs administrator access to a dedicated cluster";
         Failure::new(Code::Failed, format!("{error}\nhint: {hint}"))
@@ -129,7 +137,7 @@ async fn warn_about_downgrade(client: &Client, payload: &Payload) -> Outcome {
     if let Some(warning) = record.downgrade_warning(&payload.info.version) {
         note(&format!("warning: {warning}"));
     }
-    Ok(())
+    Ok(record)
 }
 
 /// Warns about a risk. On a terminal, it asks whether to continue.

@@ -188,7 +188,10 @@ async fn deletes_nothing_by_accident(cluster: &Cluster<'_>) {
     let invalid = ("10_a", config_map("invalid", json!({"not a key": ""})));
     cluster.fails(&["apply", &payload(cluster.env, "5.0.0", &[invalid, delete])], "cannot apply");
     let rollback = payload(cluster.env, "4.1.0", &[("10_a", config_map("other", json!({})))]);
+    let warns = || cluster.notes(&["apply", &rollback, "--prune", "--dry-run"]).contains("the payload is unrelated");
+    assert!(warns());
     cluster.run(&["apply", &rollback]);
+    assert!(!warns());
 
     let plain = tempfile::tempdir().expect("a directory");
     std::fs::write(plain.path().join("a.json"), kept.1.to_string()).expect("a manifest");

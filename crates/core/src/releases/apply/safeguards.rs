@@ -1,9 +1,12 @@
 //! Stops commands that are valid but would probably destroy something by accident. `--force` skips these checks.
 
+use std::collections::BTreeSet;
+
 use allotment_api::reasons::UpdaterReason;
 use semver::Version;
 
-use super::{AcceptedRelease, ApplyError, ClusterRecord};
+use super::{AcceptedRelease, ApplyError, ClusterRecord, ObjectState};
+use crate::releases::ObjectId;
 
 impl ClusterRecord {
     /// Returns a warning if `version` is older than the cluster's release. It is no error, so that rollbacks work.
@@ -11,6 +14,18 @@ impl ClusterRecord {
         let (old, new) = (Version::parse(&self.current()?.version).ok()?, Version::parse(version).ok()?);
         let risk = "the older release may not understand what the newer one has stored";
         new.cmp_precedence(&old).is_lt().then(|| format!("this is a downgrade from {old} to {new}; {risk}"))
+    }
+
+    /// Returns a warning for pruning with a payload whose `objects` include none of the recorded release's.
+    pub fn unrelated_warning<'a>(&self, objects: impl Iterator<Item = &'a ObjectId>) -> Option<String> {
+        let recorded = self.inventory.as_ref()?.in_state(ObjectState::Included);
+        // Unrelated payloads can share a Namespace, and a manifest can omit its own.
+        let names: BTreeSet<_> = objects.map(|id| (&id.group, &id.kind, &id.name)).collect();
+        let mut own = recorded.iter().filter(|id| !id.is("", "Namespace")).peekable();
+        let example = *own.peek()?;
+        own.all(|id| !names.contains(&(&id.group, &id.kind, &id.name))).then(|| {
+            format!("the payload is unrelated to the cluster's release, so --prune deletes that release's objects, such as {example}")
+        })
     }
 
     /// Checks that `new` can take the place of the recorded release.
