@@ -23,6 +23,9 @@ fn main() -> ExitCode {
         Ok(words) => words,
         Err(failure) => return report(&failure),
     };
+    if let Some(version) = Line::apiserver_version(&words) {
+        return output::data(&version).map_or_else(|failure| report(&failure), |()| ExitCode::SUCCESS);
+    }
     let (cli, line) = match Line::parse(words).and_then(|line| Ok((line.cli()?, line))) {
         Ok(parsed) => parsed,
         Err(error) => {

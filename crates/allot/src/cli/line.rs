@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use allotment_client::nouns::Noun;
+use allotment_processes::control_planes::substitute_flags::KUBERNETES_VERSION;
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 
@@ -28,6 +29,16 @@ impl Line {
     /// Parses as much as possible of an incomplete or invalid line.
     pub(crate) fn partial(words: &[OsString]) -> Self {
         Line(Cli::command().ignore_errors(true).try_get_matches_from(words).unwrap_or_default())
+    }
+
+    /// Returns the output of `allot apiserver --version`, if that is the line. It depends on another flag, and needs
+    /// none of the required ones, which clap cannot express.
+    pub(crate) fn apiserver_version(words: &[OsString]) -> Option<String> {
+        (words.get(1)? == "apiserver" && words.iter().any(|word| word == "--version")).then(|| {
+            let line = Line::partial(&words.iter().filter(|word| *word != "--version").cloned().collect::<Vec<_>>());
+            let version = line.value("kubernetes_version").unwrap_or(KUBERNETES_VERSION);
+            format!("Kubernetes v{}\n", version.trim_start_matches('v'))
+        })
     }
 
     pub(crate) fn cli(&self) -> Result<Cli, clap::Error> {

@@ -1,10 +1,11 @@
 //! `allot envtest`: writes the directory that `KUBEBUILDER_ASSETS` names.
 
-use std::fs::{self, File, Permissions};
-use std::io::{self, Read as _, Write as _};
+use std::fs::{self, Permissions};
+use std::io::{self, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
+use allotment_processes::assets::{ENVTEST_HEADER, is_envtest_script};
 use allotment_system::exit::Outcome;
 use allotment_system::shell::quote_path;
 use anyhow::{Context as _, ensure};
@@ -12,8 +13,6 @@ use anyhow::{Context as _, ensure};
 use crate::cli::Envtest;
 use crate::output::{data, note};
 
-/// The start of every script. Only files that have it are replaced.
-const HEADER: &str = "#!/bin/sh\n# Written by `allot envtest`.\n";
 /// The programs that envtest starts, and the commands that they run.
 const PROGRAMS: [(&str, &str); 2] = [("kube-apiserver", "apiserver"), ("etcd", "etcd-stand-in")];
 
@@ -25,7 +24,7 @@ pub(super) fn run(arguments: &Envtest) -> Outcome {
     for (name, command) in PROGRAMS {
         let version = arguments.version.as_ref().filter(|_| command == "apiserver");
         let flags = version.map(|version| format!(" --kubernetes-version={version}")).unwrap_or_default();
-        let script = format!("{HEADER}exec {} {command}{flags} \"$@\"\n", quote_path(&allot));
+        let script = format!("{ENVTEST_HEADER}exec {} {command}{flags} \"$@\"\n", quote_path(&allot));
         write_script(&dir, name, &script).with_context(|| format!("cannot write {}", dir.join(name).display()))?;
     }
     link_kubectl(&dir.join("kubectl")).with_context(|| format!("cannot link kubectl in {}", dir.display()))?;
@@ -33,16 +32,11 @@ pub(super) fn run(arguments: &Envtest) -> Outcome {
 }
 
 fn check_replaceable(path: &Path) -> anyhow::Result<()> {
-    let mut start = Vec::new();
-    match File::open(path).and_then(|file| file.take(HEADER.len() as u64).read_to_end(&mut start)) {
+    let is_own = match is_envtest_script(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         result => result.with_context(|| format!("cannot read {}", path.display()))?,
     };
-    ensure!(
-        start == HEADER.as_bytes(),
-        "{} exists and was not written by `allot envtest`; choose another directory",
-        path.display()
-    );
+    ensure!(is_own, "{} exists and was not written by `allot envtest`; choose another directory", path.display());
     Ok(())
 }
 

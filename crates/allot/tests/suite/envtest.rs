@@ -5,6 +5,7 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
+use allotment_processes::assets::Assets;
 use allotment_testkit::ports;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -60,8 +61,9 @@ async fn passes_a_served_version_to_the_api_server() {
     let dir = env.path().to_str().expect("a UTF-8 path");
     for (given, full) in [("1.30", "1.30.0"), ("1.33.x", "1.33.0"), ("v1.36.2", "1.36.2")] {
         check(&run(&env, &["envtest", dir, "--version", given]), 0, &[dir]);
-        let script = std::fs::read_to_string(env.path().join("kube-apiserver")).expect("the file exists");
-        assert!(script.contains(&format!(" apiserver --kubernetes-version={full} ")), "{script}");
+        let output = finish(program(env.path(), "kube-apiserver").arg("--version")).await;
+        check(&output, 0, &[&format!("Kubernetes v{full}\n")]);
+        assert_eq!(Assets::within(env.path()).installed("kube-apiserver").count(), 0, "it is no upstream program");
     }
     for given in ["1.29", "1.3", "1.300", "1.37.0", "2.30", "latest", "1.30.0-a b"] {
         check(&run(&env, &["envtest", dir, "--version", given]), 64, &["expected a version from 1.30 to 1.36"]);

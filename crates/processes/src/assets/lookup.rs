@@ -178,8 +178,22 @@ fn subdirectories(root: &Path) -> Vec<PathBuf> {
     found
 }
 
+/// The start of the scripts that `allot envtest` writes.
+pub const ENVTEST_HEADER: &str = "#!/bin/sh\n# Written by `allot envtest`.\n";
+
+/// Returns whether `allot envtest` wrote the file.
+pub fn is_envtest_script(path: &Path) -> io::Result<bool> {
+    let mut start = Vec::new();
+    fs::File::open(path)?.take(ENVTEST_HEADER.len() as u64).read_to_end(&mut start)?;
+    Ok(start == ENVTEST_HEADER.as_bytes())
+}
+
 /// Runs `--version`, which prints `Kubernetes v1.36.3` or `etcd Version: 3.6.16`.
 fn probe(path: &Path) -> io::Result<Option<Version>> {
+    // Such a script reports a version, but is not the upstream program.
+    if is_envtest_script(path).unwrap_or(false) {
+        return Ok(None);
+    }
     let mut command = Command::new(path);
     let mut child =
         command.arg("--version").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;

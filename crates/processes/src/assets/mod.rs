@@ -13,6 +13,6 @@ mod tests;
 pub use channels::load_channels;
 pub use install::{Installer, Source};
 pub(crate) use lookup::Program;
-pub use lookup::{Assets, default_dir};
+pub use lookup::{Assets, ENVTEST_HEADER, default_dir, is_envtest_script};
 pub use nodes::NodeProgram;
 pub use package::{Package, Project};
