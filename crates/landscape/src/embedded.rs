@@ -1,6 +1,7 @@
 //! Embedded mode: the platform API, admission and the controllers in one process.
 
 mod election;
+mod repair;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -223,7 +224,9 @@ impl Landscape {
     ///
     /// If a controller task panics, all controllers restart with fresh caches after a backoff. The API stays available.
     pub async fn supervise_controllers(self, tasks: &Tasks, settings: Settings) {
+        let repairs = repair::repair_crds(self.client.clone(), self.clusters.env().clone(), true);
         self.supervise_with(tasks, settings, |_| {}).await;
+        tasks.spawn(repairs);
     }
 
     /// Supervises the controllers and passes each new task set to `on_start`.

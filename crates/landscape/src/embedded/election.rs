@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
+use super::repair::repair_crds;
 use super::{Landscape, wait_for_providers};
 use crate::external::LEASE;
 
@@ -138,6 +139,7 @@ impl Candidate {
         self.landscape.admission.is_standby.store(false, Ordering::Relaxed);
         wait_for_providers(&controllers).await;
         self.started.cancel();
+        tasks.spawn(repair_crds(client.clone(), self.landscape.clusters.env().clone(), false));
         pending().await
     }
 }

@@ -219,3 +219,21 @@ async fn delayed_apply_does_not_replace_the_crd_of_a_newer_version() {
         assert_eq!(json!(crds.get(NAME).await.expect("the CRD").metadata.annotations), installed_by("999.0.0"));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn recreates_a_deleted_crd() {
+    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+
+    const NAME: &str = "traitequivalences.cluster.openmcp.cloud";
+    let (landscape, tasks) = (landscape().await, Tasks::default());
+    let (crds, server) = (Api::<CustomResourceDefinition>::all(landscape.client().clone()), landscape.server().clone());
+    landscape.supervise_controllers(&tasks, settings()).await;
+    // The paused clock advances only when the controllers are idle.
+    sleep(Duration::from_secs(1)).await;
+    let before = crds.get(NAME).await.unwrap().metadata.uid;
+    crds.delete(NAME, &Default::default()).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert_ne!(crds.get(NAME).await.unwrap().metadata.uid, before);
+    tasks.stop().await;
+    server.stop().await;
+}

@@ -1,6 +1,7 @@
-//! Watches the installed webhook configurations, CRDs, webhook CA and admission key on an external API server.
+//! Watches the installed webhook configurations, CRDs, webhook CA and admission key.
 
 use std::fmt::Debug;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
@@ -37,20 +38,28 @@ impl Changes {
 
 /// Starts watching the installed objects.
 pub(crate) fn changes(client: &Client, areas: &[Area]) -> Changes {
-    let crd_names: Vec<String> = areas.iter().flat_map(|area| (area.crds)()).map(|crd| crd.name_any()).collect();
     let throttle = LogThrottle::default();
     let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
     let mutating = Api::<PartialObjectMeta<MutatingWebhookConfiguration>>::all(client.clone());
     let validating = Api::<PartialObjectMeta<ValidatingWebhookConfiguration>>::all(client.clone());
     let secrets = Api::<PartialObjectMeta<Secret>>::namespaced(client.clone(), PLANES_NAMESPACE);
-    let crds = Api::<PartialObjectMeta<CustomResourceDefinition>>::all(client.clone());
     Changes(stream::select_all([
         watch_kind(mutating, named(CONFIGURATIONS), |_| true, &throttle),
         watch_kind(validating, named(CONFIGURATIONS), |_| true, &throttle),
         watch_kind(secrets.clone(), named(WEBHOOK_AUTHORITY), |_| true, &throttle),
         watch_kind(secrets, named(KEY_SECRET), |_| true, &throttle),
-        watch_kind(crds, watcher::Config::default(), move |name| crd_names.contains(&name), &throttle),
+        crd_changes(client, areas, &throttle),
     ]))
+}
+
+/// Starts watching the CRDs of `areas`.
+pub(crate) fn crd_changes(client: &Client, areas: &[Area], throttle: &LogThrottle) -> BoxStream<'static, ()> {
+    let loaders: Vec<_> = areas.iter().map(|area| area.crds).collect();
+    // Loading the CRDs is expensive, and most platforms never see one change.
+    let names =
+        LazyLock::new(move || loaders.iter().flat_map(|load| load()).map(|crd| crd.name_any()).collect::<Vec<_>>());
+    let crds = Api::<PartialObjectMeta<CustomResourceDefinition>>::all(client.clone());
+    watch_kind(crds, watcher::Config::default(), move |name| names.contains(&name), throttle)
 }
 
 /// Watches the objects of one kind whose name is relevant. A list produces a single notification.
