@@ -11,6 +11,7 @@ use allotment_core::agent::workers::{selected_source, workers};
 use allotment_core::placement::Policy;
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::tenancy::is_binding_key;
+use allotment_machinery::version::Version;
 use serde_json::{Value, json};
 
 use super::machines::{managed_candidates, unused_fields};
@@ -42,7 +43,17 @@ impl Ignored {
         let mut ignored = Ignored::default();
         match write.kind {
             "Seed" => ignored.seed(&decode(object).ok()?),
-            "Shoot" => ignored.shoot("spec", &decode::<Shoot>(object).ok()?.spec, write.namespace, policy),
+            "Shoot" => {
+                let spec = decode::<Shoot>(object).ok()?.spec;
+                ignored.shoot("spec", &spec, write.namespace, policy);
+                let running = write.old.at(&["status", "kubernetes", "version"]).and_then(|version| version.as_str());
+                if let Some(version) = spec.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.as_deref())
+                    && let Some(cause) = version_problem(version, running)
+                    && !managed_candidates(&spec, write.namespace, policy).is_empty()
+                {
+                    ignored.add("spec.kubernetes.version", &json!(version), cause);
+                }
+            }
             "ClusterConfig" => ignored.patch(&decode(object).ok()?, write.namespace, policy),
             _ => ignored.template(&decode(object).ok()?, policy),
         }
@@ -149,6 +160,27 @@ impl Ignored {
     }
 }
 
+/// Returns the reason why the seed agent will not run the `requested` version.
+fn version_problem(requested: &str, running: Option<&str>) -> Option<&'static str> {
+    let Ok(requested) = requested.parse::<Version>() else {
+        return Some("a Seed that the platform manages needs a full version");
+    };
+    (requested < running?.parse::<Version>().ok()?).then_some("no effect, because the Shoot runs a newer version")
+}
+
 fn field<'a>(fields: &'a Other, name: &str) -> &'a Value {
     fields.get(name).unwrap_or(&Value::Null)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_partial_versions_and_downgrades() {
+        assert!(version_problem("1.35", None).unwrap().contains("full version"));
+        assert!(version_problem("1.35.9", Some("1.35.10")).unwrap().contains("newer version"));
+        assert_eq!(version_problem("1.35.4", Some("1.35.4")), None);
+        assert_eq!(version_problem("1.35.4", None), None);
+    }
 }
