@@ -41,9 +41,11 @@ pub(super) async fn ensure(client: &Client) -> Result<(), ReconcileError> {
     }
 }
 
-/// Repairs the objects after an edit if Pods depend on them. In other tenants, edits stay until the server restarts.
+/// Repairs the objects after an edit, unless servers with different URLs could keep reverting each other's repairs.
 pub(super) async fn revert_edits(client: &Client) -> Result<(), ReconcileError> {
-    if client.context().server.pod_host(&client.tenant().tenant).is_some() { ensure(client).await } else { Ok(()) }
+    let server = &client.context().server;
+    let has_one_address = server.pod_host(&client.tenant().tenant).is_some() || !server.store().is_shared();
+    if has_one_address { ensure(client).await } else { Ok(()) }
 }
 
 async fn ensure_hosted(client: &Client, addresses: Option<ApiServiceAddresses>) -> Result<(), ReconcileError> {

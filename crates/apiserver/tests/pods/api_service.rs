@@ -1,4 +1,4 @@
-//! The `default/kubernetes` Service of a tenant that runs Pods.
+//! The `default/kubernetes` Service, with and without a host for Pods.
 
 use allotment_apiserver::server::ApiServiceAddresses;
 use allotment_machinery::json;
@@ -47,4 +47,13 @@ async fn service_follows_the_host_and_reverts_edits() {
     fixture.delete(account).await;
     fixture.wait_for(account, |found| found.code == 200).await;
     assert_eq!(fixture.get(SERVICE).await.text(&["spec", "clusterIP"]), "10.96.3.4");
+}
+
+#[tokio::test]
+async fn edited_port_is_reverted_without_a_host() {
+    let fixture = start(|_| {}).await;
+    fixture.wait_for(SERVICE, |service| service.code == 200).await;
+    let before = fixture.get(SERVICE).await;
+    assert_eq!(fixture.patch(SERVICE, &json!({"spec": {"ports": [{"port": 80}]}})).await.code, 200);
+    fixture.wait_for(SERVICE, |found| found.body.at(&["spec", "ports"]) == before.body.at(&["spec", "ports"])).await;
 }
