@@ -37,6 +37,11 @@ pub(super) fn render(call: &Call<'_>, output: Output) -> Result<Rendered, ApiErr
     let content_type = accept.media.content_type();
     let (code, body) = match output {
         Output::NoContent => return Ok(Rendered { code: 204, content_type: "", body: ResponseBody::empty() }),
+        Output::Value { code, value: Value::Object(scale) }
+            if matches!(accept.form, Form::Table) && call.cx.info.subresource == "scale" =>
+        {
+            (code, scale_table(call, &scale)?)
+        }
         Output::Value { code, value } => (code, encoded(&value, accept)),
         Output::Object { code, body } => (code, object(call, &body)?),
         Output::List(page) => (200, list(call, page)?),
@@ -93,6 +98,13 @@ fn object(call: &Call<'_>, body: &Bytes) -> Result<ResponseBody, ApiError> {
             Ok(encoded(&table::table(accept.meta_version, metadata, Some(table::columns(resource)), rows), accept))
         }
     }
+}
+
+fn scale_table(call: &Call<'_>, scale: &Map) -> Result<ResponseBody, ApiError> {
+    let renderer = Renderer::for_table(call)?;
+    let (columns, cells) = table::scale(scale, renderer.clock.now());
+    let rows = vec![renderer.row_of(cells, scale)];
+    Ok(encoded(&table::table(call.accept.meta_version, row_metadata(scale), Some(columns), rows), call.accept))
 }
 
 fn list(call: &Call<'_>, page: ListPage) -> Result<ResponseBody, ApiError> {
@@ -376,8 +388,12 @@ impl Renderer {
     /// Builds the Table row of an object.
     pub(super) fn table_row(&self, resource: &RegisteredResource, object: &Map) -> Value {
         let now: Timestamp = self.clock.now();
+        self.row_of(table::cells(resource, object, now), object)
+    }
+
+    fn row_of(&self, cells: Vec<Value>, object: &Map) -> Value {
         let mut table_row = Map::new();
-        table_row.insert("cells", table::cells(resource, object, now));
+        table_row.insert("cells", cells);
         let included = match self.include {
             IncludeObject::None => Value::Null,
             IncludeObject::Metadata => partial(object, self.accept.meta_version),

@@ -27,6 +27,17 @@ pub(super) fn has_default_columns(resource: &RegisteredResource) -> bool {
     !resource.kind.custom && resource.version().columns.iter().map(|column| column.name.as_str()).eq(plain)
 }
 
+/// Returns the column definitions and the cells of a Scale.
+pub(super) fn scale(scale: &Map, now: Timestamp) -> (Value, Vec<Value>) {
+    let field = |parent: &str, name: &str| scale.get(parent)?.get(name);
+    let replicas = |parent| Value::from(field(parent, "replicas").and_then(Value::as_i64).unwrap_or(0));
+    let age = since(field("metadata", "creationTimestamp"), now).unwrap_or_default();
+    let columns = [("Name", "string"), ("Desired", "integer"), ("Available", "integer"), ("Age", "string")]
+        .map(|(name, kind)| json!({"name": name, "type": kind, "format": "", "description": "", "priority": 0}));
+    let name = metadata_str(scale, "name").unwrap_or_default();
+    (Value::Array(columns.into()), vec![name.into(), replicas("spec"), replicas("status"), age.into()])
+}
+
 /// Returns a resource's column definitions.
 pub(super) fn columns(resource: &RegisteredResource) -> Value {
     let columns = resource.version().columns.iter().map(|column| {

@@ -27,8 +27,8 @@ const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);
 const LOG_TIMEOUT: Duration = Duration::from_secs(4 * 60 * 60);
 
 /// The parameters of a log request, apart from the container. `insecureSkipTLSVerifyBackend` would weaken the host.
-const LOG_PARAMETERS: [&str; 8] =
-    ["follow", "limitBytes", "previous", "sinceSeconds", "sinceTime", "stream", "tailLines", "timestamps"];
+const LOG_PARAMETERS: [&str; 7] =
+    ["follow", "limitBytes", "previous", "sinceSeconds", "sinceTime", "tailLines", "timestamps"];
 const STREAM_FLAGS: [&str; 4] = ["stdin", "stdout", "stderr", "tty"];
 const REQUEST_HEADERS: &[&str] =
     &["sec-websocket-key", "sec-websocket-protocol", "sec-websocket-version", "x-stream-protocol-version"];

@@ -1,9 +1,11 @@
 //! The API server's part in running Pods: their deletion, their admission and the `kubernetes` Service.
 
 mod api_service;
+mod defaults;
 mod deletion;
 mod host_admission;
 mod security;
+mod subresources;
 
 use std::sync::Arc;
 

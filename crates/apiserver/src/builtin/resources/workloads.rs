@@ -46,16 +46,16 @@ fn pod_subresources() -> Subresources {
             subresource("exec", "PodExecOptions", CONNECT_VERBS, stream(Stream::Container)),
             subresource("log", "Pod", &["get"], stream(Stream::Log)),
             subresource("portforward", "PodPortForwardOptions", CONNECT_VERBS, stream(Stream::PortForward)),
-            subresource(
-                "proxy",
-                "PodProxyOptions",
-                &["create", "delete", "get", "patch", "update"],
-                stream(Stream::Proxy),
-            ),
+            proxy("PodProxyOptions", Stream::Proxy),
             subresource("resize", "Pod", OBJECT_VERBS, None),
         ],
         ..status()
     }
+}
+
+fn proxy(kind: &'static str, stream: Stream) -> Subresource {
+    let verbs = &["create", "delete", "get", "patch", "update"];
+    Subresource { name: "proxy", group_version: None, kind, verbs, connect: Some(Arc::new(stream)) }
 }
 
 fn core() -> Vec<ResourceSpec> {
@@ -63,7 +63,7 @@ fn core() -> Vec<ResourceSpec> {
         ResourceSpec {
             short_names: &["svc"],
             categories: ALL,
-            subresources: status(),
+            subresources: Subresources { others: vec![proxy("ServiceProxyOptions", Stream::ServiceProxy)], ..status() },
             selectable: &["spec.clusterIP", "spec.type"],
             ..with_rules("", "services", service::SERVICE)
         },

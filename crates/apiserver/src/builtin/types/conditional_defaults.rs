@@ -3,7 +3,7 @@
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::builtin::rules::accessors::{flag, is_set, items_mut, string};
+use crate::builtin::rules::accessors::{flag, is_set, items, items_mut, string};
 
 type Defaulter = fn(&mut Map);
 
@@ -21,6 +21,7 @@ const DEFAULTERS: &[(&str, Defaulter)] = &[
     ("core/v1.LimitRangeItem", default_limit_range_item),
     ("core/v1.Pod", default_pod),
     ("core/v1.PodSpec", default_service_account),
+    ("core/v1.PodStatus", default_pod_ips),
     ("core/v1.ReplicationController", default_replication_controller),
     ("core/v1.Service", default_service),
     ("core/v1.Volume", default_volume),
@@ -213,6 +214,22 @@ fn default_pod(pod: &mut Map) {
     if flag(spec, "hostNetwork") {
         for list in ["containers", "initContainers"] {
             items_mut(spec, list).for_each(default_host_ports);
+        }
+    }
+}
+
+/// Syncs `podIP` with the first of `podIPs`. The former takes precedence.
+fn default_pod_ips(status: &mut Map) {
+    let first = items(status, "podIPs").next().map_or("", |(_, first)| string(first, "ip"));
+    match string(status, "podIP") {
+        address if address == first => {}
+        "" => {
+            let first = first.to_owned();
+            status.insert("podIP", first);
+        }
+        address => {
+            let addresses = json!([{"ip": address}]);
+            status.insert("podIPs", addresses);
         }
     }
 }

@@ -24,6 +24,7 @@ pub(crate) enum Stream {
     Container,
     PortForward,
     Proxy,
+    ServiceProxy,
 }
 
 #[async_impl]
@@ -40,6 +41,7 @@ impl Connect for Stream {
         match self {
             Stream::Log => log(cx, query).await,
             Stream::Proxy => proxy(cx).await,
+            Stream::ServiceProxy => service_proxy(cx).await,
             Stream::Container | Stream::PortForward => {
                 // Require `create`, so read-only users cannot enter a container with a GET.
                 if cx.info.verb != "create" {
@@ -127,6 +129,10 @@ pub(crate) fn check_log_options(cx: &Context, query: &Query) -> Result<(), ApiEr
                 .map_err(|_| ApiError::bad_request(format!("strconv.ParseInt: parsing {text:?}: invalid syntax"))),
         }
     };
+    let since = query.text("sinceTime");
+    if !since.is_empty() && since.parse::<jiff::Timestamp>().is_err() {
+        return Err(ApiError::bad_request(format!("parsing time {since:?}: expected the format of RFC 3339")));
+    }
     let mut errors = Vec::new();
     if let Some(lines) = number("tailLines")?.filter(|lines| *lines < 0) {
         errors.push(FieldError::invalid(&Path::new("tailLines"), lines, "must be greater than or equal to 0"));
@@ -134,7 +140,7 @@ pub(crate) fn check_log_options(cx: &Context, query: &Query) -> Result<(), ApiEr
     if let Some(bytes) = number("limitBytes")?.filter(|bytes| *bytes < 1) {
         errors.push(FieldError::invalid(&Path::new("limitBytes"), bytes, "must be greater than 0"));
     }
-    match (number("sinceSeconds")?, query.text("sinceTime")) {
+    match (number("sinceSeconds")?, since) {
         (Some(_), since) if !since.is_empty() => {
             let detail = "at most one of `sinceTime` or `sinceSeconds` may be specified";
             errors.push(FieldError::forbidden(&Path::new(""), detail));
@@ -144,7 +150,21 @@ pub(crate) fn check_log_options(cx: &Context, query: &Query) -> Result<(), ApiEr
         }
         _ => {}
     }
+    // The gate PodLogsQuerySplitStreams is off by default.
+    if query.get("stream").is_some() {
+        errors.push(FieldError::forbidden(&Path::new("stream"), "may not be specified"));
+    }
     if errors.is_empty() { Ok(()) } else { Err(ApiError::invalid("", "PodLogOptions", &cx.info.name, &errors)) }
+}
+
+/// Always fails, because a Service has no running Pods.
+async fn service_proxy(cx: &Context) -> Result<(), ApiError> {
+    let id = cx.info.name.as_str();
+    let name = id.rsplit(':').nth(1).unwrap_or(id);
+    let resource = builtin_resource(cx, "", "services")?;
+    store::get(cx, &resource, &key(cx, resource.kind.resource(), &cx.info.namespace, name)).await?;
+    let message = format!("no endpoints available for service {id:?}");
+    Err(ApiError { details: None, ..ApiError::new(503, "ServiceUnavailable", message) })
 }
 
 /// Handles a proxy request to `NAME`, `NAME:PORT` or `SCHEME:NAME:PORT`. Special IPs, such as loopback, are rejected.

@@ -2,13 +2,15 @@
 //! (`k8s.io/kubernetes/pkg/apis/core/validation`).
 
 use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
 use crate::builtin::rules::Errors;
-use crate::builtin::rules::accessors::{object, string};
+use crate::builtin::rules::accessors::{items_mut, object, object_at, string};
 
-use super::containers::all_containers;
+use super::containers::{CONTAINER_LISTS, all_containers};
 use super::mounts::validate_descending_path;
+use super::security::validate_app_armor;
 
 /// The annotation that marks the mirror of a static pod.
 pub(crate) const MIRROR: &str = "kubernetes.io/config.mirror";
@@ -88,6 +90,42 @@ pub(crate) fn validate_update(old: Option<&Map>, new: Option<&Map>, path: &Path,
             errors.push(FieldError::forbidden(&path.key(key), format!("may not add {description}")));
         }
     }
+}
+
+/// Gives each container without an AppArmor profile that of its annotation, unless the pod has the same one.
+pub(super) fn copy_app_armor_to_fields(pod: &mut Map) {
+    let all = get(pod).into_iter().flat_map(Map::iter);
+    let profiles: Map = all
+        .filter_map(|(key, value)| {
+            Some((key.strip_prefix(APP_ARMOR_PREFIX)?.to_owned(), app_armor_field(value.as_str()?)?))
+        })
+        .filter(|(_, profile)| profile.as_object() != object_at(pod, &["spec", "securityContext", "appArmorProfile"]))
+        .collect();
+    if profiles.is_empty() || object_at(pod, &["spec", "os"]).is_some_and(|os| string(os, "name") == "windows") {
+        return;
+    }
+    let Some(spec) = pod.object_mut("spec") else { return };
+    for list in CONTAINER_LISTS {
+        for container in items_mut(spec, list) {
+            if let Some(profile) = profiles.get(string(container, "name"))
+                && let Some(context) = container.object_mut("securityContext")
+            {
+                context.get_or_insert_with("appArmorProfile", || profile.clone());
+            }
+        }
+    }
+}
+
+/// Converts an AppArmor annotation to a field, if that would be valid.
+fn app_armor_field(annotation: &str) -> Option<Value> {
+    let profile = match annotation {
+        "unconfined" => json!({"type": "Unconfined"}),
+        "runtime/default" => json!({"type": "RuntimeDefault"}),
+        other => json!({"type": "Localhost", "localhostProfile": (other.strip_prefix(LOCALHOST_PREFIX)?)}),
+    };
+    let mut errors = Errors::default();
+    validate_app_armor(profile.as_object()?, &Path::new(""), &mut errors);
+    errors.is_empty().then_some(profile)
 }
 
 /// Checks that seccomp and AppArmor annotations match the corresponding fields.

@@ -22,12 +22,15 @@ mod volumes;
 mod warnings;
 mod windows;
 
+use std::collections::BTreeMap;
+
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::metadata::validate_annotations;
 use allotment_machinery::object::metadata_str;
 
+use crate::builtin::core::resources::{aggregate_containers, entries};
 use crate::builtin::print::{self, cells};
 use crate::builtin::rules::accessors::{flag, int, is_set, items, items_mut, list, object, object_at, string};
 use crate::builtin::rules::checks::validate_labels;
@@ -145,9 +148,12 @@ fn prepare(operation: Operation<'_>, pod: &mut Map) {
     if let Operation::Update { old, subresource } = operation {
         if subresource.is_empty() {
             preserve_priority(old, pod);
+            default_pod_requests(Some(old), pod);
         }
         return drop_disabled_fields(pod);
     }
+    default_pod_requests(None, pod);
+    annotations::copy_app_armor_to_fields(pod);
     let existing =
         object(pod, "status").map(|status| string(status, "qosClass").to_owned()).filter(|class| !class.is_empty());
     let class = existing.unwrap_or_else(|| qos::class(pod).to_owned());
@@ -184,6 +190,29 @@ pub(crate) fn drop_disabled_fields(owner: &mut Map) {
             source.remove("clusterTrustBundle");
             source.remove("podCertificate");
         }
+    }
+}
+
+/// Defaults the requests of a pod with pod-level limits to its containers' total, or else to the limits.
+///
+/// An update gets the defaults only if the stored pod has them, because the field is immutable.
+fn default_pod_requests(old: Option<&Map>, pod: &mut Map) {
+    let (Some(spec), Some(given)) = (object(pod, "spec"), object_at(pod, &["spec", "resources"])) else { return };
+    if entries(given, "limits").next().is_none() {
+        return;
+    }
+    let is_supported = |name: &str| matches!(name, "cpu" | "memory") || name.starts_with("hugepages-");
+    let limits = entries(given, "limits").filter(|(name, _)| is_supported(name));
+    let mut requests: BTreeMap<&str, Value> = limits.map(|(name, limit)| (name, limit.clone())).collect();
+    for name in ["cpu", "memory"] {
+        requests.extend(aggregate_containers(spec, "requests", name).map(|sum| (name, Value::from(sum.to_string()))));
+    }
+    requests.extend(entries(given, "requests").map(|(name, request)| (name, request.clone())));
+    let requests: Map = requests.into_iter().map(|(name, request)| (name.to_owned(), request)).collect();
+    if old.is_none_or(|old| object_at(old, &["spec", "resources", "requests"]) == Some(&requests))
+        && let Some(resources) = pod.object_mut("spec").and_then(|spec| spec.object_mut("resources"))
+    {
+        resources.insert("requests", requests);
     }
 }
 

@@ -15,8 +15,11 @@ pub(crate) fn class(pod: &Map) -> &'static str {
     let Some(spec) = object(pod, "spec") else { return "BestEffort" };
     let mut sums: BTreeMap<(&str, &str), Quantity> = BTreeMap::new();
     let mut all_limited = true;
-    for (_, container) in items(spec, "containers").chain(items(spec, "initContainers")) {
-        let requirements = object(container, "resources");
+    // Pod-level resources take the place of the containers'.
+    let pod_level = object(spec, "resources").map(|_| spec);
+    let containers = items(spec, "containers").chain(items(spec, "initContainers")).map(|(_, container)| container);
+    for owner in pod_level.into_iter().chain(containers.filter(|_| pod_level.is_none())) {
+        let requirements = object(owner, "resources");
         let mut limited = 0;
         for kind in ["limits", "requests"] {
             for (name, quantity) in requirements.into_iter().flat_map(|requirements| entries(requirements, kind)) {
