@@ -29,6 +29,9 @@ const MAX_NOTICE: Duration = Duration::from_secs(3600);
 const PRECISION: Duration = Duration::from_secs(1);
 /// Time for which a request that is not ready gets no deadline in its status. The write would conflict with scheduling.
 const STATUS_DELAY: Duration = Duration::from_secs(1);
+/// The range of the interval at which the status records the counted age. A restart loses up to one interval.
+const MIN_RECORD_INTERVAL: Duration = Duration::from_secs(60);
+const MAX_RECORD_INTERVAL: Duration = Duration::from_secs(900);
 
 /// Parses a lifetime field. Returns `None` unless it is a positive Go duration.
 pub fn parse(text: &str) -> Option<Duration> {
@@ -88,10 +91,10 @@ impl Limits {
     }
 }
 
-/// A controller's own measure of one request's age, which a jump of the wall clock does not affect.
+/// A controller's own measure of one request's age, which excludes downtime and jumps of the wall clock.
 #[derive(Clone, Debug, Default)]
 pub struct Countdown {
-    /// The request's age when the controller first saw it.
+    /// The counted age when the controller first saw the request.
     initial_age: Option<Duration>,
     /// The lifetime that `warn_at` refers to.
     lifetime: Duration,
@@ -133,13 +136,19 @@ pub fn decide_expiry(
         return ExpiryPlan::Delete(deletions(snapshot, metadata));
     }
     let (wall_age, deadline) = (age(request, now), deadline(request));
-    let age = wall_age.min(*countdown.initial_age.get_or_insert(wall_age) + watched);
-    if RequestStatusExtensions::of(request).expires_at.map(|time| time.0) != deadline {
+    let status = RequestStatusExtensions::of(request);
+    let recorded = status.counted_age.map(|text| parse(&text).unwrap_or_default());
+    let initial_age = countdown.initial_age.get_or_insert_with(|| recorded.unwrap_or_else(|| first_age(request, now)));
+    let age = wall_age.min(*initial_age + watched);
+    let interval = of(request).map(|lifetime| (lifetime / 10).clamp(MIN_RECORD_INTERVAL, MAX_RECORD_INTERVAL));
+    let until_record = interval.map_or(Duration::MAX, |it| (recorded.unwrap_or_default() + it).saturating_sub(age));
+    if status.expires_at.map(|time| time.0) != deadline || until_record.is_zero() {
         let is_ready = request.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
         if !is_ready && watched < STATUS_DELAY {
             return ExpiryPlan::Wait(Some(STATUS_DELAY - watched));
         }
-        let status = json!({"expiresAt": deadline.map(|time| time.to_string())});
+        let status =
+            json!({"expiresAt": deadline.map(|time| time.to_string()), "countedAge": deadline.map(|_| format(age))});
         let patch = Body::of(&json!({"metadata": preconditions(metadata), "status": status}));
         return ExpiryPlan::Write(Write::PatchStatus {
             kind: Kind::ClusterRequest,
@@ -156,11 +165,18 @@ pub fn decide_expiry(
     let grace = GRACE_PERIOD.min(lifetime).saturating_sub(watched);
     let remaining = (lifetime + PRECISION).saturating_sub(age).max(grace);
     match countdown.warn_at {
-        Some(due) if age < due => ExpiryPlan::Wait(Some(due - age)),
+        Some(due) if age < due => ExpiryPlan::Wait(Some(until_record.min(due - age))),
         Some(_) => ExpiryPlan::Warn(deadline),
-        None if !remaining.is_zero() => ExpiryPlan::Wait(Some(remaining)),
+        None if !remaining.is_zero() => ExpiryPlan::Wait(Some(until_record.min(remaining))),
         None => ExpiryPlan::Write(annotate(Kind::ClusterRequest, metadata, &[(EXPIRED, metadata.uid.clone())].into())),
     }
+}
+
+/// Returns the age from which a request without a record counts. A lifetime that an edit has just added includes the
+/// time before that edit.
+fn first_age(request: &ClusterRequest, now: Timestamp) -> Duration {
+    let age = age(request, now);
+    if request.metadata.generation > Some(1) && Some(age) < of(request) { age } else { Duration::ZERO }
 }
 
 /// Returns the deletions of an expired request. An AccessRequest of another namespace counts only if it is in effect.
@@ -243,9 +259,9 @@ mod tests {
                 "spec": {"requestRef": {"namespace": "team", "name": "a"}}});
             fixture.snapshot.apply(Object::Access(Arc::new(serde_json::from_value(access).unwrap())));
         }
-        assert_eq!(fixture.at(0, 0), "wait 750");
-        assert_eq!(fixture.at(750, 750), "warn, wait 251");
-        assert_eq!(fixture.at(1001, 1001), "write, delete live own a");
+        assert_eq!(fixture.at(0, 0), "wait 100");
+        assert_eq!(fixture.at(750, 750), "write, warn, wait 100");
+        assert_eq!(fixture.at(1001, 1001), "write, write, delete live own a");
         fixture.countdown = Countdown::default();
         assert_eq!(fixture.at(0, 1002), "delete live own a", "a restart resumes the deletion");
     }
@@ -253,17 +269,40 @@ mod tests {
     #[test]
     fn clock_jumps_never_delete_early() {
         let mut fixture = Fixture::new();
-        assert_eq!(fixture.at(0, 0), "wait 750");
-        assert_eq!(fixture.at(100, 90_000), "wait 650");
-        assert_eq!(fixture.at(2000, 500), "wait 250");
+        assert_eq!(fixture.at(0, 0), "wait 100");
+        assert_eq!(fixture.at(100, 90_000), "write, wait 100");
+        assert_eq!(fixture.at(2000, 500), "write, wait 100");
+    }
+
+    #[test]
+    fn restart_with_a_clock_that_is_ahead_keeps_the_remaining_time() {
+        let mut fixture = Fixture::new();
+        fixture.at(0, 0);
+        fixture.at(400, 400);
+        fixture.countdown = Countdown::default();
+        assert_eq!(fixture.at(0, 90_000), "wait 100");
+        assert_eq!(fixture.at(600, 90_600), "write, warn, wait 1");
+        assert_eq!(fixture.at(601, 90_601), "write, delete a");
+    }
+
+    #[test]
+    fn only_an_added_lifetime_starts_from_the_wall_clock() {
+        for (generation, now, expected) in [(1, 600, "1s"), (2, 600, "10m"), (2, 90_000, "1s")] {
+            let mut fixture = Fixture::new();
+            fixture.request["status"] = Value::Null;
+            fixture.request["metadata"]["generation"] = json!(generation);
+            fixture.at(1, now);
+            assert_eq!(fixture.request["status"]["countedAge"], expected);
+        }
     }
 
     #[test]
     fn overdue_request_can_be_extended_after_a_restart() {
         let mut fixture = Fixture::new();
+        fixture.request["status"]["countedAge"] = json!("1000s");
         assert_eq!(fixture.at(0, 5000), "warn, wait 60");
         fixture.request["spec"]["lifetime"] = json!("5460s");
-        assert_eq!(fixture.at(60, 5060), "write, wait 300");
+        assert_eq!(fixture.at(60, 5060), "write, wait 546");
     }
 
     #[test]
@@ -272,7 +311,7 @@ mod tests {
         fixture.request["metadata"]["annotations"] = json!({EXPIRED: "another"});
         for status in [Value::Null, json!({"expiresAt": "1970-01-01T00:00:01Z"})] {
             fixture.request["status"] = status;
-            assert_eq!(fixture.at(200, 200), "write, wait 600");
+            assert_eq!(fixture.at(200, 200), "write, wait 100");
         }
         fixture.request["spec"]["lifetime"] = Value::Null;
         assert_eq!(fixture.at(5000, 5000), "write, idle");
