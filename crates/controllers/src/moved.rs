@@ -9,7 +9,7 @@ use kube::ResourceExt;
 
 /// Annotation on a copied object: the UID of the original. Admission keeps users from setting it on Clusters and
 /// AccessRequests.
-pub const MOVED_FROM: &str = "cluster.openmcp.cloud/moved-from";
+pub const MOVED_FROM: &str = allotment_core::metadata::MOVED_FROM;
 
 /// Returns the ID from which providers derive the names of a Cluster's resources: the UID that it was created with.
 pub(crate) fn cluster_id(cluster: &Cluster) -> String {

@@ -15,6 +15,8 @@ pub mod cluster_snapshots;
 pub mod conditions;
 pub mod controlplanes;
 pub mod decisions;
+#[doc(hidden)]
+pub mod expiry;
 pub mod fleet;
 pub mod kind_schema;
 #[doc(hidden)]

@@ -9,6 +9,9 @@ use serde_json::{Map, Value, json};
 
 use crate::write::{Body, Kind, ObjectKey, Write, configuration, preconditions};
 
+/// The annotation with the original UID of an object that `allot bootstrap` has moved.
+pub const MOVED_FROM: &str = "cluster.openmcp.cloud/moved-from";
+
 /// Returns whether the object is terminating and has the force-delete annotation.
 pub fn is_forced(metadata: &ObjectMeta) -> bool {
     metadata.deletion_timestamp.is_some() && annotation(metadata, names::FORCE_DELETE) == Some("true")
