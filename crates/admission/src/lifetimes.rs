@@ -1,6 +1,6 @@
 //! The rules for the lifetimes of ClusterRequests and Purposes (ADR 80).
 //!
-//! Only admission applies a Purpose's settings, so editing a Purpose never moves the deadline of a stored request.
+//! The request stores its lifetime, so editing a Purpose never moves the deadline of a granted request.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,10 +34,16 @@ impl LifetimeChange {
     }
 
     /// Returns the lifetime for a request that omits it although a Purpose sets one. An update keeps the stored value.
-    pub fn default_lifetime(&self) -> Option<String> {
+    /// Without one, the default of an added Purpose counts from `now`.
+    pub fn default_lifetime(&self, now: Timestamp) -> Option<String> {
         let is_omitted = RequestExtensions::of(&self.new).lifetime.is_none();
         let default = self.limits(&self.new, None).default.filter(|_| is_omitted)?;
-        self.old.as_ref().map_or_else(|| Some(format(default)), |old| RequestExtensions::of(old).lifetime)
+        let Some(old) = &self.old else { return Some(format(default)) };
+        RequestExtensions::of(old).lifetime.or_else(|| {
+            let (added, age) = (self.limits(&self.new, Some(old)), lifetime::age(old, now));
+            let length = (age + added.default?).min(added.max.map_or(Duration::MAX, |(max, _)| max));
+            (length > age).then(|| format(length))
+        })
     }
 
     /// Validates the lifetime.
@@ -152,7 +158,8 @@ mod tests {
     }
 
     #[test]
-    fn defaults_to_the_lowest_setting_only_at_creation() {
+    fn defaults_to_the_lowest_setting_of_the_new_purposes() {
+        let now = Timestamp::from_second(600).unwrap();
         for (old, new, expected) in [
             ("", "free", None),
             ("", "free,pr", Some("2h")),
@@ -160,9 +167,11 @@ mod tests {
             ("", "pr 3h", None),
             ("pr 5h", "pr", Some("5h")),
             ("pr", "pr", None),
+            ("free", "pr", Some("2h10m")),
+            ("free", "free,ci", Some("1h")),
             ("free 5h", "free", None),
         ] {
-            assert_eq!(change(old, new).default_lifetime().as_deref(), expected, "{old} -> {new}");
+            assert_eq!(change(old, new).default_lifetime(now).as_deref(), expected, "{old} -> {new}");
         }
     }
 

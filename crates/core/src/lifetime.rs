@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use allotment_api::names::{CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
     ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions, RequestStatusExtensions,
 };
@@ -15,6 +16,9 @@ use crate::metadata::{annotation, whole_seconds};
 
 /// The annotation that commits a request's expiry. It holds the request's UID, so it has no effect on a copy.
 pub const EXPIRED: &str = "cluster.openmcp.cloud/expired";
+
+/// The namespaces in which the settings of Purposes do not apply, because the platform depends on their requests.
+pub const EXEMPT_NAMESPACES: [&str; 2] = [CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE];
 
 /// Parses a lifetime field. Returns `None` unless it is a positive Go duration.
 pub fn parse(text: &str) -> Option<Duration> {

@@ -13,7 +13,7 @@ use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
-use crate::garden::Verb::{Create, Merge};
+use crate::garden::Verb::{Create, Get, Merge};
 use crate::garden::{Garden, builtin};
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, code, external_in_soak, run, signal, wait_for, wait_for_deletion,
@@ -68,7 +68,16 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     bind("allotment:requests-edit").await;
     let purpose = json!({"apiVersion": API_VERSION, "kind": "Purpose", "metadata": {"name": "preview"},
         "spec": {"dedicated": true, "defaultLifetime": "2h", "maxLifetime": "4h"}});
+    let older = tenant.can(Create, &object("ClusterRequest", "older", json!({"purposes": ["preview"]}))).await;
     admin.can(Create, &purpose).await;
+    let older = admin.wait_for(&older, |it| it["status"]["status"] == "Granted").await;
+    assert!(older["spec"]["lifetime"].as_str().is_some_and(|it| it.starts_with("2h")), "{older}");
+    admin.wait_for(&older, |it| it["status"]["countedAge"].is_string()).await;
+
+    // A corrected command replaces the denied request, with its lifetime.
+    check("create cluster corrected --from missing --lifetime 1h", 2, "SnapshotNotFound");
+    check("create cluster corrected --lifetime 3h", 0, "Created cluster");
+    assert_eq!(admin.can(Get, &object("ClusterRequest", "corrected", json!({}))).await["spec"]["lifetime"], "3h");
 
     let created = Instant::now();
     let request = tenant.can(Create, &object("ClusterRequest", "pr", json!({"purposes": ["preview"]}))).await;

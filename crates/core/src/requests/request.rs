@@ -25,8 +25,9 @@ use super::prefixes;
 use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
 use super::snapshot::{Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
-use crate::metadata::{annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
-use crate::write::{Body, Kind, ObjectKey, Write, apply_status, write_json};
+use crate::lifetime::{self, EXEMPT_NAMESPACES, Limits};
+use crate::metadata::{MOVED_FROM, annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
+use crate::write::{Body, Kind, ObjectKey, Write, apply_status, preconditions, write_json};
 
 /// Returns the next write for a ClusterRequest.
 ///
@@ -45,7 +46,7 @@ pub fn decide_request(
     }
     match Binding::of(snapshot, request, now) {
         Binding::None => decide_placed(snapshot, key, destination(snapshot, request, now), now, proposals),
-        Binding::Reserved { cluster } => decide_grant(snapshot, request, uid, cluster),
+        Binding::Reserved { cluster } => decide_grant(snapshot, request, uid, cluster, now),
         Binding::Granted { grant, bound, cluster } => {
             decide_granted(snapshot, request, uid, Granted { grant, bound, cluster }, now)
         }
@@ -59,12 +60,15 @@ pub fn decide_request(
 }
 
 /// Plans the Grant for a request that has reserved capacity on a Cluster.
-fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &ObjectKey) -> Plan {
+fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &ObjectKey, now: Timestamp) -> Plan {
     let Some(cluster) = snapshot.clusters.get(key) else { return Plan::Done { again: None } };
     let Some(tenant) = tenant_of(cluster, uid) else { return Plan::Done { again: None } };
     // Record the binding first, so that a Grant without this annotation is known to be forged.
     if let Some(plan) = record_binding(request, key) {
         return plan;
+    }
+    if let Some(write) = default_lifetime(snapshot, request, now) {
+        return Plan::RecordBinding(write);
     }
     let resolved = match snapshot.resolve(request) {
         Ok(mut requirements) => {
@@ -106,6 +110,22 @@ fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &
     }]);
     let write = create(Kind::ClusterRequestGrant, ObjectKey::of(&grant.metadata), &grant);
     Plan::CreateGrant { write, grant: Box::new(grant) }
+}
+
+/// Sets the lifetime of a request that admission saw before its Purposes had one. It counts from the first grant.
+fn default_lifetime(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Option<Write> {
+    let (metadata, mut limits) = (&request.metadata, Limits::default());
+    for name in &request.spec.purposes {
+        limits.add(name, &snapshot.purpose_extensions(name).unwrap_or_default());
+    }
+    let default = limits.default.filter(|_| snapshot.is_folded && lifetime::of(request).is_none())?;
+    let key = ObjectKey::of(metadata);
+    let is_exempt = EXEMPT_NAMESPACES.contains(&key.namespace.as_str())
+        || annotation(metadata, MOVED_FROM).is_some()
+        || request.status.as_ref().is_some_and(|status| status.cluster_ref.is_some());
+    let spec = json!({"lifetime": lifetime::format(lifetime::age(request, now) + default)});
+    let patch = Body::of(&json!({"metadata": preconditions(metadata), "spec": spec}));
+    (!is_exempt).then_some(Write::Patch { kind: Kind::ClusterRequest, key, patch })
 }
 
 /// A Grant and the Cluster that lists the request as a tenant.

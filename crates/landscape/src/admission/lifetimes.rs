@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_admission::lifetimes::{LifetimeChange, validate_purpose};
-use allotment_api::names::{CLUSTERS_NAMESPACE, GROUP, SYSTEM_NAMESPACE};
+use allotment_api::names::GROUP;
 use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose, PurposeExtensions};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
+use allotment_core::lifetime::EXEMPT_NAMESPACES;
 use allotment_core::requests::Snapshot;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
@@ -36,11 +37,13 @@ impl InProcessAdmission for Lifetimes {
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let Some(lifetime) = self.change(request).await?.and_then(|change| change.default_lifetime()) else {
+        let Some(lifetime) = self.change(request).await?.and_then(|change| change.default_lifetime(self.0.clock.now()))
+        else {
             return Ok(Vec::new());
         };
         let is_update = !request.old.is_null();
-        let warning = is_update.then(|| format!("spec.lifetime stays {lifetime}, because a Purpose sets a lifetime"));
+        let verb = if request.old.at(&["spec", "lifetime"]).is_some() { "stays" } else { "is now" };
+        let warning = is_update.then(|| format!("spec.lifetime {verb} {lifetime}, because a Purpose sets a lifetime"));
         if let Some(spec) = request.object.get_mut("spec").and_then(Value::as_object_mut) {
             spec.insert("lifetime", Value::from(lifetime));
         }
@@ -80,8 +83,7 @@ impl Lifetimes {
     /// Returns whether the platform itself depends on the request, or `allot bootstrap` copies it.
     fn is_exempt(&self, request: &AdmissionRequest<'_>) -> bool {
         let is_copy = request.old.is_null() && request.object.at(&["metadata", "annotations", MOVED_FROM]).is_some();
-        [CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE].contains(&request.namespace)
-            || (is_copy && self.0.config.is_platform(&caller(request.user)))
+        EXEMPT_NAMESPACES.contains(&request.namespace) || (is_copy && self.0.config.is_platform(&caller(request.user)))
     }
 
     /// Returns the named Purposes. It lists them if the cache lacks one, which may have just been created.
