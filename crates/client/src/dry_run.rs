@@ -66,14 +66,12 @@ pub fn ask_for_all_findings(manifest: &mut Value) {
 
 /// Adds the findings that a request's status omits, as far as a dry run shows them to the user.
 pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterRequest) {
-    let mut spec = ExtendedClusterRequestSpec::default();
-    (spec.base, spec.extensions) = (request.spec.clone(), RequestExtensions::of(request));
+    let mut manifest = manifest_of(request);
     let is_current = |status: &&mut ClusterRequestStatus| status.observed_generation == request.metadata.generation;
     let Some(status) = request.status.as_mut().filter(is_current).filter(|status| status.findings_omitted > Some(0))
     else {
         return;
     };
-    let mut manifest = json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": spec});
     ask_for_all_findings(&mut manifest);
     let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     // A user who may only read requests still gets the status.
@@ -82,6 +80,13 @@ pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterR
     {
         preview.complete(status);
     }
+}
+
+/// Returns an unnamed manifest with the whole spec of a folded request.
+fn manifest_of(request: &ClusterRequest) -> Value {
+    let mut spec = ExtendedClusterRequestSpec::default();
+    (spec.base, spec.extensions) = (request.spec.clone(), RequestExtensions::of(request));
+    json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": spec})
 }
 
 pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> OnWarning {
@@ -144,4 +149,16 @@ async fn send(
     let request =
         http::Request::builder().method(method).uri(url).header("content-type", "application/json").body(body);
     platform.client.request(request.map_err(kube::Error::HttpError)?).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dry_run_of_a_stored_request_keeps_the_later_fields() {
+        let spec = json!({"purposes": ["mcp"], "nodes": 2, "lifetime": "2h", "snapshotRef": {"name": "golden"}});
+        let stored: ExtendedClusterRequest = serde_json::from_value(json!({"metadata": {}, "spec": spec})).unwrap();
+        assert_eq!(manifest_of(&stored.fold())["spec"], spec);
+    }
 }
