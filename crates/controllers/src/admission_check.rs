@@ -1,10 +1,12 @@
 //! The check for objects on an API server that can store them without the platform's admission.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use allotment_api::catalog::{CachedProfile, Shoot, Stored};
 use allotment_api::requests::AccessRequest;
 use allotment_core::placement::ShootEntry;
+use allotment_core::snapshot_signatures::SigningKey;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -19,6 +21,9 @@ pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
 
     /// Returns whether `signature` is admission's signature of `message`, or none is required.
     fn has_signed(&self, message: &str, signature: &str) -> bool;
+
+    /// Returns admission's signature of `message`, if the platform has a key.
+    fn sign(&self, message: &str) -> Option<String>;
 
     /// Returns a value that changes whenever the result for an unchanged object can change.
     fn revision(&self) -> Option<i64>;
@@ -52,5 +57,25 @@ impl Trust {
 
     pub(crate) fn revision(&self) -> Option<i64> {
         self.0.as_ref()?.revision()
+    }
+}
+
+/// The key of an [`AdmissionCheck`] for the scheduler, which only reads it.
+#[derive(Debug)]
+pub(crate) struct SchedulerKey(AssertUnwindSafe<Arc<dyn AdmissionCheck>>);
+
+impl SchedulerKey {
+    pub(crate) fn new(check: Arc<dyn AdmissionCheck>) -> Self {
+        SchedulerKey(AssertUnwindSafe(check))
+    }
+}
+
+impl SigningKey for SchedulerKey {
+    fn sign(&self, message: &str) -> Option<String> {
+        self.0.sign(message)
+    }
+
+    fn verify(&self, message: &str, signature: &str) -> bool {
+        self.0.has_signed(message, signature)
     }
 }

@@ -135,16 +135,6 @@ pub fn check_source<'a>(state: &'a Snapshot, request: &ObjectKey, groups: &[Stri
     }
 }
 
-/// Returns the signed text that lets the objects in `namespace` take a snapshot of the Cluster with this UID.
-pub fn take_message(namespace: &str, cluster_uid: &str) -> String {
-    format!("take-snapshot/{namespace}/{cluster_uid}")
-}
-
-/// Returns the signed text that lets the requests in `namespace` copy a snapshot.
-pub fn use_message(namespace: &str, snapshot: &ObjectKey) -> String {
-    format!("use-snapshot/{namespace}/{snapshot}")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -30,6 +30,8 @@ pub mod quota;
 pub mod releases;
 pub mod requests;
 mod selectors;
+#[doc(hidden)]
+pub mod snapshot_signatures;
 pub mod spelling;
 pub mod tenancy;
 pub mod write;

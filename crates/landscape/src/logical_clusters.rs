@@ -271,6 +271,9 @@ impl LogicalClusters {
         settings: &Settings,
         optional: &OptionalAreas,
     ) -> Arc<Controllers> {
+        if let Some(check) = providers.admission_check() {
+            self.tenants.snapshots.admission_check.get_or_init(|| check);
+        }
         let mut control_planes = optional.control_planes.clone();
         if let Some(options) = &mut control_planes {
             options.runtimes.push(self.control_plane_runtime());

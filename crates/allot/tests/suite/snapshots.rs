@@ -153,6 +153,8 @@ async fn check_other_teams(env: &TestEnv, admin: &User) -> Value {
     let [request, purpose, mut cluster] = users("golden");
     guest.wait_for_reason(&guest.can(Create, &request).await, "Ready", "ClusterReady").await;
     guest.can(Create, &purpose).await;
+    let inherited = guest.can(Create, &object("ClusterRequest", "other/inherited", json!({"purposes": ["ci"]}))).await;
+    guest.wait_for_reason(&inherited, "Ready", "ClusterReady").await;
     guest.cannot(Create, &cluster, &["spec.kubernetes.version", "must be \"1.35."]).await;
     let golden = admin.can(Get, &snapshot("team/golden", "base")).await;
     cluster["spec"]["kubernetes"]["version"] = golden["status"]["content"]["version"].clone();

@@ -2,7 +2,7 @@
 
 use allotment_api::catalog::{CloudProfile, Shoot};
 use allotment_api::requests::{
-    AccessRequest, ClusterRequest, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest,
+    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest,
 };
 use allotment_api::tenancy::Project;
 use allotment_testkit::ports;
@@ -123,10 +123,15 @@ async fn objects_that_bypassed_admission_get_no_access_and_can_be_deleted() {
     create(&snapshots, json!({"metadata": metadata, "spec": {"clusterRequestRef": {"name": "r"}}})).await;
     let copy = json!({"metadata": {"name": "copy"}, "spec": {"purposes": ["mcp"], "snapshotRef": {"name": "any"}}});
     create(&Api::<ExtendedClusterRequest>::namespaced(admin.clone(), "n"), copy).await;
+    let clusters = Api::<Cluster>::namespaced(admin.clone(), "n");
+    let metadata = json!({"name": "copy", "annotations": {(ClusterSnapshot::COPY_OF_UID): "any"}});
+    let spec = json!({"clusterProviderRef": {"name": "local", "profile": "local"}});
+    create(&clusters, json!({"metadata": metadata, "spec": spec})).await;
 
     let _server = Server::start(&env).await;
     wait_for(&snapshots, "unchecked", |it| it.state().1.contains("without the platform's admission")).await;
     wait_for(&requests, "copy", |it| json!(it.status)["reason"] == "SnapshotNotAllowed").await;
+    wait_for(&clusters, "copy", |it| json!(it.status).to_string().contains("without the platform's admission")).await;
     patch("forged", json!({"spec": {"ttl": "2h"}})).await.expect("an edit is admitted, but not signed");
     for name in ["forged", "edited"] {
         let is_denied = |request: &AccessRequest| {

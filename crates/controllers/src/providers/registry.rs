@@ -80,7 +80,9 @@ impl ProviderRegistry {
         ProviderRegistry { admission_check: Some(check), ..self }
     }
 
-    pub(crate) fn admission_check(&self) -> Option<Arc<dyn AdmissionCheck>> {
+    /// Returns the check that [`Self::with_admission_check`] has set.
+    #[doc(hidden)]
+    pub fn admission_check(&self) -> Option<Arc<dyn AdmissionCheck>> {
         self.admission_check.clone()
     }
 

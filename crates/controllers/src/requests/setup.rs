@@ -17,6 +17,7 @@ use super::scheduler::{Scheduler, SchedulingLock};
 use super::snapshots;
 use super::spares::SparesController;
 use crate::access::AccessController;
+use crate::admission_check::SchedulerKey;
 use crate::clusters::{CleanupController, LifecycleController, ProvisioningController, remove_stray_records};
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};
@@ -42,6 +43,9 @@ pub(crate) fn register(
         return None;
     };
     registry.watch::<ClusterSnapshot, _>(&cache);
+    if let Some(check) = providers.admission_check() {
+        cache.write().snapshot.set_signing_key(Arc::new(SchedulerKey::new(check)));
+    }
     cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let (client, queues) = (registry.client.clone(), &cache.queues);
     let external = ExternalProviders::new(registry, cache.clone(), env.clone(), providers.runner());

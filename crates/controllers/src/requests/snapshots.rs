@@ -7,9 +7,10 @@ use std::time::Duration;
 use allotment_api::hosts;
 use allotment_api::names::CLUSTER_NAME;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
-use allotment_core::cluster_snapshots::{SnapshotPlan, Stored, decide_snapshot, desired_while_deleting, take_message};
+use allotment_core::cluster_snapshots::{SnapshotPlan, Stored, decide_snapshot, desired_while_deleting};
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
+use allotment_core::snapshot_signatures::take_message;
 use allotment_macros::async_impl;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::ListParams;
@@ -115,8 +116,8 @@ impl SnapshotController {
     ) -> Result<Stored, ReconcileError> {
         let namespace = snapshot.namespace().unwrap_or_default();
         let source_uid = annotation(&snapshot.metadata, ClusterSnapshot::SOURCE_UID).unwrap_or_default();
-        let message = take_message(&namespace, source_uid);
-        if source_uid.is_empty() || !self.cache.read().has_snapshot_signature(&snapshot.metadata, &message) {
+        let message = || take_message(&namespace, source_uid);
+        if source_uid.is_empty() || !self.cache.read().snapshot.is_signed(&snapshot.metadata, message) {
             let cause = "the snapshot may have been written without the platform's admission webhooks; create it again";
             return Ok(Stored::Refused(cause.to_owned()));
         }

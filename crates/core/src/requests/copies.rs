@@ -5,7 +5,7 @@
 //! - A request for a copy gets a new Cluster, or a spare that is a copy of the same snapshot.
 //! - No other request gets a copy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_api::hosts;
@@ -16,6 +16,7 @@ use allotment_api::requests::{
     RequestExtensions, ResolvedTrait, SnapshotContent,
 };
 use allotment_api::traits::VIRTUAL;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::Expression;
@@ -26,6 +27,7 @@ use super::spares::is_spare;
 use super::versions::Version;
 use crate::conditions;
 use crate::metadata::annotation;
+use crate::snapshot_signatures::{SigningKey, copy_message, offer_message, signature_of, use_message};
 use crate::write::ObjectKey;
 
 /// The requirements of a copy as findings show them. No trait has such a name.
@@ -36,8 +38,8 @@ const VIRTUAL_COPY: &str = "a virtual cluster, like the snapshot's source";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CopyInputs {
     snapshots: BTreeMap<ObjectKey, Arc<ClusterSnapshot>>,
-    /// The requests whose reference to a snapshot has bypassed admission.
-    pub(super) unadmitted: BTreeSet<ObjectKey>,
+    /// Unset if no object can bypass admission.
+    signing_key: Option<Arc<dyn SigningKey>>,
 }
 
 /// A ready snapshot that a request or a Purpose names.
@@ -45,6 +47,7 @@ pub(super) struct CopySource<'a> {
     key: ObjectKey,
     pub(super) uid: &'a str,
     content: &'a SnapshotContent,
+    signing_key: Option<&'a dyn SigningKey>,
 }
 
 /// Returns the snapshot in the `spec.snapshotRef` of a folded ClusterRequest.
@@ -96,14 +99,23 @@ impl Snapshot {
         self.enqueue_copies(&users);
     }
 
-    /// Records whether a request's reference to a snapshot has passed admission. Call it before adding the request.
+    /// Requires signatures on the objects that name a snapshot, and signs new copies.
     #[doc(hidden)]
-    pub fn set_copy_admitted(&mut self, request: &ObjectKey, is_admitted: bool) {
-        if is_admitted {
-            self.copies.unadmitted.remove(request);
-        } else {
-            self.copies.unadmitted.insert(request.clone());
-        }
+    pub fn set_signing_key(&mut self, key: Arc<dyn SigningKey>) {
+        self.copies.signing_key = Some(key);
+    }
+
+    /// Returns whether an object has admission's signature of the message, or needs none.
+    #[doc(hidden)]
+    pub fn is_signed(&self, metadata: &ObjectMeta, message: impl FnOnce() -> String) -> bool {
+        self.copies.signing_key.as_ref().is_none_or(|key| key.verify(&message(), signature_of(metadata)))
+    }
+
+    /// Returns whether a stored request's reference to a snapshot has bypassed admission.
+    pub(super) fn has_unsigned_reference(&self, key: &ObjectKey) -> bool {
+        let Some(request) = self.requests.get(key) else { return false };
+        named_snapshot(request)
+            .is_some_and(|it| !self.is_signed(&request.metadata, || use_message(&key.namespace, &it)))
     }
 
     /// Returns the snapshot that a request's Cluster must start from. A bound request no longer depends on it.
@@ -112,7 +124,7 @@ impl Snapshot {
             return Ok(None);
         }
         let own = named_snapshot(request);
-        if own.is_some() && self.copies.unadmitted.contains(&ObjectKey::of(&request.metadata)) {
+        if own.is_some() && self.has_unsigned_reference(&ObjectKey::of(&request.metadata)) {
             let message = "spec.snapshotRef may have been written without the platform's admission webhooks; delete \
                            and re-create the request";
             return Err(refusal(CopyReason::SnapshotNotAllowed, message.to_owned()));
@@ -134,6 +146,15 @@ impl Snapshot {
         let inherited = purposes.iter().filter_map(|name| snapshot_of_purpose(self.purposes.get(name)?));
         let mut named = own.into_iter().chain(inherited);
         let Some(key) = named.next() else { return Ok(None) };
+        let is_unsigned =
+            |it: &Purpose| snapshot_of_purpose(it).is_some() && !self.is_signed(&it.metadata, || offer_message(it));
+        if let Some(name) = purposes.iter().find(|name| self.purposes.get(*name).is_some_and(is_unsigned)) {
+            let message = format!(
+                "Purpose {name:?} names a snapshot, and may have been written without the platform's admission \
+                 webhooks; ask an operator to review it, and then to edit its spec or to re-create it"
+            );
+            return Err(refusal(CopyReason::SnapshotNotAllowed, message));
+        }
         if let Some(other) = named.find(|other| *other != key) {
             let message = format!(
                 "the request and its Purposes name both ClusterSnapshot {key} and {other}; remove spec.snapshotRef, or \
@@ -150,7 +171,8 @@ impl Snapshot {
             let message = format!("ClusterSnapshot {key} is not ready: {}", snapshot.state().1);
             return Err(refusal(CopyReason::SnapshotNotReady, message));
         };
-        Ok(Some(CopySource { key, uid: snapshot.metadata.uid.as_deref().unwrap_or_default(), content }))
+        let uid = snapshot.metadata.uid.as_deref().unwrap_or_default();
+        Ok(Some(CopySource { key, uid, content, signing_key: self.copies.signing_key.as_deref() }))
     }
 
     /// Narrows the requirements to the clusters that can be a copy of `source`.
@@ -199,7 +221,11 @@ impl Aggregated {
 impl CopySource<'_> {
     /// Tells the provider of a new Cluster to start from the snapshot.
     pub(super) fn mark(&self, cluster: &mut Cluster) {
-        cluster.metadata.annotations.get_or_insert_default().extend([
+        let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
+        let signature = self.signing_key.and_then(|key| key.sign(&copy_message(namespace, self.uid)));
+        let annotations = cluster.metadata.annotations.get_or_insert_default();
+        annotations.extend(signature.map(|signature| (ClusterSnapshot::SIGNATURE.to_owned(), signature)));
+        annotations.extend([
             (ClusterSnapshot::COPY_OF.to_owned(), self.key.to_string()),
             (ClusterSnapshot::COPY_OF_UID.to_owned(), self.uid.to_owned()),
         ]);

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use allotment_api::requests::ClusterSnapshot;
+use allotment_api::requests::{ClusterSnapshot, ExtendedPurpose};
 use allotment_api::traits::{COMPUTE, VIRTUAL};
 use allotment_core::cluster_snapshots::check_source;
+use allotment_core::snapshot_signatures::{SigningKey, offer_message};
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
@@ -103,8 +104,38 @@ fn request_is_denied_until_its_snapshot_can_be_copied() {
     assert!(status["message"].as_str().is_some_and(|it| it.ends_with("use another snapshot")), "{status}");
     fixture.put(purpose("other", json!({"snapshotRef": {"namespace": "team", "name": "other"}})));
     assert_eq!(fixture.request("both", copy("other")), "ConflictingSnapshots");
-    fixture.scheduler.snapshot.set_copy_admitted(&ObjectKey::new("team", "unchecked"), false);
-    assert_eq!(fixture.request("unchecked", copy("mcp")), "SnapshotNotAllowed");
+}
+
+/// A key whose signature is the message itself.
+#[derive(Debug)]
+struct PlainKey;
+
+impl SigningKey for PlainKey {
+    fn sign(&self, message: &str) -> Option<String> {
+        Some(message.to_owned())
+    }
+
+    fn verify(&self, message: &str, signature: &str) -> bool {
+        message == signature
+    }
+}
+
+#[test]
+fn only_a_signed_reference_yields_a_signed_copy() {
+    let mut fixture = Fixture::new();
+    fixture.scheduler.snapshot.set_signing_key(Arc::new(PlainKey));
+    fixture.set_snapshot("one", Some("local"));
+    assert_eq!(fixture.request("unsigned", copy("mcp")), "SnapshotNotAllowed");
+
+    let mut offer = purpose("ci", json!({"snapshotRef": {"namespace": "team", "name": "golden"}}));
+    let decoded: ExtendedPurpose = serde_json::from_value(offer.clone()).expect("a Purpose");
+    offer["metadata"]["annotations"][ClusterSnapshot::SIGNATURE] = json!(offer_message(&decoded.fold()));
+    fixture.put(offer);
+    assert_eq!(fixture.request("a", json!({"purposes": ["ci"]})), "team local 1.35.1 one");
+    let (_, cluster) = fixture.store.all("Cluster").next().expect("a Cluster");
+    assert_eq!(cluster["metadata"]["annotations"][ClusterSnapshot::SIGNATURE], "copy-snapshot/team/one");
+    fixture.store.edit("Purpose", "", "ci", &json!({"spec": {"maxClusters": 9}}));
+    assert_eq!(fixture.request("b", json!({"purposes": ["ci"]})), "SnapshotNotAllowed");
 }
 
 #[test]

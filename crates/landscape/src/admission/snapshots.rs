@@ -8,11 +8,12 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_admission::snapshots::{SnapshotUse, check_copy, protected_annotations, snapshot_use};
 use allotment_api::names::GROUP;
-use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot};
+use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot, ExtendedPurpose};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::cluster_snapshots::{check_source, take_message, use_message};
+use allotment_core::cluster_snapshots::check_source;
 use allotment_core::requests::{Object, Snapshot};
+use allotment_core::snapshot_signatures::{copy_message, offer_message, take_message, use_message};
 use allotment_core::write::ObjectKey;
 use allotment_macros::async_impl;
 use kube::{Api, Client, ResourceExt as _};
@@ -126,14 +127,17 @@ impl SnapshotAdmission {
                     Some(_) => format!("all who can request this Purpose get the Secrets in ClusterSnapshot {key}"),
                     None => format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready"),
                 };
-                Ok(Approval { warning: Some(format!("spec.snapshotRef: {warning}")), ..Approval::default() })
+                let purpose = serde_json::from_slice::<ExtendedPurpose>(&request.object.to_vec()).ok();
+                let message = purpose.map(|purpose| offer_message(&purpose.fold()));
+                Ok(Approval { mark: None, message, warning: Some(format!("spec.snapshotRef: {warning}")) })
             }
             Some(SnapshotUse::Cluster(key)) => {
                 self.require_use(request, &format!("metadata.annotations[{}]", ClusterSnapshot::COPY_OF), &key).await?;
                 let snapshot = self.read_snapshot(&key).await?;
                 check_copy(request.object, &key, snapshot.as_deref()).map_err(invalid)?;
                 let mark = snapshot.and_then(|it| it.uid()).map(|uid| (ClusterSnapshot::COPY_OF_UID, uid));
-                Ok(Approval { mark, ..Approval::default() })
+                let message = mark.as_ref().map(|(_, uid)| copy_message(request.namespace, uid));
+                Ok(Approval { mark, message, warning: None })
             }
             Some(other) => Err(denial_error(Denial::Forbidden(format!("no rule allows {other:?}")), request)),
         }

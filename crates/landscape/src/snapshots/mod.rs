@@ -9,11 +9,13 @@ mod marker;
 mod tests;
 mod workloads;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allotment_apiserver::server::{ApiServer, TenantState};
+use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
+use allotment_core::snapshot_signatures::copy_message;
 use allotment_macros::async_impl;
 use allotment_store::{Entry, Expect, LockGuard, LockMode, Store, StoreError, Template, Tenant, Write};
 use allotment_syncer::is_virtual;
@@ -39,11 +41,19 @@ pub(crate) struct StoredSnapshots {
     /// Held while a base is written or dropped, so that limits hold and a sweep spares a snapshot in progress.
     writing: Mutex<()>,
     sweep_requested: Notify,
+    /// Unset if no Cluster can bypass admission.
+    pub(crate) admission_check: OnceLock<Arc<dyn AdmissionCheck>>,
 }
 
 impl StoredSnapshots {
     pub(crate) fn new(server: ApiServer, quotas: Arc<Quotas>) -> Self {
-        StoredSnapshots { server, quotas, writing: Mutex::default(), sweep_requested: Notify::new() }
+        StoredSnapshots {
+            server,
+            quotas,
+            writing: Mutex::default(),
+            sweep_requested: Notify::new(),
+            admission_check: OnceLock::new(),
+        }
     }
 
     /// Erases unfinished and released snapshots. The leader runs it until its term ends.
@@ -210,6 +220,10 @@ impl Snapshots for StoredSnapshots {
         }
         self.request_sweep();
         Ok(())
+    }
+
+    fn admits_copy(&self, id: &str, namespace: &str, signature: &str) -> bool {
+        self.admission_check.get().is_none_or(|check| check.has_signed(&copy_message(namespace, id), signature))
     }
 
     async fn create_copy(&self, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError> {

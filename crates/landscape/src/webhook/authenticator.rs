@@ -197,6 +197,10 @@ impl AdmissionCheck for Authenticator {
         self.required_key().is_none_or(|key| key.mac.verify(message, signature))
     }
 
+    fn sign(&self, message: &str) -> Option<String> {
+        self.key.get().map(|key| key.mac.sign(message))
+    }
+
     fn revision(&self) -> Option<i64> {
         self.complete_key().map(|key| key.unsigned_until)
     }

@@ -34,7 +34,6 @@ impl Cached<State> for ClusterRequest {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.index_copy_request(change);
         update_snapshot(state, change, ObjectKind::Request, Object::Request);
     }
 

@@ -30,6 +30,7 @@ use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::{Cluster, ClusterSnapshot};
 use allotment_core::providers::{Health, Removal};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
+use allotment_core::snapshot_signatures::signature_of;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, Patch, PatchParams};
@@ -241,6 +242,11 @@ impl LogicalRuntime {
     async fn copy_snapshot(&self, cluster: &Cluster, tenant: &Tenant) -> Result<Option<Health>, ProviderError> {
         let Some(id) = copied_snapshot(cluster) else { return Ok(None) };
         let result = match self.tenants.snapshots() {
+            Some(snapshots)
+                if !snapshots.admits_copy(id, &tenant.cluster.namespace, signature_of(&cluster.metadata)) =>
+            {
+                Err(SnapshotError::NotAdmitted)
+            }
             Some(snapshots) => without_worker(snapshots.create_copy(id, &tenant.id, &tenant.version)).await,
             None => Err(SnapshotError::NotFound),
         };

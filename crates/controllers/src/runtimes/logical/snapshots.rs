@@ -21,6 +21,9 @@ pub trait Snapshots: Debug + Send + Sync + 'static {
     /// Prevents further copies. The store erases the snapshot with its last copy. Succeeds if it does not exist.
     async fn release(&self, id: &str) -> Result<(), SnapshotError>;
 
+    /// Returns whether a Cluster in `namespace` with this signature may be a copy of the snapshot.
+    fn admits_copy(&self, id: &str, namespace: &str, signature: &str) -> bool;
+
     /// Creates the data of `tenant` from the snapshot, in one write. Call it before `Tenants::ensure`, with the same
     /// Kubernetes `version`. Does nothing if the tenant has data, even if the snapshot is gone.
     async fn create_copy(&self, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError>;
@@ -81,6 +84,9 @@ pub enum SnapshotError {
     /// The snapshot is missing, unfinished or released.
     #[error("the store does not hold the snapshot")]
     NotFound,
+    /// The Cluster lacks a valid signature.
+    #[error("the Cluster may have been written without the platform's admission webhooks")]
+    NotAdmitted,
     /// The copy would have another Kubernetes version than the source.
     #[error("the snapshot is from Kubernetes {snapshot}, but the cluster would run {requested}")]
     VersionMismatch {

@@ -245,7 +245,7 @@ impl Snapshot {
                 let alone = needs_own_group(request)
                     || self.grants.contains_key(key)
                     || self.rejected.contains(key)
-                    || self.copies.unadmitted.contains(key);
+                    || self.has_unsigned_reference(key);
                 self.waiting.insert(key, request, alone)
             }
             None => self.waiting.remove(key),
