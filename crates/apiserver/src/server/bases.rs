@@ -7,12 +7,19 @@ use allotment_store::{Entry, StoreError, Tenant, Usage, Write};
 use super::{ApiServer, TenantState};
 
 impl ApiServer {
-    /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases.
+    /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases. `pending` is
+    /// the footprint that other bases are about to add.
     ///
     /// # Errors
     /// A message that names the limit and the fix.
     #[doc(hidden)]
-    pub fn check_base_storage(&self, namespace: &str, limit: Usage, entries: &[Arc<Entry>]) -> Result<(), String> {
+    pub fn check_base_storage(
+        &self,
+        namespace: &str,
+        limit: Usage,
+        entries: &[Arc<Entry>],
+        pending: u64,
+    ) -> Result<(), String> {
         let store = self.store();
         let added = entries.iter().fold(Usage::default(), |sum, entry| sum + entry.usage());
         let own = store.bases().into_iter().filter(|base| base.as_base().is_some_and(|(owner, _)| owner == namespace));
@@ -29,10 +36,14 @@ impl ApiServer {
             }
         }
         // An object takes space in the log and in the store's next snapshot file.
-        if store.disk_space().is_some_and(|space| space.available < space.reserved + 2 * added.bytes) {
+        if store.disk_space().is_some_and(|space| space.available < space.reserved + 2 * (added.bytes + pending)) {
             return Err("the server's disk has no room for the snapshot; ask an operator to free space".to_owned());
         }
-        self.check_base_share(namespace, entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum())
+        self.check_base_share(
+            namespace,
+            entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum(),
+            pending,
+        )
     }
 
     /// Gives the copies of a new base the kinds that `source` has compiled. Each pair is an object of the source and

@@ -101,8 +101,8 @@ impl ApiServer {
     }
 
     /// Checks that the share of a namespace has room for a base with the footprint `growth`.
-    pub(crate) fn check_base_share(&self, namespace: &str, growth: u64) -> Result<(), String> {
-        let Some((used, free)) = self.scarce_storage(growth, 0) else { return Ok(()) };
+    pub(crate) fn check_base_share(&self, namespace: &str, growth: u64, pending: u64) -> Result<(), String> {
+        let Some((used, free)) = self.scarce_storage(growth, pending) else { return Ok(()) };
         let owner = PlatformScope::namespace_owner(namespace);
         let held = self.owner_usage(&owner, used).total;
         let limit = owner_limit(held, free);

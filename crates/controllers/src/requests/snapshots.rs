@@ -22,7 +22,7 @@ use super::scheduler::SchedulingLock;
 use crate::contract::ClusterContext;
 use crate::framework::{
     Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, Step, emit, error_chain, new_event,
-    run_steps, with_timeout,
+    run_steps, with_timeout, without_worker,
 };
 use crate::runtimes::logical::{LogicalRuntime, SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 
@@ -132,7 +132,7 @@ impl SnapshotController {
         // The store keeps this for `to_content`, so that the status can be rebuilt without the source.
         let record = json!([cluster.spec.cluster_provider_ref, has_finalizer(&cluster.metadata, hosts::FINALIZER)]);
         let request = SnapshotRequest::new(uid, &tenant.id, &namespace, &record.to_string());
-        Ok(to_stored(store.take(&request).await))
+        Ok(to_stored(without_worker(store.take(&request)).await))
     }
 
     /// Reads a request's Cluster from the API server, because a stale cache must not cause a permanent failure.

@@ -9,20 +9,23 @@ mod marker;
 mod tests;
 mod workloads;
 
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use allotment_apiserver::server::{ApiServer, TenantState};
+use allotment_apiserver::server::{AdmissionGuard, ApiServer, TenantState};
 use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 use allotment_core::snapshot_signatures::copy_message;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_store::{Entry, Expect, LockGuard, LockMode, Store, StoreError, Template, Tenant, Write};
 use allotment_syncer::is_virtual;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
-use tokio::sync::{Mutex, MutexGuard, Notify};
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
 
+use crate::admission::KeyedLocks;
 use crate::quotas::Quotas;
 use content::Filter;
 use marker::Marker;
@@ -32,14 +35,20 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The limits of a batch of objects. Other requests get the thread and the store's writer between two batches.
 const MAX_BATCH_OBJECTS: usize = 128;
 const MAX_BATCH_BYTES: usize = 2 << 20;
+/// Maximum batches in flight, which bounds the memory for rendered objects. Namespaces take turns, batch by batch.
+const MAX_BATCHES: usize = 4;
 
 /// The snapshots in the store of an API server.
 #[derive(Debug)]
 pub(crate) struct StoredSnapshots {
     server: ApiServer,
     quotas: Arc<Quotas>,
-    /// Held while a base is written or dropped, so that limits hold and a sweep spares a snapshot in progress.
-    writing: Mutex<()>,
+    /// Held while a base of the namespace is written or dropped, so that its limit holds and a sweep spares a snapshot
+    /// in progress.
+    namespaces: KeyedLocks<String>,
+    batches: Semaphore,
+    /// The sum of all [`Reservation`]s.
+    reserved: Mutex<u64>,
     sweep_requested: Notify,
     /// Unset if no Cluster can bypass admission.
     pub(crate) admission_check: OnceLock<Arc<dyn AdmissionCheck>>,
@@ -50,7 +59,9 @@ impl StoredSnapshots {
         StoredSnapshots {
             server,
             quotas,
-            writing: Mutex::default(),
+            namespaces: KeyedLocks::new(),
+            batches: Semaphore::new(MAX_BATCHES),
+            reserved: Mutex::default(),
             sweep_requested: Notify::new(),
             admission_check: OnceLock::new(),
         }
@@ -60,11 +71,13 @@ impl StoredSnapshots {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             let sweep = async {
-                if self.unmarked().await?.is_empty() {
-                    return Ok(());
+                let bases = self.unmarked().await?;
+                let namespaces: BTreeSet<&str> = bases.iter().filter_map(namespace_of).collect();
+                for namespace in namespaces {
+                    let _locks = self.lock(namespace).await?;
+                    self.sweep(namespace).await?;
                 }
-                let _locks = self.lock().await?;
-                self.sweep().await
+                Ok::<_, StoreError>(())
             };
             if let Err(error) = sweep.await {
                 tracing::warn!(%error, "failed to erase unused snapshots, retrying");
@@ -84,9 +97,9 @@ impl StoredSnapshots {
     }
 
     /// The store's lock fences off a former leader.
-    async fn lock(&self) -> Result<(LockGuard, MutexGuard<'_, ()>), StoreError> {
-        let local = self.writing.lock().await;
-        Ok((self.store().lock("snapshots", LockMode::Exclusive).await?, local))
+    async fn lock(&self, namespace: &str) -> Result<(LockGuard, AdmissionGuard), StoreError> {
+        let local = self.namespaces.exclusive(namespace.to_owned()).await;
+        Ok((self.store().lock(&format!("snapshots/{namespace}"), LockMode::Exclusive).await?, local))
     }
 
     async fn unmarked(&self) -> Result<Vec<Tenant>, StoreError> {
@@ -99,9 +112,11 @@ impl StoredSnapshots {
         Ok(bases)
     }
 
-    /// Drops the bases that have neither a marker nor copies. The caller must hold the locks.
-    async fn sweep(&self) -> Result<(), StoreError> {
-        for base in self.unmarked().await? {
+    /// Drops a namespace's bases that have neither a marker nor copies. The caller must hold the locks.
+    async fn sweep(&self, namespace: &str) -> Result<(), StoreError> {
+        let mut bases = self.unmarked().await?;
+        bases.retain(|base| namespace_of(base) == Some(namespace));
+        for base in bases {
             match self.server.drop_base(&base).await {
                 Ok(()) | Err(StoreError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
@@ -137,8 +152,7 @@ impl StoredSnapshots {
             kept.extend(batch.iter().filter(|entry| filter.observe(entry)).cloned());
             yield_now().await;
         }
-        let limit = self.quotas.snapshot_limit(&source.tenant);
-        self.server.check_base_storage(&request.namespace, limit, &kept).map_err(SnapshotError::LimitExceeded)?;
+        let mut reservation = self.reserve(&request.namespace, &source.tenant, &kept)?;
 
         let base = Tenant::base(&request.namespace, &request.id);
         for tenant in [base.clone(), marker::tenant()] {
@@ -147,10 +161,12 @@ impl StoredSnapshots {
         }
         let mut pairs = Vec::with_capacity(kept.len());
         for batch in batches(&kept) {
+            let _turn = self.batches.acquire().await.map_err(unavailable)?;
             let mut writes: FuturesUnordered<_> = batch.iter().map(|entry| self.put(&base, &filter, entry)).collect();
             while let Some(pair) = writes.try_next().await? {
                 pairs.extend(pair);
             }
+            reservation.release(footprint(batch));
         }
         self.server.share_kinds(source, &base, &pairs);
         Ok(Marker {
@@ -164,6 +180,20 @@ impl StoredSnapshots {
             secrets: kept.iter().filter(|entry| entry.resource.as_str() == "secrets").count() as u64,
             bytes: self.store().usage(&base, &[]).bytes,
         })
+    }
+
+    /// Checks the limits, and keeps concurrent snapshots from counting on the same free space.
+    fn reserve(
+        &self,
+        namespace: &str,
+        source: &Tenant,
+        entries: &[Arc<Entry>],
+    ) -> Result<Reservation<'_>, SnapshotError> {
+        let (limit, bytes) = (self.quotas.snapshot_limit(source), footprint(entries));
+        let mut reserved = self.reserved.lock().ignore_poison();
+        self.server.check_base_storage(namespace, limit, entries, *reserved).map_err(SnapshotError::LimitExceeded)?;
+        *reserved += bytes;
+        Ok(Reservation { total: &self.reserved, bytes })
     }
 
     /// Stores one object, and returns it with its counterpart in the base.
@@ -185,14 +215,14 @@ impl StoredSnapshots {
 #[async_impl]
 impl Snapshots for StoredSnapshots {
     async fn take(&self, request: &SnapshotRequest) -> Result<SnapshotInfo, SnapshotError> {
-        let _locks = self.lock().await.map_err(unavailable)?;
+        let _locks = self.lock(&request.namespace).await.map_err(unavailable)?;
         if let Some(marker) = self.read(&request.id).await? {
             return Ok(marker.into_info());
         }
         let source = self.server.tenant(&Tenant::logical(&request.source));
         let source = source.filter(|source| !source.tenant.is_platform()).ok_or(SnapshotError::SourceNotServed)?;
         // This also removes an earlier attempt.
-        self.sweep().await.map_err(unavailable)?;
+        self.sweep(&request.namespace).await.map_err(unavailable)?;
         let marker = self.write_base(request, &source).await.inspect_err(|_| self.request_sweep())?;
         let body = marker.encode().ok_or_else(|| unavailable("failed to encode the snapshot's marker"))?;
         let write = Write::Put { key: marker::key(&request.id), expect: Expect::Absent, body };
@@ -246,6 +276,33 @@ impl Snapshots for StoredSnapshots {
             result => result.map(drop).map_err(unavailable),
         }
     }
+}
+
+/// The footprint of the objects that a snapshot has yet to write.
+struct Reservation<'a> {
+    total: &'a Mutex<u64>,
+    bytes: u64,
+}
+
+impl Reservation<'_> {
+    fn release(&mut self, bytes: u64) {
+        self.bytes -= bytes;
+        *self.total.lock().ignore_poison() -= bytes;
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.release(self.bytes);
+    }
+}
+
+fn footprint(entries: &[Arc<Entry>]) -> u64 {
+    entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum()
+}
+
+fn namespace_of(base: &Tenant) -> Option<&str> {
+    base.as_base().map(|(namespace, _)| namespace)
 }
 
 fn batches(mut entries: &[Arc<Entry>]) -> Vec<&[Arc<Entry>]> {

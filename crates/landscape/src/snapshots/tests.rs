@@ -81,7 +81,7 @@ async fn copy_starts_with_shared_kinds_active_policies_and_its_own_identity() {
         assert_ne!(created["kind"], "Status", "{created}");
     }
     let info = fixture.take("s").await.unwrap();
-    let (source, mut uids) = (fixture.serve("source").await.registry(), std::collections::BTreeSet::new());
+    let (source, mut uids) = (fixture.serve("source").await.registry(), BTreeSet::new());
     for id in ["source", "a", "b"] {
         fixture.snapshots.create_copy("s", id, VERSION).await.unwrap();
         let registry = fixture.serve(id).await.registry();
@@ -158,6 +158,24 @@ async fn interrupted_snapshot_under_write_load_is_absent_or_consistent() {
     let copied = copied.iter().filter(|entry| entry.resource.as_str() == "configmaps").count();
     assert_eq!(copied, revisions.iter().filter(|revision| **revision <= info.revision).count());
     assert!(unfinished > 0 && copied < revisions.len(), "{unfinished} unfinished, {copied} copied");
+    assert_eq!(*fixture.snapshots.reserved.lock().unwrap(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unfinished_snapshot_delays_only_its_own_namespace() {
+    let fixture = Fixture::new().await;
+    fixture.store.set_faults(Faults { delay: Duration::from_millis(10), ..Faults::default() });
+    let mut stalled = std::pin::pin!(fixture.take("stalled"));
+    while fixture.store.bases().is_empty() {
+        timeout(Duration::from_millis(1), &mut stalled).await.unwrap_err();
+    }
+    assert!(*fixture.snapshots.reserved.lock().unwrap() > 0);
+    timeout(SWEEP_INTERVAL, fixture.take("same")).await.unwrap_err();
+    let other = SnapshotRequest::new("other", "source", "neighbor", "record");
+    timeout(SWEEP_INTERVAL, fixture.snapshots.take(&other)).await.unwrap().unwrap();
+    assert_eq!(fixture.store.bases().len(), 2, "the neighbor's sweep must spare the unfinished base");
+    let finished = stalled.await.unwrap();
+    assert_eq!(fixture.snapshots.describe("stalled").await, Ok(Some(finished)));
 }
 
 #[tokio::test(start_paused = true)]
