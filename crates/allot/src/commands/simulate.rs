@@ -10,10 +10,11 @@ use allotment_admission::{Caller, Config, Denial, Operation, Request, review};
 use allotment_api::names;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
-    Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, Purpose, TraitEquivalence,
+    Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest, ExtendedClusterRequestSpec,
+    ExtendedPurpose, Purpose, TraitEquivalence,
 };
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::listing::{self, ListError, ListItem, ListScope, without_managed_fields};
+use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
 use allotment_core::write::ObjectKey;
 use allotment_server::env::system_env;
@@ -72,8 +73,9 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     let waiting: Vec<ObjectKey> = simulation.snapshot().waiting().cloned().collect();
     apply_changes(&mut simulation, &arguments, purposes)?;
     let count = usize::try_from(arguments.count).unwrap_or(usize::MAX);
-    let keys =
-        spec.as_ref().map_or_else(Vec::new, |spec| simulation.add_requests(&namespace, NAME_PREFIX, spec, count));
+    let keys = spec
+        .as_ref()
+        .map_or_else(Vec::new, |spec| simulation.add_extended_requests(&namespace, NAME_PREFIX, spec, count));
     let on_progress = |decided: usize, queued: usize| {
         if decided.is_multiple_of(DECISIONS_PER_UPDATE) {
             progress.hint(format!("scheduled {decided} requests, {queued} queued"));
@@ -100,7 +102,8 @@ fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
             let (document, name) = (source.validated()?, source.text(&["metadata", "name"]));
             ensure!(!name.is_empty(), source.error(&["metadata.name: Required value".to_owned()]));
             run_admission("Purpose", name, "", &document, None).map_err(|errors| source.error(&errors))?;
-            purposes.push(serde_json::from_value(document).map_err(|error| source.error(&[decode_error(&error)]))?);
+            let purpose = serde_json::from_value(document).map(ExtendedPurpose::fold);
+            purposes.push(purpose.map_err(|error| source.error(&[decode_error(&error)]))?);
         }
     }
     Ok(purposes)
@@ -129,7 +132,7 @@ fn validated_spec(
     manifest: &Value,
     source: Option<&Manifest>,
     namespace: &str,
-) -> anyhow::Result<ClusterRequestSpec> {
+) -> anyhow::Result<ExtendedClusterRequestSpec> {
     let rejected = |errors: Vec<String>| match source {
         Some(source) => source.error(&errors),
         None => anyhow!("the ClusterRequest would be rejected: {}", errors.join("; ")),
@@ -190,14 +193,20 @@ async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress
             Object::Provider(Arc::new(without_managed_fields(provider)))
         })
         .await?;
-    reader.load::<Purpose, _>(|purpose: Purpose| Object::Purpose(Arc::new(without_managed_fields(purpose)))).await?;
+    reader
+        .load::<ExtendedPurpose, _>(|purpose: ExtendedPurpose| {
+            Object::Purpose(Arc::new(without_managed_fields(purpose.fold())))
+        })
+        .await?;
     reader
         .load::<TraitEquivalence, _>(|equivalence: TraitEquivalence| {
             Object::Equivalence(Arc::new(without_managed_fields(equivalence)))
         })
         .await?;
     reader
-        .load::<ClusterRequest, _>(|request: ClusterRequest| Object::Request(Arc::new(without_managed_fields(request))))
+        .load::<ExtendedClusterRequest, _>(|request: ExtendedClusterRequest| {
+            Object::Request(Arc::new(without_managed_fields(request.fold())))
+        })
         .await?;
     reader
         .load::<ClusterRequestGrant, _>(|grant: ClusterRequestGrant| {
@@ -205,6 +214,7 @@ async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress
         })
         .await?;
     reader.load::<Cluster, _>(|cluster: Cluster| Object::Cluster(Arc::new(without_managed_fields(cluster)))).await?;
+    reader.load_cluster_snapshots().await?;
     garden::load(platform, &mut reader.snapshot).await?;
     Ok(CurrentState { snapshot: reader.snapshot, terminating })
 }
@@ -235,6 +245,21 @@ impl Reader<'_> {
             .await
             .map_err(with_permission_hint)?;
         objects.into_iter().for_each(|object| self.snapshot.apply(object));
+        Ok(())
+    }
+
+    /// Warns if the user cannot list them, because only the result for a copy depends on them.
+    async fn load_cluster_snapshots(&mut self) -> anyhow::Result<()> {
+        match listing::all::<ClusterSnapshot>(self.platform, None).await {
+            Ok(listed) => {
+                for snapshot in listed {
+                    self.snapshot.set_cluster_snapshot(ObjectKey::of(&snapshot.metadata), Some(Arc::new(snapshot)));
+                }
+            }
+            Err(ListError::Forbidden(message)) => output::note(&format!("warning: copies appear as denied: {message}")),
+            Err(ListError::Failed(error)) if error.is::<NotServed>() => {}
+            Err(ListError::Failed(error)) => return Err(error),
+        }
         Ok(())
     }
 }
@@ -389,7 +414,7 @@ impl Report {
         Report { simulated, waiting, created, existing }
     }
 
-    fn as_value(&self, namespace: &str, spec: Option<&ClusterRequestSpec>) -> Value {
+    fn as_value(&self, namespace: &str, spec: Option<&ExtendedClusterRequestSpec>) -> Value {
         let created: Vec<Value> = self
             .created
             .iter()
@@ -405,10 +430,10 @@ impl Report {
             "existingClusters": existing, "waitingBefore": self.waiting.as_value()})
     }
 
-    fn as_text(&self, namespace: &str, spec: Option<&ClusterRequestSpec>) -> String {
+    fn as_text(&self, namespace: &str, spec: Option<&ExtendedClusterRequestSpec>) -> String {
         let mut lines = Vec::new();
         if let Some(spec) = spec {
-            let purposes = spec.purposes.join(", ");
+            let purposes = spec.base.purposes.join(", ");
             lines.push(format!(
                 "{} simulated in namespace {namespace} for {purposes}",
                 output::counted(self.simulated.count, "request")

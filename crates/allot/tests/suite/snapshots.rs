@@ -91,6 +91,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     run("create cluster newer --from golden --version 1.36", 2, "SnapshotVersionMismatch");
     run("cp backup base unused", 1, "allot create snapshot");
     let direct = check_other_teams(&env, &admin).await;
+    check_simulation(&env);
     let late = abandon_snapshot(&admin, direct).await;
 
     // Neither a new source with the same name, a restart nor a wiped status changes the snapshot.
@@ -120,6 +121,17 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     config["apiVersion"] = json!(format!("local.{API_VERSION}"));
     admin.can(Create, &config).await;
     admin.wait_for_reason(&late, "ClusterHealthy", "Failed").await;
+}
+
+/// Checks that `allot simulate` reads the snapshots that a request and the Purpose `ci` name.
+fn check_simulation(env: &TestEnv) {
+    let file = env.path().join("request.json");
+    for (name, expect) in [("golden", "granted   1: 0 on existing"), ("another", "ConflictingSnapshots")] {
+        let request = object("ClusterRequest", "team/r", json!({"purposes": ["ci"], "snapshotRef": {"name": name}}));
+        std::fs::write(&file, request.to_string()).expect("a file");
+        let line = format!("simulate -f {}", file.display());
+        check_command(allot(env).env("KUBECONFIG", env.kubeconfig()), &line, 0, expect);
+    }
 }
 
 /// Checks that only the verb `use` opens `team/golden` to a user who can write all kinds that name a snapshot.

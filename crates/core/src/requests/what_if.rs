@@ -14,7 +14,9 @@ use std::sync::Arc;
 use allotment_api::names;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, ClusterRequestSpec};
+use allotment_api::requests::{
+    ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ExtendedClusterRequestSpec, Extensions as _,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
@@ -134,6 +136,8 @@ impl WhatIf {
     /// Starts a simulation at `now`. Bound requests are reconciled only if they change.
     pub fn new(mut snapshot: Snapshot, now: Timestamp) -> Self {
         snapshot.enqueue_only_unbound();
+        // A simulated write cannot change the later fields.
+        snapshot.is_folded = false;
         WhatIf { snapshot, now, names: Counter::default(), revision: 0, created_clusters: Vec::new() }
     }
 
@@ -178,6 +182,19 @@ impl WhatIf {
         spec: &ClusterRequestSpec,
         count: usize,
     ) -> Vec<ObjectKey> {
+        let mut extended = ExtendedClusterRequestSpec::default();
+        extended.base = spec.clone();
+        self.add_extended_requests(namespace, stem, &extended, count)
+    }
+
+    /// Works like [`WhatIf::add_requests`] for a spec with the later fields.
+    pub fn add_extended_requests(
+        &mut self,
+        namespace: &str,
+        stem: &str,
+        spec: &ExtendedClusterRequestSpec,
+        count: usize,
+    ) -> Vec<ObjectKey> {
         let width = count.to_string().len();
         let mut keys = Vec::with_capacity(count);
         let mut number = 0_usize;
@@ -187,11 +204,12 @@ impl WhatIf {
             if self.snapshot.requests.contains_key(&key) || self.snapshot.grants.contains_key(&key) {
                 continue;
             }
-            let mut request = ClusterRequest::new(&key.name, spec.clone());
+            let mut request = ClusterRequest::new(&key.name, spec.base.clone());
             request.metadata.namespace = Some(namespace.to_owned());
             request.metadata.uid = Some(self.next("uid"));
             let marks = [names::REQUESTED_BY_OPERATOR, MAY_USE_LOCAL_NODES];
             request.metadata.annotations = Some(marks.map(|mark| (mark.to_owned(), "true".to_owned())).into());
+            spec.extensions.attach(&mut request.metadata);
             request.metadata.resource_version = Some(self.next("revision"));
             request.metadata.generation = Some(1);
             request.metadata.creation_timestamp = Some(Time(whole_seconds(self.now)));
