@@ -19,6 +19,7 @@ pub mod role;
 mod settings;
 mod sync;
 mod translate;
+mod webhook_pods;
 
 pub use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 pub use host::PodListeners;

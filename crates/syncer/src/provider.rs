@@ -1,7 +1,7 @@
 //! The provider `virtual`: each Cluster is a logical cluster whose Pods run on a host.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use allotment_api::hosts::{FINALIZER, HostConfig, PACKAGE};
@@ -15,6 +15,7 @@ use allotment_controllers::providers::{
     AdminAccess, ClusterContext, Config, ConfigSettings, Health, Offers, Provider, ProviderError, Readiness, Removal,
 };
 use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
+use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use allotment_store::Tenant;
@@ -27,6 +28,7 @@ use crate::host_namespace::HostNamespace;
 use crate::names::{ID_PREFIX, VirtualCluster};
 use crate::replica::VirtualClusters;
 use crate::sync::Leader;
+use crate::webhook_pods;
 
 /// The delay before a ClusterProvider is reconciled again if the ProviderConfigs are not listed yet.
 const LIST_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -102,6 +104,13 @@ impl VirtualProvider {
         }
     }
 
+    /// Returns whether the Cluster is a copy that has never been healthy. Afterwards, its webhooks are up to its users.
+    fn is_new_copy(&self, context: &ClusterContext) -> bool {
+        let controllers = self.hosts.leader.controllers.get().and_then(Weak::upgrade);
+        let cluster = controllers.and_then(|it| it.cluster(&ObjectKey::new(&context.namespace, &context.name)));
+        cluster.is_some_and(|cluster| copied_snapshot(&cluster).is_some() && !is_provisioned(&cluster))
+    }
+
     /// Starts the deletion of a cluster's namespace. The host finishes it.
     async fn delete_namespace(&self, context: &ClusterContext) -> Result<(), Problem> {
         let Leader { replica, platform, .. } = &*self.hosts.leader;
@@ -162,7 +171,13 @@ impl Provider for VirtualProvider {
             && let Some(tenant) =
                 replica.directory.tenant(&ObjectKey::new(&context.namespace, &context.name), &context.uid)
         {
-            self.hosts.add_cluster(VirtualCluster::new(&replica.platform, tenant, context));
+            self.hosts.add_cluster(VirtualCluster::new(&replica.platform, tenant.clone(), context));
+            if self.is_new_copy(context) && self.hosts.outage(&context.profile).is_none() {
+                let unready = webhook_pods::find_unready(&replica.sources, &tenant).await;
+                if let Some(message) = unready.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
+                    return Ok(Health::Progressing { message });
+                }
+            }
         }
         Ok(self.with_host(health, context))
     }

@@ -75,9 +75,18 @@ pub fn copied_snapshot(cluster: &Cluster) -> Option<&str> {
 
 /// Returns why the provider has failed to create a copy.
 pub(super) fn copy_failure(cluster: &Cluster) -> Option<&str> {
+    copy_health(cluster, ClusterConditionReason::Failed)
+}
+
+/// Returns why a copy is not ready yet.
+pub(super) fn copy_progress(cluster: &Cluster) -> Option<&str> {
+    copy_health(cluster, ClusterConditionReason::NotReported)
+}
+
+fn copy_health(cluster: &Cluster, reason: ClusterConditionReason) -> Option<&str> {
     copied_snapshot(cluster)?;
     let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
-    (health.reason == ClusterConditionReason::Failed.as_str()).then_some(health.message.as_str())
+    (health.reason == reason.as_str()).then_some(health.message.as_str())
 }
 
 /// Returns whether an unused Cluster has exactly the objects of this snapshot, or of none.

@@ -10,7 +10,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use super::aggregate::Aggregated;
-use super::copies::copy_failure;
+use super::copies::{copy_failure, copy_progress};
 use super::findings::Findings;
 use super::plan::Plan;
 use super::prefixes;
@@ -229,7 +229,8 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
     } else if let Some(cause) = copy_failure(cluster) {
         (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which has failed: {cause}"))
     } else {
-        (false, RequestReadyReason::ClusterCreating, format!("bound to {bound}, being created"))
+        let progress = copy_progress(cluster).unwrap_or("being created");
+        (false, RequestReadyReason::ClusterCreating, format!("bound to {bound}, {progress}"))
     }
 }
 

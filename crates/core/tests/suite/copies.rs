@@ -139,18 +139,24 @@ fn only_a_signed_reference_yields_a_signed_copy() {
 }
 
 #[test]
-fn request_reports_a_failed_copy() {
+fn request_reports_a_waiting_or_failed_copy() {
     let mut fixture = Fixture::new();
     fixture.set_snapshot("one", Some("local"));
     fixture.request("a", copy("mcp"));
     let key = fixture.store.all("Cluster").next().expect("a Cluster").0.clone();
-    let health = json!({"type": "ClusterHealthy", "status": "False", "reason": "Failed", "message": "too large",
-        "lastTransitionTime": "2027-01-01T00:00:00Z"});
-    fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"status": {"conditions": [health]}}));
-    fixture.converge();
-    let status = &fixture.store.get("ClusterRequest", "team", "a").expect("the request")["status"];
-    assert_eq!(status["conditions"][0]["reason"], "CopyFailed");
-    assert_eq!(status["message"], format!("bound to {key}, which has failed: too large"));
+    for (cause, message, reason, suffix) in [
+        ("NotReported", "waiting for a", "ClusterCreating", "waiting for a"),
+        ("NotReported", "waiting for b", "ClusterCreating", "waiting for b"),
+        ("Failed", "too large", "CopyFailed", "which has failed: too large"),
+    ] {
+        let health = json!({"type": "ClusterHealthy", "status": "False", "reason": cause, "message": message,
+            "lastTransitionTime": "2027-01-01T00:00:00Z"});
+        fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"status": {"conditions": [health]}}));
+        fixture.converge();
+        let ready = &fixture.store.get("ClusterRequest", "team", "a").expect("the request")["status"]["conditions"][0];
+        assert_eq!(ready["reason"], reason);
+        assert_eq!(ready["message"], format!("bound to {key}, {suffix}"));
+    }
 }
 
 #[test]

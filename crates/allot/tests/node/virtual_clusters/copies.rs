@@ -4,6 +4,18 @@ use super::platform::Platform;
 use super::workloads::{DATABASE, WEB, apply, reach_web, roll_out};
 use crate::harness::Kubectl;
 
+/// A webhook without rules, so that nothing calls it.
+const WEBHOOK: &str = "
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: web}
+webhooks:
+- name: web.example.com
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  clientConfig: {service: {namespace: default, name: web, port: 80}}
+";
+
 #[test]
 #[ignore = "needs a kubelet"]
 fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
@@ -13,6 +25,7 @@ fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
     );
     let (base, host) = (platform.create_cluster("base"), Kubectl::at("default"));
     apply(&base, WEB);
+    apply(&base, WEBHOOK);
     apply(&base, &DATABASE.replace("replicas: 2", "replicas: 1"));
     roll_out(&base, "statefulset/db");
     base.run("exec db-0 -- busybox touch /volume/written");
@@ -22,6 +35,7 @@ fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
 
     platform.allot("create snapshot golden --cluster base");
     let copy = Kubectl::connect(&platform.allot("create cluster copy --from golden --static --write-kubeconfig -"));
+    assert_eq!(copy.run("get pods -l app=web -o jsonpath={..phase}"), "Running", "a copy waits for its webhook");
     reach_web(&copy);
     let address = "get service web -o jsonpath={.spec.clusterIP}";
     for query in [address, "get service exposed -o jsonpath={..nodePort}", "get pod db-0 -o jsonpath={.status.podIP}"] {

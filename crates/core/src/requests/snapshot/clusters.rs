@@ -12,7 +12,7 @@ use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
 use crate::conditions::find;
 use crate::fleet;
 use crate::providers::node_pool::node_problem;
-use crate::requests::copies::copy_failure;
+use crate::requests::copies::{copy_failure, copy_progress};
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
@@ -280,6 +280,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && fleet::lacks_payload(old) == fleet::lacks_payload(new)
         && node_problem(old) == node_problem(new)
         && copy_failure(old) == copy_failure(new)
+        && copy_progress(old) == copy_progress(new)
 }
 
 /// Compares the status fields that other decisions depend on. Ignores reasons and messages.
