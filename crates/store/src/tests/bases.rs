@@ -1,16 +1,18 @@
 //! Bases and their copies: the rules, sharing, crashes, repairs and transfers.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::directory::private_temp_dir;
+use super::encryption::keys;
 use super::export::{collect, content, put, sample};
 use super::suite::stress_options;
 use crate::conformance::{body, create_tenant, key, noise};
 use crate::embedded::simulated::{Disk, DiskFaults};
 use crate::embedded::transfer;
 use crate::{
-    EVENT_COST, Embedded, Expect, Files, HistoryLimits, Keyring, Memory, Options, Origin, Part, Store, StoreError,
-    Template, Tenant, Write, repair, write_directory,
+    EVENT_COST, Embedded, Expect, Export, Files, HistoryLimits, Keyring, Memory, Options, Origin, Part, Store,
+    StoreError, Template, Tenant, Write, repair, write_directory,
 };
 
 const NAMES: [&str; 3] = ["changed", "deleted", "shared"];
@@ -98,16 +100,54 @@ async fn copies_share_after_a_restart_and_encryption() {
     }
 }
 
-/// The recording has a snapshot file with the result of [`fill`], and a log that creates the copy `2`.
+/// Returns the path of a recording, which must never be regenerated.
+pub(crate) fn recording(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tests/data").join(name)
+}
+
+/// Each recording has a snapshot file with the result of [`fill`], and a log that creates the copy `2`.
 #[tokio::test]
-async fn opens_the_recording_of_format_4() {
-    let (disk, dir) = (Disk::default(), concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/data/format-4"));
-    for file in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
-        disk.set_bytes(&file.file_name().to_string_lossy(), std::fs::read(file.path()).unwrap());
+async fn opens_the_recordings_of_formats_4_and_5() {
+    for (name, keyring) in [("format-4", None), ("format-5", keys("a"))] {
+        let disk = Disk::default();
+        for file in recording(name).read_dir().unwrap().map(Result::unwrap) {
+            disk.set_bytes(&file.file_name().to_string_lossy(), std::fs::read(file.path()).unwrap());
+        }
+        let disk = disk.after_exit().with_keyring(keyring);
+        let store = Embedded::open_on(Arc::new(disk), Options::default()).await.unwrap();
+        check(&store).await;
+        assert_eq!(store.report().objects, 11);
     }
-    let store = Embedded::open_on(Arc::new(disk.after_exit()), Options::default()).await.unwrap();
-    check(&store).await;
-    assert_eq!(store.report().objects, 11);
+}
+
+#[tokio::test]
+async fn restores_the_recordings_of_backup_format_2() {
+    for (name, keyring) in [("backup-2", None), ("backup-2-encrypted", keys("a"))] {
+        let (file, store) = (std::fs::read(recording(name)).unwrap(), Memory::default());
+        Export::from_archive(file.as_slice(), keyring.as_ref()).unwrap().import_into(&store).await.unwrap();
+        check(&store).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "generator: run it once to write the recordings"]
+async fn generate_the_recordings_of_format_5_and_backup_format_2() {
+    let dir = recording("format-5");
+    if dir.exists() {
+        return;
+    }
+    let store = Embedded::open(&dir, Options::default()).await.unwrap();
+    fill(&store).await;
+    for (name, keyring) in [("backup-2", None), ("backup-2-encrypted", keys("a"))] {
+        let file: Vec<u8> = store.export().await.unwrap().into_archive(keyring).flatten().collect();
+        std::fs::write(recording(name), file).unwrap();
+    }
+    store.close().await;
+    drop(store);
+    let store = Embedded::open_with(&dir, Options::default(), keys("a")).await.unwrap();
+    store.commit(copy("2")).await.unwrap();
+    store.close().await;
+    std::fs::remove_file(dir.join("lock")).unwrap();
 }
 
 #[tokio::test]

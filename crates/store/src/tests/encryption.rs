@@ -18,7 +18,7 @@ const SECRET: &str = "hunter2";
 const OBJECTS: u64 = 3;
 
 /// Returns a keyring with a key for each letter.
-fn keys(letters: &str) -> Option<Keyring> {
+pub(super) fn keys(letters: &str) -> Option<Keyring> {
     let lines: String = letters.chars().map(|letter| format!("{}A=\n", letter.to_string().repeat(42))).collect();
     Keyring::parse(&lines).ok()
 }

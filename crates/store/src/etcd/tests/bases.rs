@@ -1,8 +1,11 @@
 //! Bases on several servers.
 
-use super::fixture::{Server, create, put, read};
+use prost::Message as _;
+
+use super::fixture::{Server, call, create, put, read};
 use crate::conformance::{create_tenant, key};
-use crate::tests::bases::{base, check, copy, fill};
+use crate::etcd::proto::{RangeRequest, RangeResponse, RequestOp, TxnRequest};
+use crate::tests::bases::{base, check, copy, fill, recording};
 use crate::{Etcd, Expect, Key, Keyring, Resource, Revision, Store, Tenant, WatchScope, Write};
 
 #[tokio::test]
@@ -43,4 +46,36 @@ async fn servers_agree_on_copies_through_an_upgrade_races_and_key_rotation() {
     put(&right, &secret("0"), Expect::Revision(revision), "changed").await.unwrap();
     let raised = open(&[&new, &old], 9000).await;
     assert!(raised.engine.mirror().allows_bases, "raising the revisions must keep the format");
+}
+
+/// The recording is etcd's response to a read of all keys after [`fill`].
+#[tokio::test]
+async fn opens_the_recording_of_format_2() {
+    let Some(server) = Server::start(&[]).await else { return };
+    let mut options = server.options();
+    options.prefix = "/loader".into();
+    let loader = Etcd::open(options).await.unwrap();
+    let mut pairs = RangeResponse::decode(std::fs::read(recording("etcd-2")).unwrap().as_slice()).unwrap().kvs;
+    pairs.retain(|pair| pair.lease == 0);
+    pairs.sort_by_key(|pair| pair.mod_revision);
+    for pair in pairs {
+        call(&loader, TxnRequest::new(Vec::new(), vec![RequestOp::put(pair.key, pair.value)])).await;
+    }
+    let store = server.open().await;
+    assert!(store.engine.mirror().allows_bases);
+    check(&store).await;
+}
+
+#[tokio::test]
+#[ignore = "generator: run it once to write the recording"]
+async fn generate_the_recording_of_format_2() {
+    if recording("etcd-2").exists() {
+        return;
+    }
+    let Some(server) = Server::start(&[]).await else { return };
+    let store = server.open().await;
+    fill(&store).await;
+    let (key, range_end) = store.engine.layout.all();
+    let response = call(&store, RangeRequest { range_end, ..RangeRequest::get(key) }).await;
+    std::fs::write(recording("etcd-2"), response.encode_to_vec()).unwrap();
 }
