@@ -3,7 +3,8 @@
 //! # Flow
 //! A [`LeaderElector`] polls the Lease until it is missing, released, or unchanged for its whole duration. It then
 //! acquires the Lease with one compare-and-swap. The resulting [`Term`] lasts until renewal fails for too long or
-//! another process holds the Lease. The leader releases the Lease at shutdown.
+//! another process holds the Lease. The leader releases the Lease at shutdown. Standbys also watch the Lease, so they
+//! take over at once.
 //!
 //! # Guarantees
 //! - Clocks of different machines are never compared. A standby measures how long the Lease has been unchanged. The
@@ -23,12 +24,14 @@
 //!
 //! A suspension goes unnoticed if the wall clock is set back during it.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::names::DATA_DIR_ID;
 use allotment_machinery::sync::IgnorePoison;
+use futures::StreamExt;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -36,11 +39,12 @@ use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::client::Body;
 use kube::{Api, Client};
 use serde_json::json;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::{Env, LogThrottle, error_chain, is_conflict, log_failure};
+use super::{Env, LogThrottle, error_chain, is_conflict, log_failure, watch_object};
 
 const MANAGER: &str = "allot-controllers";
 /// The key of the data directory ID in its ConfigMap.
@@ -228,6 +232,30 @@ impl LeaderElector {
     ///
     /// Not cancel-safe: dropping the future can leave an acquired Lease without a leader until it expires.
     pub async fn acquire(&self, stop: &CancellationToken, standby: &CancellationToken) -> Acquired {
+        let released = Notify::new();
+        tokio::select! {
+            biased;
+            acquired = self.poll(stop, standby, &released) => acquired,
+            never = self.watch_releases(standby, &released) => match never {},
+        }
+    }
+
+    /// Notifies `released` whenever the holder gives up the Lease. A deletion does not count, because the holder
+    /// notices it only later. Errors are not logged: polling reports them, and needs no permission to watch.
+    async fn watch_releases(&self, standby: &CancellationToken, released: &Notify) -> Infallible {
+        standby.cancelled().await;
+        let mut states = watch_object(self.leases.clone(), &self.name);
+        loop {
+            match states.next().await {
+                Some(Ok(Some(lease))) if holder(&lease).is_empty() => released.notify_one(),
+                Some(Ok(_)) => {}
+                Some(Err(_)) | None => sleep(self.timing.retry_period()).await,
+            }
+        }
+    }
+
+    /// Tries to acquire the Lease periodically, and after each release.
+    async fn poll(&self, stop: &CancellationToken, standby: &CancellationToken, released: &Notify) -> Acquired {
         let mut previous: Option<ObservedLease> = None;
         loop {
             match self.try_acquire(&mut previous).await {
@@ -243,6 +271,7 @@ impl LeaderElector {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return Acquired::Stopped,
+                () = released.notified() => {}
                 () = sleep_until(self.next_attempt(Instant::now())) => {}
             }
         }
@@ -345,6 +374,11 @@ impl LeaderElector {
 /// Returns the data directory ID recorded in the Lease.
 fn recorded_data_dir_id(lease: &Lease) -> Option<&String> {
     lease.metadata.annotations.as_ref()?.get(DATA_DIR_ID)
+}
+
+/// Returns the holder's identity, which is empty after a release.
+fn holder(lease: &Lease) -> &str {
+    lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()).unwrap_or_default()
 }
 
 fn params() -> PostParams {
@@ -473,19 +507,31 @@ impl Term {
 
     /// Ends the term and releases the Lease, so that a standby does not have to wait for it to expire.
     pub async fn release(self) {
-        let LeaderElector { leases, name, env, timing, .. } = &self.elector;
+        let LeaderElector { leases, name, identity, env, timing, .. } = &self.elector;
         let until = self.validity.until();
         self.validity.set(Moment::now(env));
-        let mut lease = self.lease;
-        let now = MicroTime(env.now());
-        if let Some(spec) = &mut lease.spec {
-            spec.holder_identity = Some(String::new());
-            spec.lease_duration_seconds = Some(RELEASED_SECS);
-            spec.renew_time = Some(now.clone());
-            spec.acquire_time = Some(now);
-        }
+        let write = |mut lease: Lease| async move {
+            let now = MicroTime(env.now());
+            if let Some(spec) = &mut lease.spec {
+                spec.holder_identity = Some(String::new());
+                spec.lease_duration_seconds = Some(RELEASED_SECS);
+                spec.renew_time = Some(now.clone());
+                spec.acquire_time = Some(now);
+            }
+            leases.replace(name, &params(), &lease).await.map(drop)
+        };
+        let release = async {
+            match write(self.lease.clone()).await {
+                // The end of the term may have interrupted a renewal that the server stored.
+                Err(error) if is_conflict(&error) => match leases.get_opt(name).await? {
+                    Some(lease) if holder(&lease) == identity => write(lease).await,
+                    _ => Ok(()),
+                },
+                result => result,
+            }
+        };
         // If this fails, the standbys wait until the Lease expires.
-        match timeout_at(until.monotonic, timing.with_timeout(leases.replace(name, &params(), &lease))).await {
+        match timeout_at(until.monotonic, timing.with_timeout(release)).await {
             Ok(Err(error)) if !is_conflict(&error) => {
                 warn!(lease = %name, error = %error_chain(&error), "failed to release the Lease");
             }

@@ -258,8 +258,19 @@ async fn release_stops_writes_and_allows_fast_failover() {
     assert!(!next.is_finished() && can_write(&maps).await);
     term.release().await;
     assert!(!can_write(&maps).await);
-    let next = timeout(RETRY_PERIOD + Duration::from_millis(10), next).await.expect("failover within one retry period");
+    let next = timeout(Duration::from_millis(100), next).await.expect("failover before the next poll");
     assert!(can_write(&fixture.leader_client(&next.expect("no panic"))).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_succeeds_after_an_unconfirmed_renewal() {
+    let fixture = Fixture::new().await;
+    let (first, connection) = fixture.candidate("first");
+    let mut term = acquire(&first).await;
+    connection.next(Fault::LostResponse);
+    timeout(RETRY_PERIOD * 3 / 2, term.keep_renewing()).await.expect_err("the term lasts");
+    term.release().await;
+    assert_eq!(fixture.holder().await, "");
 }
 
 #[tokio::test(start_paused = true)]
