@@ -11,6 +11,7 @@ use allotment_machinery::object::metadata_mut;
 use allotment_store::Entry;
 
 use super::spec;
+use crate::registry::Kind;
 use crate::server::Context;
 
 /// The finalizer that blocks a CRD's deletion until its instances are deleted.
@@ -34,26 +35,31 @@ impl NamesInUse {
     pub(crate) async fn in_group(cx: &Context, group: &str, exclude: &str, entries: &[Arc<Entry>]) -> Self {
         let (mut names, registry) = (NamesInUse::default(), cx.tenant.registry());
         for kind in registry.kinds().filter(|kind| !kind.custom && kind.group == group) {
-            names.resources.extend([kind.plural.clone(), kind.singular.clone()]);
-            names.resources.extend(kind.short_names.iter().cloned());
-            names.kinds.extend([kind.kind.clone(), kind.list_kind.clone()]);
+            names.add_kind(kind);
         }
         // CRDs are named PLURAL.GROUP, so those of other groups need no parsing.
         for entry in entries {
-            let in_group = entry.name.strip_suffix(group).is_some_and(|prefix| prefix.ends_with('.'));
+            let in_group = entry.name.split_once('.').is_some_and(|(_, own)| own == group);
             if !in_group || *entry.name == *exclude {
+                continue;
+            }
+            if let Some(kind) = cx.tenant.compiled_kind(entry) {
+                names.add_kind(&kind);
                 continue;
             }
             cx.meter.spend(entry.body_len()).await;
             let crd = json::parse(&entry.body()).unwrap_or_default();
-            let Some(accepted) = crd.at(&["status", "acceptedNames"]).and_then(Value::as_object) else {
-                continue;
-            };
-            if crd.at(&["spec", "group"]).and_then(Value::as_str) == Some(group) {
+            if let Some(accepted) = crd.at(&["status", "acceptedNames"]).and_then(Value::as_object) {
                 names.add_accepted(accepted);
             }
         }
         names
+    }
+
+    fn add_kind(&mut self, kind: &Kind) {
+        self.resources.extend([kind.plural.clone(), kind.singular.clone()]);
+        self.resources.extend(kind.short_names.iter().cloned());
+        self.kinds.extend([kind.kind.clone(), kind.list_kind.clone()]);
     }
 
     fn add_accepted(&mut self, accepted: &Map) {

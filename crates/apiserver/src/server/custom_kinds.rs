@@ -115,7 +115,7 @@ impl TenantState {
     }
 
     /// Returns the kind that was built from this version of a CRD.
-    pub(super) fn compiled_kind(&self, entry: &Entry) -> Option<Arc<Kind>> {
+    pub(crate) fn compiled_kind(&self, entry: &Entry) -> Option<Arc<Kind>> {
         let state = self.custom_kinds.state.lock().ignore_poison();
         state.crds.get(&entry.name).filter(|(revision, _)| *revision == entry.revision)?.1.clone()
     }
