@@ -468,7 +468,8 @@ impl ExternalLandscape {
                 biased;
                 () = changes.next() => {
                     // Back off if another controller keeps reverting the repairs.
-                    sleep(exponential(DEBOUNCE, MAX_DEBOUNCE, changed.saturating_sub(BACKOFF_THRESHOLD))).await;
+                    let delay = exponential(DEBOUNCE, MAX_DEBOUNCE, changed.saturating_sub(BACKOFF_THRESHOLD));
+                    changes.skip_for(delay).await;
                     changed = changed.saturating_add(1);
                 }
                 () = sleep(RESYNC_INTERVAL) => changed = 0,

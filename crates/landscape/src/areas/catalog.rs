@@ -28,7 +28,7 @@ pub(super) const REVIEW_ACCESS: RequiredRule = RequiredRule {
 pub(crate) const AREA: Area = Area {
     name: "catalog",
     is_enabled: |settings| !settings.without_catalog,
-    crds: || super::parse_crds(include_str!("../../embedded/crds/catalog.jsonl")),
+    crds: include_str!("../../embedded/crds/catalog.jsonl"),
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::ForeignCatalog { found },
     namespaces: &[],

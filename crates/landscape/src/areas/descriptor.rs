@@ -8,12 +8,12 @@ use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 use k8s_openapi::api::admissionregistration::v1::{RuleWithOperations, ValidatingWebhook};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Resource;
 use kube::api::{ApiResource, DynamicObject};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::crd::EmbeddedCrd;
 use super::permissions::RequiredRule;
 use crate::admission::Context;
 use crate::error::LandscapeError;
@@ -25,8 +25,8 @@ pub(crate) struct Area {
     pub(crate) name: &'static str,
     /// Returns whether external mode uses the area. Embedded mode always installs all areas.
     pub(crate) is_enabled: fn(&Settings) -> bool,
-    /// Returns the area's CRDs, which also determine its webhook rules and conflict checks.
-    pub(crate) crds: fn() -> Vec<CustomResourceDefinition>,
+    /// The area's CRDs, one on each line. They also determine its webhook rules and conflict checks.
+    pub(crate) crds: &'static str,
     pub(crate) ownership: Ownership,
     /// Builds the error for a list of objects through which another system serves the area's kinds.
     pub(crate) conflict_error: fn(String) -> LandscapeError,
@@ -75,6 +75,10 @@ pub(crate) struct Manifest {
 }
 
 impl Area {
+    pub(crate) fn crds(&self) -> impl Iterator<Item = EmbeddedCrd> + use<> {
+        self.crds.lines().map(EmbeddedCrd)
+    }
+
     /// Returns webhook rules that match every write of the area's kinds, including their subresources.
     pub(crate) fn webhook_rules(&self) -> Vec<RuleWithOperations> {
         let resources = self.resources();
@@ -96,10 +100,10 @@ impl Area {
     /// Returns the plural names of the area's resources by API group, in the order of its CRDs.
     pub(crate) fn resources(&self) -> Vec<(String, Vec<String>)> {
         let mut groups: Vec<(String, Vec<String>)> = Vec::new();
-        for CustomResourceDefinition { spec, .. } in (self.crds)() {
-            match groups.iter_mut().find(|(group, _)| *group == spec.group) {
-                Some((_, plurals)) => plurals.push(spec.names.plural),
-                None => groups.push((spec.group, vec![spec.names.plural])),
+        for (plural, group) in self.crds().map(EmbeddedCrd::plural_and_group) {
+            match groups.iter_mut().find(|(known, _)| known == group) {
+                Some((_, plurals)) => plurals.push(plural.to_owned()),
+                None => groups.push((group.to_owned(), vec![plural.to_owned()])),
             }
         }
         groups

@@ -5,6 +5,7 @@
 
 pub(crate) mod catalog;
 pub(crate) mod controlplanes;
+mod crd;
 mod descriptor;
 pub(crate) mod gardener;
 #[cfg(test)]
@@ -21,9 +22,9 @@ use std::sync::Arc;
 
 use allotment_controllers::Settings;
 use k8s_openapi::api::rbac::v1::ClusterRole;
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
 use crate::admission::{BundledRoles, Chain, Context};
+pub(crate) use crd::EmbeddedCrd;
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 
@@ -42,12 +43,6 @@ pub(crate) const ALL: &[Area] = &[
 /// Returns the areas that `settings` enable.
 pub(crate) fn enabled(settings: &Settings) -> Vec<Area> {
     ALL.iter().copied().filter(|area| (area.is_enabled)(settings)).collect()
-}
-
-/// Parses a file with one CRD on each line. `cargo xtask fix` generates these files, because deriving the CRDs from the
-/// API types would take a third of the startup time.
-fn parse_crds(lines: &str) -> Vec<CustomResourceDefinition> {
-    lines.lines().map(|line| serde_json::from_str(line).expect("a test checks the generated CRDs")).collect()
 }
 
 /// Builds the admission chain of `areas`.

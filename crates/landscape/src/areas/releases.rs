@@ -11,7 +11,7 @@ pub(crate) const AREA: Area = Area {
     name: "releases",
     is_enabled: |_| false,
     // The CRD is a default object, so that a restart does not overwrite the CRD of a payload.
-    crds: Vec::new,
+    crds: "",
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[],

@@ -2,17 +2,21 @@
 //!
 //! The platform never takes over such kinds. It refuses to start unless the affected area is disabled.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use crate::areas::{Area, Ownership};
 use crate::error::{LandscapeError, call_failed};
-use crate::install::manifests::is_installed_by_us;
+use crate::install::crds;
 
 /// Checks that no APIService delegates an area's API group to another server.
 pub(crate) async fn check_api_services(client: &Client, areas: &[Area]) -> Result<(), LandscapeError> {
+    // Usually there is none, and one list shows that.
+    let groups: Vec<&str> = areas.iter().flat_map(Area::crds).map(|crd| crd.plural_and_group().1).collect();
+    if foreign_api_services(client, |name| groups.contains(&name)).await?.is_none() {
+        return Ok(());
+    }
     for area in areas {
         if let Some(found) = delegating_api_services(client, area).await? {
             return Err((area.conflict_error)(found));
@@ -64,15 +68,13 @@ async fn foreign_api_services(
 
 /// Describes the area's resources that have a foreign CRD or are served without one.
 async fn foreign_resources(client: &Client, area: &Area) -> Result<Option<String>, LandscapeError> {
-    let crds = Api::<CustomResourceDefinition>::all(client.clone());
     let (mut found, mut undefined) = (Vec::new(), Vec::new());
-    for desired in (area.crds)() {
-        let name = desired.name_any();
-        let existing = crds.get_opt(&name).await;
-        match existing.map_err(|error| call_failed(format!("read CRD {name}"), error))? {
-            Some(existing) if is_installed_by_us(&existing, &desired)? => {}
+    for desired in area.crds() {
+        let name = desired.name();
+        match crds::get(client, name).await? {
+            Some(existing) if crds::is_installed_by_us(&existing, &desired.parse()) => {}
             Some(_) => found.push(format!("CustomResourceDefinition {name}")),
-            None => undefined.push(name),
+            None => undefined.push(name.to_owned()),
         }
     }
     for (group, _) in area.resources() {
@@ -107,6 +109,7 @@ async fn served(client: &Client, name: &str) -> Result<Vec<(String, String)>, La
 mod tests {
     use allotment_api::catalog::GROUP;
     use http::{Request, Response};
+    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
     use kube::client::Body;
     use serde_json::{Value, json};
 
@@ -176,7 +179,7 @@ mod tests {
     #[tokio::test]
     async fn reports_only_foreign_resources() {
         let kinds = ["cloudprofiles", "privatecloudprofiles", "shoots"];
-        let ours = catalog::AREA.crds;
+        let ours = allotment_api::catalog::crds;
         let check = async |crds: Vec<CustomResourceDefinition>, resources: &[&str], expect: Option<&str>| {
             let found = foreign_resources(&server(crds, resources), &catalog::AREA).await.expect("a response");
             assert_eq!(found.as_deref(), expect);

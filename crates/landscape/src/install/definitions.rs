@@ -1,12 +1,12 @@
 //! The CRDs of a set of areas.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use allotment_machinery::json::Value;
 
-use crate::areas::{self, Area};
+use crate::areas::{self, Area, EmbeddedCrd};
 
 /// The platform's CRDs. A caller can load them on another thread while the store opens.
 #[derive(Debug)]
-pub struct Definitions(pub(super) Vec<Vec<CustomResourceDefinition>>);
+pub struct Definitions(pub(super) Vec<Vec<Value>>);
 
 impl Definitions {
     /// Loads the CRDs of all areas.
@@ -16,6 +16,6 @@ impl Definitions {
 
     /// Loads one list of CRDs for each of `areas`.
     pub(crate) fn of(areas: &[Area]) -> Self {
-        Definitions(areas.iter().map(|area| (area.crds)()).collect())
+        Definitions(areas.iter().map(|area| area.crds().map(EmbeddedCrd::parse).collect()).collect())
     }
 }

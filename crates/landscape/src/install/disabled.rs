@@ -8,7 +8,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{Api, Client, ResourceExt};
 
 use super::conflicts::delegating_api_services;
-use super::manifests::INSTALLED_BY;
+use crate::admission::INSTALLED_BY;
 use crate::areas::{self, Area, write_rule};
 use crate::error::{LandscapeError, call_failed};
 

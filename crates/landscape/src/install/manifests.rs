@@ -1,35 +1,26 @@
 //! Installs namespaces, CRDs, roles and default objects.
 
-use std::time::Duration;
-
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
-use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure, watch_object};
+use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure};
 use allotment_controllers::strict_defaults::{INITIALIZED_MARKER, STRICT_DEFAULTS};
-use futures::TryStreamExt;
-use futures::future::{ready, try_join_all};
+use allotment_machinery::json::Value;
+use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
+use kube::api::{ObjectMeta, PartialObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
-use serde::Serialize;
 
-pub(super) use crate::admission::INSTALLED_BY;
 use crate::areas::{Area, Defaults, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::definitions::Definitions;
-use crate::install::{purposes, roles};
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+use crate::install::{crds, purposes, roles};
 
 /// A `resourceVersion` that no CRD has. An apply with it creates a missing CRD, and conflicts with an existing one.
 const UNMATCHED_VERSION: &str = "1";
 /// Maximum number of times to apply a CRD. A new CRD changes a few times until it is established.
 const MAX_APPLY_ATTEMPTS: usize = 8;
-
-/// Timeout for an applied CRD to become established.
-const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An installer for one API server and field manager.
 pub(crate) struct Installer<'a> {
@@ -143,60 +134,40 @@ impl<'a> Installer<'a> {
         try_join_all(installs).await.map(drop)
     }
 
-    async fn ensure_crd(&self, area: &Area, mut desired: CustomResourceDefinition) -> Result<(), LandscapeError> {
-        desired.annotations_mut().insert(INSTALLED_BY.to_owned(), VERSION.to_owned());
-        let api = Api::<CustomResourceDefinition>::all(self.client.clone());
-        let name = desired.name_any();
-        let mut attempts = 1;
-        let current = loop {
-            let existing = api.get_opt(&name).await;
-            let existing = existing.map_err(|error| call_failed(format!("read CRD {name}"), error))?;
+    async fn ensure_crd(&self, area: &Area, mut desired: Value) -> Result<(), LandscapeError> {
+        let name = crds::name(&desired).to_owned();
+        for attempt in 1.. {
+            let existing = crds::get(&self.client, &name).await?;
             // With the precondition, a former leader's delayed write cannot replace the CRD of a newer version.
-            desired.metadata.resource_version = match existing {
-                Some(existing) if is_newer(&existing) => break existing,
-                Some(existing)
-                    if is_current_version(&existing)
-                        && covers(&to_value(&existing.spec)?, &to_value(&desired.spec)?) =>
-                {
-                    break existing;
-                }
-                Some(existing) if self.preserves(area, &existing, &desired)? => return Ok(()),
-                Some(existing) => existing.metadata.resource_version,
-                None => Some(UNMATCHED_VERSION.to_owned()),
+            let replaced = match &existing {
+                Some(existing) if crds::is_up_to_date(existing, &desired) => match crds::is_established(existing) {
+                    true => return Ok(()),
+                    false => break,
+                },
+                Some(existing) if self.preserves(area, existing, &desired) => return Ok(()),
+                Some(existing) => crds::resource_version(existing),
+                None => UNMATCHED_VERSION,
             };
-            match api.patch(&name, &PatchParams::apply(self.manager).force(), &Patch::Apply(&desired)).await {
-                Err(error) if is_conflict(&error) && attempts < MAX_APPLY_ATTEMPTS => attempts += 1,
-                applied => {
-                    let applied = applied.map_err(|error| call_failed(format!("apply CRD {name}"), error))?;
-                    self.report_repair(&desired, &applied).await?;
-                    break applied;
+            match crds::apply(&self.client, self.manager, &mut desired, replaced).await {
+                Err(error) if is_conflict(&error) && attempt < MAX_APPLY_ATTEMPTS => {}
+                Err(error) => return Err(call_failed(format!("apply CRD {name}"), error)),
+                Ok(applied) => {
+                    self.report_repair(replaced, &applied).await?;
+                    break;
                 }
             }
-        };
-        if is_established(Some(&current)) {
-            return Ok(());
         }
-        let established = watch_object(api, &name).try_any(|crd| ready(is_established(crd.as_ref())));
-        match tokio::time::timeout(ESTABLISHED_TIMEOUT, established).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => {
-                let source = Box::new(error);
-                Err(LandscapeError::Wait { what: format!("CRD {name}"), source })
-            }
-            Err(error) => Err(LandscapeError::Wait { what: format!("CRD {name}"), source: Box::new(error) }),
-        }
+        crds::wait_until_established(&self.client, &name).await
     }
 
-    /// Reports a repair, unless the apply changed nothing. `sent` has the resourceVersion that it replaced.
-    async fn report_repair(
-        &self,
-        sent: &CustomResourceDefinition,
-        applied: &CustomResourceDefinition,
-    ) -> Result<(), LandscapeError> {
-        let replaced = sent.resource_version();
-        let Some(env) = self.repairs.as_ref().filter(|_| replaced != applied.resource_version()) else { return Ok(()) };
-        let text = match replaced.as_deref() {
-            Some(UNMATCHED_VERSION) => "recreated the deleted CRD; its objects were deleted with it",
+    /// Reports a repair, unless the CRD in the response `applied` still has the resourceVersion `replaced`.
+    async fn report_repair(&self, replaced: &str, applied: &str) -> Result<(), LandscapeError> {
+        let Some(env) = &self.repairs else { return Ok(()) };
+        let applied: &PartialObjectMeta<CustomResourceDefinition> = &serde_json::from_str(applied)
+            .map_err(|error| call_failed("read a repaired CRD".to_owned(), kube::Error::SerdeError(error)))?;
+        let text = match replaced {
+            _ if applied.metadata.resource_version.as_deref() == Some(replaced) => return Ok(()),
+            UNMATCHED_VERSION => "recreated the deleted CRD; its objects were deleted with it",
             _ => "repaired the modified CRD; objects may have been stored without its schema",
         };
         let name = applied.name_any();
@@ -206,22 +177,18 @@ impl<'a> Installer<'a> {
     }
 
     /// Returns whether `existing` is a foreign CRD that must not be overwritten, and logs it if so.
-    fn preserves(
-        &self,
-        area: &Area,
-        existing: &CustomResourceDefinition,
-        desired: &CustomResourceDefinition,
-    ) -> Result<bool, LandscapeError> {
+    fn preserves(&self, area: &Area, existing: &Value, desired: &Value) -> bool {
         let Some(throttle) = &self.foreign_log else {
             // Even on the embedded server, an external Gardener provider may have installed its own kinds.
-            return Ok(desired.spec.group == allotment_api::gardener::GROUP && !is_installed_by_us(existing, desired)?);
+            return crds::group(desired) == allotment_api::gardener::GROUP
+                && !crds::is_installed_by_us(existing, desired);
         };
-        if area.ownership == Ownership::Groups || is_installed_by_us(existing, desired)? {
-            return Ok(false);
+        if area.ownership == Ownership::Groups || crds::is_installed_by_us(existing, desired) {
+            return false;
         }
-        let error = (area.conflict_error)(format!("CustomResourceDefinition {}", existing.name_any()));
+        let error = (area.conflict_error)(format!("CustomResourceDefinition {}", crds::name(existing)));
         log_failure(throttle, "skipping a CRD that another system installed", &error);
-        Ok(true)
+        true
     }
 
     async fn create(&self, Manifest { resource, object }: Manifest) -> Result<(), LandscapeError> {
@@ -234,108 +201,9 @@ impl<'a> Installer<'a> {
     }
 }
 
-/// Returns whether a newer version installed the CRD. Downgrading it would drop stored fields.
-fn is_newer(crd: &CustomResourceDefinition) -> bool {
-    let numbers = |version: &str| version.split('.').map(|part| part.parse().unwrap_or(0)).collect::<Vec<u64>>();
-    let version = crd.annotations().get(INSTALLED_BY);
-    version.is_some_and(|version| numbers(version) > numbers(VERSION))
-}
-
-fn is_current_version(crd: &CustomResourceDefinition) -> bool {
-    crd.annotations().get(INSTALLED_BY).is_some_and(|version| version == VERSION)
-}
-
-/// Returns whether any version of the platform installed the CRD, or it contains the desired spec.
-pub(crate) fn is_installed_by_us(
-    existing: &CustomResourceDefinition,
-    desired: &CustomResourceDefinition,
-) -> Result<bool, LandscapeError> {
-    if existing.annotations().contains_key(INSTALLED_BY) {
-        return Ok(true);
-    }
-    // A CRD that was applied from an earlier release's manifests has other descriptions.
-    let mut desired = to_value(&desired.spec)?;
-    remove_descriptions(&mut desired);
-    Ok(covers(&to_value(&existing.spec)?, &desired))
-}
-
-fn remove_descriptions(value: &mut serde_json::Value) {
-    if let Some(fields) = value.as_object_mut() {
-        // A property named `description` is an object, and stays.
-        fields.retain(|name, value| name != "description" || !value.is_string());
-        fields.values_mut().for_each(remove_descriptions);
-    } else if let Some(items) = value.as_array_mut() {
-        items.iter_mut().for_each(remove_descriptions);
-    }
-}
-
-fn is_established(crd: Option<&CustomResourceDefinition>) -> bool {
-    let status = crd.and_then(|crd| crd.status.as_ref());
-    let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-    conditions.iter().any(|condition| condition.type_ == "Established" && condition.status == "True")
-}
-
-/// Returns whether `existing` contains every field of `desired`. The server adds defaults, so they are rarely equal.
-fn covers(existing: &serde_json::Value, desired: &serde_json::Value) -> bool {
-    use serde_json::Value;
-    match (existing, desired) {
-        (Value::Object(existing), Value::Object(desired)) => {
-            desired.iter().all(|(key, value)| existing.get(key).is_some_and(|found| covers(found, value)))
-        }
-        (Value::Array(existing), Value::Array(desired)) => {
-            existing.len() == desired.len() && existing.iter().zip(desired).all(|(found, value)| covers(found, value))
-        }
-        _ => existing == desired,
-    }
-}
-
 fn ignore_conflict<T>(result: Result<T, kube::Error>, what: impl FnOnce() -> String) -> Result<(), LandscapeError> {
     match result {
         Err(error) if !is_conflict(&error) => Err(call_failed(what(), error)),
         _ => Ok(()),
-    }
-}
-
-fn to_value<T: Serialize>(object: &T) -> Result<serde_json::Value, LandscapeError> {
-    let kind = "CustomResourceDefinition";
-    serde_json::to_value(object).map_err(|error| LandscapeError::Manifest { kind, source: Box::new(error) })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn detects_crds_of_newer_versions() {
-        for (version, expect) in
-            [(Some("999.0.0"), true), (Some("0.0.9"), false), (Some(VERSION), false), (None, false)]
-        {
-            let mut crd = allotment_api::crds().remove(0);
-            if let Some(version) = version {
-                crd.annotations_mut().insert(INSTALLED_BY.to_owned(), version.to_owned());
-            }
-            assert_eq!(is_newer(&crd), expect, "{version:?}");
-            assert_eq!(is_current_version(&crd), version == Some(VERSION));
-        }
-    }
-
-    #[test]
-    fn server_defaults_are_not_drift() {
-        let desired = json!({"a": [{"b": 1}], "c": "x"});
-        assert!(covers(&json!({"a": [{"b": 1, "default": true}], "c": "x", "d": {}}), &desired));
-        assert!(!covers(&json!({"a": [{"b": 2}], "c": "x"}), &desired));
-        assert!(!covers(&json!({"a": [{"b": 1}, {}], "c": "x"}), &desired));
-    }
-
-    #[test]
-    fn adopts_crds_that_differ_only_in_descriptions() {
-        let desired = allotment_api::catalog::crds().remove(0);
-        let adopts = |from: &str, to: &str| {
-            let existing = serde_json::to_string(&desired).expect("JSON").replace(from, to);
-            is_installed_by_us(&serde_json::from_str(&existing).expect("a CRD"), &desired).expect("comparable CRDs")
-        };
-        assert!(adopts(r#""description":""#, r#""description":"Older wording. "#));
-        assert!(!adopts(r#""type":"string""#, r#""type":"integer""#));
     }
 }

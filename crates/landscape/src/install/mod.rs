@@ -1,6 +1,7 @@
 //! Installation of the platform on an API server, and the checks that precede it.
 
 pub(crate) mod conflicts;
+mod crds;
 pub(crate) mod definitions;
 pub(crate) mod destination;
 pub(crate) mod disabled;

@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn rules_of_every_area_cover_its_crds() {
         for area in areas::ALL {
-            for crd in (area.crds)() {
-                let (group, plural) = (crd.spec.group.as_str(), crd.spec.names.plural.as_str());
+            for crd in area.crds() {
+                let (plural, group) = crd.plural_and_group();
                 let covers = |rule: &RequiredRule| {
                     rule.groups.contains(&group) && (rule.resources.contains(&"*") || rule.resources.contains(&plural))
                 };

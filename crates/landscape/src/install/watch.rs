@@ -1,7 +1,6 @@
 //! Watches the installed webhook configurations, CRDs, webhook CA and admission key.
 
 use std::fmt::Debug;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
@@ -17,7 +16,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::admission_key::KEY_SECRET;
-use crate::areas::Area;
+use crate::areas::{Area, EmbeddedCrd};
 use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY};
 
 /// Delay after a watch error. Periodic reconciliation covers any missed events.
@@ -33,6 +32,11 @@ impl Changes {
         if self.0.next().await.is_none() {
             std::future::pending::<()>().await;
         }
+    }
+
+    /// Waits for `delay`, and discards the changes meanwhile. One reconciliation then covers them all.
+    pub(crate) async fn skip_for(&mut self, delay: Duration) {
+        self.0.by_ref().take_until(tokio::time::sleep(delay)).count().await;
     }
 }
 
@@ -54,12 +58,9 @@ pub(crate) fn changes(client: &Client, areas: &[Area]) -> Changes {
 
 /// Starts watching the CRDs of `areas`.
 pub(crate) fn crd_changes(client: &Client, areas: &[Area], throttle: &LogThrottle) -> BoxStream<'static, ()> {
-    let loaders: Vec<_> = areas.iter().map(|area| area.crds).collect();
-    // Loading the CRDs is expensive, and most platforms never see one change.
-    let names =
-        LazyLock::new(move || loaders.iter().flat_map(|load| load()).map(|crd| crd.name_any()).collect::<Vec<_>>());
+    let names: Vec<&str> = areas.iter().flat_map(Area::crds).map(EmbeddedCrd::name).collect();
     let crds = Api::<PartialObjectMeta<CustomResourceDefinition>>::all(client.clone());
-    watch_kind(crds, watcher::Config::default(), move |name| names.contains(&name), throttle)
+    watch_kind(crds, watcher::Config::default(), move |name| names.contains(&name.as_str()), throttle)
 }
 
 /// Watches the objects of one kind whose name is relevant. A list produces a single notification.
@@ -97,4 +98,21 @@ where
             }
         })
         .boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn burst_of_changes_is_reported_once() {
+        let later = stream::once(tokio::time::sleep(Duration::from_secs(2)));
+        let mut changes = Changes(stream::select_all([stream::iter([(); 5]).chain(later).boxed()]));
+        changes.next().await;
+        changes.skip_for(Duration::from_secs(1)).await;
+        assert_eq!(changes.next().now_or_never(), None);
+        tokio::time::timeout(Duration::from_secs(2), changes.next()).await.expect("the later change");
+    }
 }
