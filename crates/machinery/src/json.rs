@@ -6,10 +6,13 @@
 mod map;
 mod number;
 mod parse;
+#[doc(hidden)]
+pub mod scan;
 mod write;
 
 use std::cmp::Ordering;
 
+pub(crate) use map::Key;
 pub use map::Map;
 pub use number::Number;
 pub(crate) use parse::parse_first_within;

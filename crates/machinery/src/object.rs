@@ -7,7 +7,7 @@
 //! The resulting bytes are never encoded again. A list item uses them unchanged, and a single object only needs
 //! `apiVersion` and `kind` inserted after the opening brace.
 
-use crate::json::{Map, Value, write_compact, write_string};
+use crate::json::{Map, Value, scan, write_compact, write_string};
 
 /// An encoded object that has no `resourceVersion` yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,24 +76,7 @@ pub fn type_prefix(api_version: &str, kind: &str) -> Vec<u8> {
 /// storage encoding.
 pub fn stored_metadata(body: &[u8]) -> Option<&[u8]> {
     let rest = body.strip_prefix(b"{\"metadata\":")?;
-    let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
-    for (at, byte) in rest.iter().enumerate() {
-        match byte {
-            _ if escaped => escaped = false,
-            b'\\' if in_string => escaped = true,
-            b'"' => in_string = !in_string,
-            _ if in_string => {}
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' => {
-                depth = depth.checked_sub(1)?;
-                if depth == 0 {
-                    return rest.get(..=at);
-                }
-            }
-            _ => {}
-        }
-    }
-    None
+    rest.get(..scan::value_length(rest)?)
 }
 
 /// Returns `metadata.<field>` if it is a string.

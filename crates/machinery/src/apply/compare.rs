@@ -35,9 +35,9 @@ impl Comparison {
             return self;
         }
         Comparison {
-            removed: self.removed.recursive_difference(fields),
-            modified: self.modified.recursive_difference(fields),
-            added: self.added.recursive_difference(fields),
+            removed: self.removed.into_recursive_difference(fields),
+            modified: self.modified.into_recursive_difference(fields),
+            added: self.added.into_recursive_difference(fields),
         }
     }
 

@@ -4,7 +4,7 @@
 use super::element::{ElementError, PathElement};
 use super::scalar;
 use super::set::{FieldSet, Node};
-use crate::json::{Map, Value};
+use crate::json::{Key, Map, Value};
 
 /// An error decoding `FieldsV1`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,7 +46,7 @@ fn read(value: &Value) -> Result<(bool, FieldSet), FieldsError> {
         Value::Null => return Ok((true, FieldSet::new())),
         other => return Err(FieldsError::NoObject(other.type_name())),
     };
-    let mut children = FieldSet::new();
+    let mut children = FieldSet::with_capacity(map.len());
     let mut is_member = false;
     for (key, value) in map.iter() {
         if key == "." {
@@ -65,14 +65,18 @@ fn read(value: &Value) -> Result<(bool, FieldSet), FieldsError> {
 }
 
 fn write(set: &FieldSet, is_member: bool) -> Map {
-    let mut entries = Vec::with_capacity(set.nodes().len() + 1);
-    if is_member && !set.is_empty() {
-        entries.push((".".to_owned(), Value::Object(Map::new())));
+    if set.is_empty() {
+        return Map::new();
+    }
+    let mut entries = Vec::with_capacity(set.nodes().len() + usize::from(is_member));
+    if is_member {
+        entries.push((Key::const_new("."), Value::Object(Map::new())));
     }
     for node in set.nodes() {
-        entries.push((node.element.text(), Value::Object(write(&node.children, node.member))));
+        let key = node.element.name().map_or_else(|| node.element.text().into(), |name| Key::const_new("f:") + name);
+        entries.push((key, Value::Object(write(&node.children, node.member))));
     }
-    Map::from_iter(entries)
+    Map::from_entries(entries)
 }
 
 fn write_text(set: &FieldSet, is_member: bool, out: &mut String) {

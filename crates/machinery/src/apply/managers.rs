@@ -197,10 +197,10 @@ impl Managers {
     /// the latest merged timestamp.
     pub(super) fn merge_old_updates(&mut self) {
         let updaters = self.entries.keys().filter(|id| id.operation == ManagerOperation::Update);
-        let mut updaters: Vec<ManagerId> = updaters.cloned().collect();
-        if updaters.len() <= MAX_UPDATE_MANAGERS {
+        if updaters.clone().count() <= MAX_UPDATE_MANAGERS {
             return;
         }
+        let mut updaters: Vec<ManagerId> = updaters.cloned().collect();
         let time = |id: &ManagerId| self.entries[id].time.clone().unwrap_or_else(|| EPOCH.to_owned());
         updaters.sort_by_cached_key(|id| (time(id), id.sort_key()));
         let mut first_of_version: BTreeMap<String, ManagerId> = BTreeMap::new();
@@ -258,19 +258,20 @@ fn decode_entry(entry: &Map, index: usize) -> Result<(ManagerId, Managed), Manag
 }
 
 fn encode_entry(id: &ManagerId, managed: &Managed) -> Value {
-    let mut entry = vec![
-        ("apiVersion".to_owned(), Value::from(managed.api_version.as_str())),
-        ("fieldsType".to_owned(), Value::from("FieldsV1")),
-        ("fieldsV1".to_owned(), managed.fields.to_fields()),
-    ];
+    let mut entry = Vec::with_capacity(7);
+    entry.extend([
+        ("apiVersion".into(), Value::from(managed.api_version.as_str())),
+        ("fieldsType".into(), Value::from("FieldsV1")),
+        ("fieldsV1".into(), managed.fields.to_fields()),
+    ]);
     let mut text = |name: &str, value: &str| {
         if !value.is_empty() {
-            entry.push((name.to_owned(), Value::from(value)));
+            entry.push((name.into(), Value::from(value)));
         }
     };
     text("manager", &id.name);
     text("operation", id.operation.as_str());
     text("subresource", &id.subresource);
     text("time", managed.time.as_deref().unwrap_or_default());
-    Value::Object(Map::from_iter(entry))
+    Value::Object(Map::from_entries(entry))
 }

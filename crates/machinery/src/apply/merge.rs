@@ -49,13 +49,13 @@ fn merge_maps(map: &MapAtom<'_>, live: &Map, applied: &Map) -> Map {
     let (mut left, mut right) = (live.iter().peekable(), applied.iter().peekable());
     loop {
         let name = match (left.peek(), right.peek()) {
-            (None, None) => return Map::from_iter(out),
+            (None, None) => return Map::from_entries(out),
             (Some((name, _)), None) | (None, Some((name, _))) => *name,
             (Some((old, _)), Some((new, _))) => *old.min(new),
         };
         let old = left.next_if(|(key, _)| *key == name).map(|(_, value)| value);
         let new = right.next_if(|(key, _)| *key == name).map(|(_, value)| value);
-        out.extend(merge_values(old, new, map.child_type(name)).map(|value| (name.to_owned(), value)));
+        out.extend(merge_values(old, new, map.child_type(name)).map(|value| (name.into(), value)));
     }
 }
 

@@ -7,7 +7,7 @@ use super::types::{MapAtom, TypeRef};
 
 /// Returns `set` adjusted to the current type `ty`, or `None` if it needs no change.
 pub fn reconcile(set: &FieldSet, ty: TypeRef<'_>) -> Option<FieldSet> {
-    match reconcile_value(set, ty, false) {
+    match reconcile_value(set, ty) {
         Outcome::Changed(set) => Some(set),
         // The root object cannot be owned, even if it is atomic.
         Outcome::Unchanged | Outcome::Atomic => None,
@@ -22,14 +22,14 @@ enum Outcome {
     Atomic,
 }
 
-/// Reconciles the children of one value. `is_leaf` is true if the value is a member with no children.
-fn reconcile_value(set: &FieldSet, ty: TypeRef<'_>, is_leaf: bool) -> Outcome {
+/// Reconciles the children of one value.
+fn reconcile_value(set: &FieldSet, ty: TypeRef<'_>) -> Outcome {
     let atom = ty.resolve();
     if let Some(map) = atom.map {
         if is_undeclared(&map) {
             return Outcome::Unchanged;
         }
-        if !is_leaf && map.atomic {
+        if map.atomic {
             return if set.is_empty() { Outcome::Unchanged } else { Outcome::Atomic };
         }
         return reconcile_children(set, |element| match element {
@@ -41,7 +41,7 @@ fn reconcile_value(set: &FieldSet, ty: TypeRef<'_>, is_leaf: bool) -> Outcome {
         return Outcome::Unchanged;
     }
     match atom.list {
-        Some(list) if !is_leaf && list.atomic => Outcome::Atomic,
+        Some(list) if list.atomic => Outcome::Atomic,
         Some(list) => reconcile_children(set, |_| list.element()),
         None => Outcome::Unchanged,
     }
@@ -53,23 +53,24 @@ fn is_undeclared(map: &MapAtom<'_>) -> bool {
 }
 
 fn reconcile_children<'a>(set: &FieldSet, child_type: impl Fn(&PathElement) -> TypeRef<'a>) -> Outcome {
-    let mut changed = false;
-    let mut out = FieldSet::new();
-    for node in set.nodes() {
+    // Schemas rarely change, so nothing is copied until a node does.
+    let mut changed = Vec::new();
+    for (index, node) in set.nodes().iter().enumerate().filter(|(_, node)| !node.children.is_empty()) {
         let ty = child_type(&node.element);
-        let is_leaf = node.member && node.children.is_empty();
-        let outcome = if ty.is_nothing() { Outcome::Unchanged } else { reconcile_value(&node.children, ty, is_leaf) };
-        out.push(match outcome {
-            Outcome::Unchanged => node.clone(),
-            Outcome::Changed(children) => {
-                changed = true;
-                Node { children, ..node.clone() }
-            }
-            Outcome::Atomic => {
-                changed = true;
-                Node { element: node.element.clone(), member: true, children: FieldSet::new() }
-            }
-        });
+        let outcome = if ty.is_nothing() { Outcome::Unchanged } else { reconcile_value(&node.children, ty) };
+        let (member, children) = match outcome {
+            Outcome::Unchanged => continue,
+            Outcome::Changed(children) => (node.member, children),
+            Outcome::Atomic => (true, FieldSet::new()),
+        };
+        changed.push((index, Node { element: node.element.clone(), member, children }));
     }
-    if changed { Outcome::Changed(out) } else { Outcome::Unchanged }
+    if changed.is_empty() {
+        return Outcome::Unchanged;
+    }
+    let (mut changed, mut out) = (changed.into_iter().peekable(), FieldSet::new());
+    for (index, node) in set.nodes().iter().enumerate() {
+        out.push(changed.next_if(|(at, _)| *at == index).map_or_else(|| node.clone(), |(_, node)| node));
+    }
+    Outcome::Changed(out)
 }

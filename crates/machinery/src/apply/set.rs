@@ -31,6 +31,10 @@ impl FieldSet {
         FieldSet { nodes: Vec::new() }
     }
 
+    pub(super) fn with_capacity(nodes: usize) -> Self {
+        FieldSet { nodes: Vec::with_capacity(nodes) }
+    }
+
     /// Creates a set that contains only `path`. An empty path yields an empty set, because the root cannot be owned.
     pub fn of_path(path: &[PathElement]) -> Self {
         let mut set = FieldSet::new();
@@ -129,47 +133,50 @@ impl FieldSet {
     /// Returns the fields that are not in `other`. Children of a removed field are kept.
     #[must_use]
     pub fn difference(&self, other: &FieldSet) -> FieldSet {
-        self.without(other, false)
+        self.clone().into_difference(other)
     }
 
     /// Computes [`FieldSet::difference`] in place.
     #[must_use]
     pub(super) fn into_difference(mut self, other: &FieldSet) -> FieldSet {
-        if other.is_empty() {
-            return self;
-        }
-        self.nodes.retain_mut(|node| {
-            if let Some(removed) = other.find(&node.element) {
-                node.member &= !removed.member;
-                node.children = std::mem::take(&mut node.children).into_difference(&removed.children);
-            }
-            node.member || !node.children.is_empty()
-        });
+        self.subtract(other, false);
         self
     }
 
     /// Returns the fields that are neither in `other` nor descendants of its members.
     #[must_use]
     pub fn recursive_difference(&self, other: &FieldSet) -> FieldSet {
-        self.without(other, true)
+        self.clone().into_recursive_difference(other)
     }
 
-    fn without(&self, other: &FieldSet, recursive: bool) -> FieldSet {
+    /// Computes [`FieldSet::recursive_difference`] in place.
+    #[must_use]
+    pub(super) fn into_recursive_difference(mut self, other: &FieldSet) -> FieldSet {
+        self.subtract(other, true);
+        self
+    }
+
+    fn subtract(&mut self, other: &FieldSet, recursive: bool) {
         if other.is_empty() {
-            return self.clone();
+            return;
         }
-        let mut out = FieldSet::new();
-        self.zip(other, |pair| match pair {
-            Pair::Left(node) => out.push(node.clone()),
-            Pair::Right(_) => {}
-            Pair::Both(_, right) if recursive && right.member => {}
-            Pair::Both(left, right) => out.push(Node {
-                element: left.element.clone(),
-                member: left.member && !right.member,
-                children: left.children.without(&right.children, recursive),
-            }),
+        self.nodes.retain_mut(|node| match other.find(&node.element) {
+            None => true,
+            Some(removed) if recursive && removed.member => false,
+            Some(removed) => {
+                node.member &= !removed.member;
+                node.children.subtract(&removed.children, recursive);
+                node.member || !node.children.is_empty()
+            }
         });
-        out
+    }
+
+    /// Returns whether `other` has every member of this set.
+    pub(super) fn is_subset(&self, other: &FieldSet) -> bool {
+        self.nodes.iter().all(|node| {
+            let found = other.find(&node.element);
+            found.is_some_and(|found| (found.member || !node.member) && node.children.is_subset(&found.children))
+        })
     }
 
     /// Walks both sets in order.

@@ -35,7 +35,7 @@ fn visit_value(value: &Value, ty: TypeRef<'_>) -> (bool, FieldSet) {
 }
 
 fn visit_map(map: &MapAtom<'_>, object: &Map) -> FieldSet {
-    let mut set = FieldSet::new();
+    let mut set = FieldSet::with_capacity(object.len());
     for (name, child) in object.iter() {
         let declared = map.field(name);
         let (is_member, children) = visit_value(child, declared.unwrap_or_else(|| map.element()));

@@ -146,8 +146,11 @@ impl<'a> FieldManager<'a> {
         } else {
             managers
         };
+        if self.manager != KUBECTL {
+            return self.apply_once(live, config, managers, force);
+        }
         let mut applied = match self.apply_once(live, config, managers.clone(), force) {
-            Err(UpdateError::Conflicts(conflicts)) if self.manager == KUBECTL => {
+            Err(UpdateError::Conflicts(conflicts)) => {
                 let remaining = self.without_last_applied(live, conflicts);
                 if !remaining.0.is_empty() {
                     return Err(UpdateError::Conflicts(remaining));
@@ -156,9 +159,7 @@ impl<'a> FieldManager<'a> {
             }
             result => result?,
         };
-        if self.manager == KUBECTL {
-            update_last_applied(&mut applied.object, config);
-        }
+        update_last_applied(&mut applied.object, config);
         Ok(applied)
     }
 

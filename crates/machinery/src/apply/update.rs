@@ -110,8 +110,9 @@ impl<'a> Updater<'a> {
         ty.ok_or_else(|| UpdateError::Failed(format!("no corresponding type for {}", self.version)))
     }
 
-    fn reset(&self, version: &str) -> FieldSet {
-        self.versions.reset_fields(version).cloned().unwrap_or_default()
+    fn reset(&self, version: &str) -> &'a FieldSet {
+        static NONE: FieldSet = FieldSet::new();
+        self.versions.reset_fields(version).unwrap_or(&NONE)
     }
 
     fn convert<'o>(&self, from: &Versioned<'o>, to: &str) -> Result<Versioned<'o>, ConversionError> {
@@ -132,11 +133,7 @@ impl<'a> Updater<'a> {
     /// fields, which the updater now owns.
     pub(super) fn update(&self, live: &Map, new: &Map, managers: &mut Managers) -> Result<FieldSet, UpdateError> {
         self.reconcile_all(live, managers)?;
-        let comparison = self.transfer_ownership(live, new, managers, None, true)?;
-        if comparison.modified.is_empty() {
-            return Ok(comparison.added);
-        }
-        Ok(comparison.modified.union(&comparison.added))
+        self.transfer_ownership(live, new, managers, None, true)
     }
 
     /// Applies `config` as the manager `id`. Returns the new object, or `None` if it equals `live`.
@@ -151,9 +148,11 @@ impl<'a> Updater<'a> {
         let ty = self.request_type()?;
         self.reconcile_all(live, managers)?;
         let merged = merge(live, config, ty);
-        let last = managers.get(id).cloned();
-        let fields = fields_of(config, ty).recursive_difference(&self.reset(self.version));
+        let last = managers.remove(id);
+        let fields = fields_of(config, ty).into_recursive_difference(self.reset(self.version));
         let time = last.as_ref().and_then(|last| last.time.clone());
+        // Controllers usually apply the same fields again, which leaves nothing to prune.
+        let last = last.filter(|last| last.api_version != self.version || !last.fields.is_subset(&fields));
         managers.insert(id.clone(), Managed { fields, api_version: self.version.to_owned(), time });
         let new = match last.filter(|last| !last.fields.is_empty()) {
             Some(last) => {
@@ -193,7 +192,7 @@ impl<'a> Updater<'a> {
     }
 
     /// Removes changed and deleted fields from all managers except `workflow`. Without `force`, changing another
-    /// manager's field is a conflict.
+    /// manager's field is a conflict. Returns the added and modified fields.
     fn transfer_ownership(
         &self,
         live: &Map,
@@ -201,13 +200,9 @@ impl<'a> Updater<'a> {
         managers: &mut Managers,
         workflow: Option<&ManagerId>,
         force: bool,
-    ) -> Result<Comparison, UpdateError> {
-        let comparison = Comparison::of(live, new, self.request_type()?).excluding(&self.reset(self.version));
-        if managers.is_empty() {
-            return Ok(comparison);
-        }
-        let mut changes = Changes { updater: self, live, new, by_version: BTreeMap::new() };
-        changes.by_version.insert(self.version.to_owned(), Some(Change::new(&comparison)));
+    ) -> Result<FieldSet, UpdateError> {
+        let own = Change::new(Comparison::of(live, new, self.request_type()?).excluding(self.reset(self.version)));
+        let mut changes = Changes { updater: self, live, new, own, by_version: BTreeMap::new() };
         let mut conflicts = Vec::new();
         let mut failure = None;
         managers.retain(|id, managed| {
@@ -242,7 +237,7 @@ impl<'a> Updater<'a> {
             conflicts.sort_by_cached_key(|conflict| conflict.manager.sort_key());
             return Err(UpdateError::Conflicts(Conflicts(conflicts)));
         }
-        Ok(comparison)
+        Ok(changes.own.set)
     }
 
     /// Removes the fields that the applier previously owned and now omits, unless another manager owns them.
@@ -327,8 +322,8 @@ struct Change {
 }
 
 impl Change {
-    fn new(comparison: &Comparison) -> Self {
-        Change { set: comparison.modified.union(&comparison.added), removed: comparison.removed.clone() }
+    fn new(Comparison { removed, modified, added }: Comparison) -> Self {
+        Change { set: if modified.is_empty() { added } else { modified.union(&added) }, removed }
     }
 }
 
@@ -337,12 +332,17 @@ struct Changes<'a> {
     updater: &'a Updater<'a>,
     live: &'a Map,
     new: &'a Map,
+    /// The changes in the request's version.
+    own: Change,
     by_version: BTreeMap<String, Option<Change>>,
 }
 
 impl Changes<'_> {
     /// Returns the changes in `version`, or `None` if that version no longer exists.
     fn in_version(&mut self, version: &str) -> Result<Option<&Change>, String> {
+        if version == self.updater.version {
+            return Ok(Some(&self.own));
+        }
         if !self.by_version.contains_key(version) {
             let change = self.compare(version)?;
             self.by_version.insert(version.to_owned(), change);
@@ -365,6 +365,6 @@ impl Changes<'_> {
         }
         let [live, new] = converted.as_slice() else { return Ok(None) };
         let comparison = Comparison::of(&live.object, &new.object, ty);
-        Ok(Some(Change::new(&comparison.excluding(&updater.reset(version)))))
+        Ok(Some(Change::new(comparison.excluding(updater.reset(version)))))
     }
 }

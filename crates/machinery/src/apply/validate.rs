@@ -1,5 +1,6 @@
 //! Type validation, with the error messages of structured-merge-diff's `typed` package.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::element::PathElement;
@@ -125,7 +126,7 @@ impl<'a> Validator<'a> {
 
     fn items(&mut self, list: &ListAtom<'_>, items: &'a [Value]) {
         let element = list.element();
-        let mut seen: Vec<PathElement> = Vec::new();
+        let mut seen = BTreeSet::new();
         for (index, item) in items.iter().enumerate() {
             let step = if list.atomic {
                 Step::Index(index)
@@ -134,12 +135,8 @@ impl<'a> Validator<'a> {
                     Ok(step) => step,
                     Err(message) => return self.report(format!("element {index}: {message}")),
                 };
-                match seen.binary_search(&step) {
-                    Ok(_) if self.duplicates == Duplicates::Refused => {
-                        self.report(format!("duplicate entries for key {step}"));
-                    }
-                    Ok(_) => {}
-                    Err(position) => seen.insert(position, step.clone()),
+                if self.duplicates == Duplicates::Refused && !seen.insert(step.clone()) {
+                    self.report(format!("duplicate entries for key {step}"));
                 }
                 Step::Keyed(step)
             };

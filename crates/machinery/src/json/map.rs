@@ -5,10 +5,13 @@
 
 use super::{Value, compare_keys};
 
+/// The key of an entry. Up to 24 bytes need no allocation, which covers nearly all field names.
+pub(crate) type Key = compact_str::CompactString;
+
 /// A JSON object with sorted, unique keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Map {
-    entries: Vec<(String, Value)>,
+    entries: Vec<(Key, Value)>,
 }
 
 impl Map {
@@ -48,11 +51,14 @@ impl Map {
 
     /// Sets `key` and returns the previous value.
     pub fn insert(&mut self, key: impl Into<String>, value: impl Into<Value>) -> Option<Value> {
-        let (key, value) = (key.into(), value.into());
+        self.insert_entry(key.into(), value.into())
+    }
+
+    fn insert_entry(&mut self, key: String, value: Value) -> Option<Value> {
         match self.find(&key) {
             Ok(index) => Some(std::mem::replace(&mut self.entries[index].1, value)),
             Err(index) => {
-                self.entries.insert(index, (key, value));
+                self.entries.insert(index, (key.into(), value));
                 None
             }
         }
@@ -68,7 +74,7 @@ impl Map {
         let index = match self.find(key) {
             Ok(index) => index,
             Err(index) => {
-                self.entries.insert(index, (key.to_owned(), default()));
+                self.entries.insert(index, (Key::new(key), default()));
                 index
             }
         };
@@ -82,7 +88,7 @@ impl Map {
 
     /// Iterates over the entries in key order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&str, &Value)> + ExactSizeIterator {
-        self.entries.iter().map(|(key, value)| (key.as_str(), value))
+        self.entries.iter().map(borrow_entry)
     }
 
     /// Iterates mutably over the entries in key order.
@@ -92,7 +98,7 @@ impl Map {
 
     /// Iterates over the keys in order.
     pub fn keys(&self) -> impl DoubleEndedIterator<Item = &str> + ExactSizeIterator {
-        self.entries.iter().map(|(key, _)| key.as_str())
+        self.iter().map(|(key, _)| key)
     }
 
     /// Retains the entries for which `keep` returns true.
@@ -100,8 +106,17 @@ impl Map {
         self.entries.retain_mut(|(key, value)| keep(key, value));
     }
 
+    /// Builds an object from unsorted entries. For each repeated key, it keeps the last value.
+    pub(crate) fn from_entries(entries: Vec<(Key, Value)>) -> Self {
+        Map::from_unsorted(entries, |_| ())
+    }
+
+    pub(crate) fn into_entries(self) -> std::vec::IntoIter<(Key, Value)> {
+        self.entries.into_iter()
+    }
+
     /// Builds an object from unsorted entries. For each repeated key, it calls `on_duplicate` and keeps the last value.
-    pub(super) fn from_unsorted(mut entries: Vec<(String, Value)>, mut on_duplicate: impl FnMut(&str)) -> Self {
+    pub(super) fn from_unsorted(mut entries: Vec<(Key, Value)>, mut on_duplicate: impl FnMut(&str)) -> Self {
         entries.shrink_to_fit();
         if !entries.is_sorted_by(|left, right| compare_keys(&left.0, &right.0).is_lt()) {
             sort_entries(&mut entries);
@@ -118,14 +133,22 @@ impl Map {
     }
 }
 
+fn borrow_entry((key, value): &(Key, Value)) -> (&str, &Value) {
+    (key, value)
+}
+
+fn compact_entry((key, value): (String, Value)) -> (Key, Value) {
+    (key.into(), value)
+}
+
 /// Sorts entries by key. A closure in a generic function would compile the sort again for each of its callers.
-fn sort_entries(entries: &mut [(String, Value)]) {
+fn sort_entries(entries: &mut [(Key, Value)]) {
     entries.sort_by(|left, right| compare_keys(&left.0, &right.0));
 }
 
 impl FromIterator<(String, Value)> for Map {
     fn from_iter<I: IntoIterator<Item = (String, Value)>>(entries: I) -> Self {
-        Map::from_unsorted(entries.into_iter().collect(), |_| ())
+        Map::from_entries(entries.into_iter().map(compact_entry).collect())
     }
 }
 
@@ -133,6 +156,6 @@ impl IntoIterator for Map {
     type Item = (String, Value);
     type IntoIter = std::vec::IntoIter<(String, Value)>;
     fn into_iter(self) -> Self::IntoIter {
-        self.entries.into_iter()
+        self.into_entries().map(|(key, value)| (key.into(), value)).collect::<Vec<_>>().into_iter()
     }
 }

@@ -1,6 +1,8 @@
 //! A depth-limited JSON parser (RFC 8259) for UTF-8 input.
 
-use super::{Map, Number, Value, plain_length};
+use std::borrow::Cow;
+
+use super::{Key, Map, Number, Value, plain_length};
 use crate::field::record_path;
 
 /// Maximum nesting depth of arrays and objects. It fits known real-world schemas, which use two levels per nested
@@ -92,17 +94,18 @@ pub(crate) fn parse_first_within(text: &str, nodes_left: &mut usize) -> Option<(
 }
 
 enum Step {
-    Key(String),
+    /// A position in [`Parser::fields`].
+    Field(usize),
     Index(usize),
 }
 
 /// Formats the path of the field `key` below `steps`.
-fn path_to(steps: &[Step], key: &str) -> String {
+fn path_to(steps: &[Step], fields: &[(Key, Value)], key: &str) -> String {
     let mut path = String::new();
     for step in steps {
         match step {
-            Step::Key(name) if path.is_empty() => path.push_str(name),
-            Step::Key(name) => path.extend([".", name]),
+            Step::Field(at) if path.is_empty() => path.push_str(&fields[*at].0),
+            Step::Field(at) => path.extend([".", &fields[*at].0]),
             Step::Index(index) => path.push_str(&format!("[{index}]")),
         }
     }
@@ -117,13 +120,16 @@ struct Parser<'a> {
     offset: usize,
     depth: usize,
     path: Vec<Step>,
+    /// The fields of all open objects. Each object is allocated once, when its size is known.
+    fields: Vec<(Key, Value)>,
     duplicates: Vec<String>,
     nodes_left: usize,
 }
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str, nodes_left: usize) -> Self {
-        Parser { text, offset: 0, depth: 0, path: Vec::new(), duplicates: Vec::new(), nodes_left }
+        let (path, fields) = (Vec::with_capacity(16), Vec::with_capacity(64));
+        Parser { text, offset: 0, depth: 0, path, fields, duplicates: Vec::new(), nodes_left }
     }
 
     fn count_node(&mut self) -> Result<(), JsonError> {
@@ -158,7 +164,7 @@ impl<'a> Parser<'a> {
         match self.peek() {
             Some(b'{') => self.nested(Self::object),
             Some(b'[') => self.nested(Self::array),
-            Some(b'"') => self.string().map(Value::String),
+            Some(b'"') => self.string().map(|text| Value::String(text.into_owned())),
             Some(b'-' | b'0'..=b'9') => self.number(),
             Some(b't') => self.word("true", Value::Bool(true)),
             Some(b'f') => self.word("false", Value::Bool(false)),
@@ -213,7 +219,7 @@ impl<'a> Parser<'a> {
     }
 
     fn object(&mut self) -> Result<Value, JsonError> {
-        let mut fields = Vec::new();
+        let start = self.fields.len();
         if self.peek() == Some(b'}') {
             self.offset += 1;
             return Ok(Value::Object(Map::new()));
@@ -223,18 +229,18 @@ impl<'a> Parser<'a> {
                 return Err(self.unexpected());
             }
             self.count_node()?;
-            let key = self.string()?;
+            let key = Key::new(self.string()?);
             self.skip_space();
             if self.peek() != Some(b':') {
                 return Err(self.unexpected());
             }
             self.offset += 1;
             self.skip_space();
-            self.path.push(Step::Key(key));
-            let value = self.value()?;
-            if let Some(Step::Key(key)) = self.path.pop() {
-                fields.push((key, value));
-            }
+            let at = self.fields.len();
+            self.fields.push((key, Value::Null));
+            self.path.push(Step::Field(at));
+            self.fields[at].1 = self.value()?;
+            self.path.pop();
             self.skip_space();
             match self.peek() {
                 Some(b',') => {
@@ -243,20 +249,19 @@ impl<'a> Parser<'a> {
                 }
                 Some(b'}') => {
                     self.offset += 1;
-                    return Ok(Value::Object(self.finish_object(fields)));
+                    return Ok(Value::Object(self.finish_object(start)));
                 }
                 _ => return Err(self.unexpected()),
             }
         }
     }
 
-    fn finish_object(&mut self, fields: Vec<(String, Value)>) -> Map {
+    fn finish_object(&mut self, start: usize) -> Map {
         let mut found = Vec::new();
-        let map = Map::from_unsorted(fields, |key| found.push(key.to_owned()));
+        let map = Map::from_unsorted(self.fields.split_off(start), |key| found.push(key.to_owned()));
         found.dedup();
         for key in found {
-            let path = &self.path;
-            record_path(&mut self.duplicates, || path_to(path, &key));
+            record_path(&mut self.duplicates, || path_to(&self.path, &self.fields, &key));
         }
         map
     }
@@ -304,14 +309,14 @@ impl<'a> Parser<'a> {
         Ok(Value::Number(number))
     }
 
-    fn string(&mut self) -> Result<String, JsonError> {
+    fn string(&mut self) -> Result<Cow<'a, str>, JsonError> {
         self.offset += 1;
         let start = self.offset;
         self.skip_plain();
         if self.peek() == Some(b'"') {
-            let text = self.text[start..self.offset].to_owned();
+            let text = &self.text[start..self.offset];
             self.offset += 1;
-            return Ok(text);
+            return Ok(Cow::Borrowed(text));
         }
         // A string with one escape usually has more, so reserve extra capacity.
         let plain = &self.text[start..self.offset];
@@ -321,7 +326,7 @@ impl<'a> Parser<'a> {
             match self.peek() {
                 Some(b'"') => {
                     self.offset += 1;
-                    return Ok(text);
+                    return Ok(Cow::Owned(text));
                 }
                 Some(b'\\') => {
                     self.offset += 1;

@@ -7,33 +7,36 @@ use crate::json::{Map, Value};
 /// Applies `patch` to `target`. Objects are merged, `null` removes a field, and any other value replaces the target.
 #[must_use]
 pub fn apply(target: Value, patch: Value) -> Value {
+    patched_value(&target, patch)
+}
+
+fn patched_value(target: &Value, patch: Value) -> Value {
     match patch {
-        Value::Object(patch) => Value::Object(match target {
-            Value::Object(target) => merge_maps(target, patch),
-            _ => merge_maps(Map::new(), patch),
-        }),
+        Value::Object(patch) => Value::Object(patched(target.as_object().unwrap_or(&Map::new()), patch)),
         other => other,
     }
 }
 
-/// Merges two sorted maps in one pass, which avoids a quadratic cost for many new fields.
-fn merge_maps(target: Map, patch: Map) -> Map {
-    let (mut target, mut patch) = (target.into_iter().peekable(), patch.into_iter().peekable());
+/// Returns `target` with `patch` applied. It copies only the values that the patch does not replace.
+#[must_use]
+pub fn patched(target: &Map, patch: Map) -> Map {
+    // One pass over both sorted maps avoids a quadratic cost for many new fields.
+    let (mut target, mut patch) = (target.iter().peekable(), patch.into_entries().peekable());
     let mut merged = Vec::with_capacity(target.len() + patch.len());
     loop {
         let order = match (target.peek(), patch.peek()) {
-            (None, None) => return Map::from_iter(merged),
+            (None, None) => return Map::from_entries(merged),
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
-            (Some((left, _)), Some((right, _))) => left.cmp(right),
+            (Some((left, _)), Some((right, _))) => (*left).cmp(right.as_str()),
         };
         let old = if order.is_le() { target.next() } else { None };
         let new = if order.is_ge() { patch.next() } else { None };
         match (old, new) {
-            (Some(entry), None) => merged.push(entry),
+            (Some((key, value)), None) => merged.push((key.into(), value.clone())),
             (_, None) | (_, Some((_, Value::Null))) => {}
             (old, Some((key, value))) => {
-                merged.push((key, apply(old.map_or(Value::Null, |(_, value)| value), value)));
+                merged.push((key, patched_value(old.map_or(&Value::Null, |(_, value)| value), value)));
             }
         }
     }

@@ -29,6 +29,7 @@ fn walk(schema: &Schema, value: &Value, location: LazyPath<'_>, errors: &mut Vec
         Value::Object(map) => walk_fields(schema, map, location, errors),
         Value::Array(items) => {
             match &schema.list_type {
+                _ if items.len() < 2 => {}
                 ListType::Atomic => {}
                 ListType::Set => report_duplicates(items.iter().cloned(), location, errors),
                 ListType::Map(keys) => {

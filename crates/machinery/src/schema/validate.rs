@@ -58,8 +58,9 @@ pub fn validate_status(schema: &Schema, object: &Map, old: &Map) -> Vec<FieldErr
 /// Validates embedded resources and list uniqueness. Skips the uniqueness check if `old` already violates it.
 pub fn validate_parts(schema: &Schema, object: &Map, old: Option<&Map>) -> Vec<FieldError> {
     let mut errors = embedded::check_object(schema, object);
-    if old.is_none_or(|old| lists::check(schema, old).is_empty()) {
-        errors.extend(lists::check(schema, object));
+    let duplicates = lists::check(schema, object);
+    if !duplicates.is_empty() && old.is_none_or(|old| lists::check(schema, old).is_empty()) {
+        errors.extend(duplicates);
     }
     errors
 }
