@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
+use allotment_machinery::object::stored_metadata;
 use allotment_store::{Entry, Event, EventKind, Resource, Tenant};
 
 use super::api_services;
@@ -265,11 +266,8 @@ fn contains(text: &[u8], part: &[u8]) -> bool {
 }
 
 fn metadata(body: &[u8]) -> Option<Map> {
-    match json::parse(body).ok()? {
-        Value::Object(mut object) => match object.remove("metadata") {
-            Some(Value::Object(metadata)) => Some(metadata),
-            _ => None,
-        },
+    match json::parse(stored_metadata(body)?).ok()? {
+        Value::Object(metadata) => Some(metadata),
         _ => None,
     }
 }

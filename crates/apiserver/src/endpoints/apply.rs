@@ -116,7 +116,7 @@ pub(super) async fn apply(call: &Call<'_>) -> Result<Output, ApiError> {
             config.reject_managed_fields()?;
         }
         let Some(current) = current else {
-            let object = merge(call, &config, None, force)?;
+            let object = merge(call, &config, None, None, force)?;
             create::authorize_create(cx).await?;
             match create::store_named(cx, resource, object, options.dry_run).await? {
                 Some(body) => return Ok(Output::Object { code: 201, body }),
@@ -128,7 +128,12 @@ pub(super) async fn apply(call: &Call<'_>) -> Result<Output, ApiError> {
             }
         };
         let mut old = conversion::decode(cx, resource, &current.body()).await?;
-        let merged = |old: &mut Map| merge(call, &config, Some(&*old), force);
+        let merged = |old: &mut Map| {
+            let entries = managed_fields::take_entries(old);
+            let merged = merge(call, &config, Some(&*old), entries.as_ref(), force);
+            managed_fields::put_entries(old, entries);
+            merged
+        };
         let object = conversion::with_field_manager(cx, resource, &mut old, merged).await??;
         match replace_tracked(cx, resource, current, old, object, options, RevisionSource::Patched).await {
             Ok(body) => return Ok(Output::Object { code: 200, body }),
@@ -139,17 +144,22 @@ pub(super) async fn apply(call: &Call<'_>) -> Result<Output, ApiError> {
 }
 
 /// Merges the configuration into `old`, or into an empty object. Returns the normalized result with its managedFields.
-fn merge(call: &Call<'_>, config: &Configuration, old: Option<&Map>, force: bool) -> Result<Map, ApiError> {
+/// The caller has moved the managedFields of `old` into `entries`.
+fn merge(
+    call: &Call<'_>,
+    config: &Configuration,
+    old: Option<&Map>,
+    entries: Option<&Value>,
+    force: bool,
+) -> Result<Map, ApiError> {
     let Call { cx, resource, .. } = call;
     let empty = managed_fields::empty_object(resource);
-    let mut live = old.unwrap_or(&empty).clone();
-    let entries = managed_fields::take_entries(&mut live);
-    let managers = Managers::decode(entries.as_ref())
+    let managers = Managers::decode(entries)
         .map_err(|error| field_manager_error(format!("failed to decode managed fields: {error}")))?;
     let (versions, api_version, now) =
         (KindVersions::new(cx, resource), resource.api_version(), managed_fields::now(cx));
     let writer = managed_fields::writer(cx, &versions as &dyn Versions, &api_version, &now);
-    let result = writer.apply(&live, &empty, &config.object, managers, force).map_err(apply_error)?;
+    let result = writer.apply(old.unwrap_or(&empty), &empty, &config.object, managers, force).map_err(apply_error)?;
     let Applied { mut object, changed, managers } = result;
     if changed {
         normalize(resource, &config.object, &mut object)?;

@@ -142,6 +142,15 @@ pub(super) fn take_entries(object: &mut Map) -> Option<Value> {
     object.get_mut("metadata").and_then(Value::as_object_mut)?.remove(MANAGED_FIELDS)
 }
 
+/// Undoes [`take_entries`].
+pub(super) fn put_entries(object: &mut Map, entries: Option<Value>) {
+    if let Some(entries) = entries
+        && let Some(metadata) = metadata_mut(object)
+    {
+        metadata.insert(MANAGED_FIELDS, entries);
+    }
+}
+
 /// Records the request's manager as the owner of a new object's fields.
 pub(super) fn track_create(cx: &Context, resource: &RegisteredResource, object: &mut Map) {
     let submitted = take_entries(object);

@@ -152,9 +152,9 @@ pub(crate) fn format_time(time: jiff::Timestamp) -> String {
 }
 
 fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
-    let path = format!("metadata.ownerReferences[{index}]");
+    let path = format_args!("metadata.ownerReferences[{index}]");
     let found = owner.go_kind();
-    let Some(map) = owner.as_object_mut() else { return Err(mismatch(found, &path, "v1.OwnerReference")) };
+    let Some(map) = owner.as_object_mut() else { return Err(mismatch(found, &path.to_string(), "v1.OwnerReference")) };
     map.retain(|name, value| {
         let known = OWNER_STRING_FIELDS.contains(&name) || OWNER_BOOL_FIELDS.contains(&name);
         if !known {
@@ -180,12 +180,14 @@ fn decode_owner(index: usize, owner: &mut Value, unknown: &mut Vec<String>) -> R
 const ENTRY_STRING_FIELDS: [&str; 5] = ["apiVersion", "fieldsType", "manager", "operation", "subresource"];
 
 fn decode_entry(index: usize, entry: &mut Value, unknown: &mut Vec<String>) -> Result<(), DecodeError> {
-    let path = format!("metadata.managedFields[{index}]");
+    let path = format_args!("metadata.managedFields[{index}]");
     if entry.is_null() {
         *entry = Value::Object(Map::new());
     }
     let found = entry.go_kind();
-    let Some(map) = entry.as_object_mut() else { return Err(mismatch(found, &path, "v1.ManagedFieldsEntry")) };
+    let Some(map) = entry.as_object_mut() else {
+        return Err(mismatch(found, &path.to_string(), "v1.ManagedFieldsEntry"));
+    };
     map.retain(|name, value| {
         let known = ENTRY_STRING_FIELDS.contains(&name) || matches!(name, "fieldsV1" | "time");
         if !known {

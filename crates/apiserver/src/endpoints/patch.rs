@@ -8,7 +8,7 @@ use allotment_machinery::patch::merge;
 
 use super::options::{FieldValidation, WriteOptions};
 use super::store::{self, subject};
-use super::update::{MAX_ATTEMPTS, MODIFIED, RevisionSource, redacted, replace};
+use super::update::{MAX_ATTEMPTS, MODIFIED, RevisionSource, redacted, replace_decoded};
 use super::{Call, Output, apply, conversion, create, decode, metadata};
 use crate::negotiation::unsupported_media;
 use crate::registry::RegisteredResource;
@@ -45,8 +45,8 @@ pub(super) async fn patch(call: &Call<'_>) -> Result<Output, ApiError> {
     while !attempts.is_empty() {
         let current = store::get(cx, resource, &key).await?;
         let old = conversion::decode(cx, resource, &current.body()).await?;
-        let object = patched(call, patch_type, old, options.field_validation)?;
-        match replace(cx, resource, current, object, options, RevisionSource::Patched).await {
+        let object = patched(call, patch_type, &old, options.field_validation)?;
+        match replace_decoded(cx, resource, current, old, object, options, RevisionSource::Patched).await {
             Ok(body) => return Ok(Output::Object { code: 200, body }),
             Err(failure) => failure.retry(&mut attempts)?,
         }
@@ -84,7 +84,7 @@ fn patch_type(call: &Call<'_>) -> Result<PatchType, ApiError> {
 }
 
 /// Applies the request's patch to `old` and normalizes the result.
-fn patched(call: &Call<'_>, patch_type: PatchType, old: Map, validation: FieldValidation) -> Result<Map, ApiError> {
+fn patched(call: &Call<'_>, patch_type: PatchType, old: &Map, validation: FieldValidation) -> Result<Map, ApiError> {
     let resource = call.resource;
     let decode_error = |error: &dyn std::fmt::Display| ApiError::bad_request(format!("error decoding patch: {error}"));
     let parsed = json::parse_with_duplicates(&call.body).map_err(|error| decode_error(&error))?;
@@ -93,7 +93,7 @@ fn patched(call: &Call<'_>, patch_type: PatchType, old: Map, validation: FieldVa
     let mut strict_errors: Vec<String> =
         parsed.duplicates.iter().map(|path| format!("{prefix}duplicate field {path:?}")).collect();
     let patched = match patch_type {
-        PatchType::Json => apply_json(parsed.value, old, &mut strict_errors)?,
+        PatchType::Json => apply_json(parsed.value, old.clone(), &mut strict_errors)?,
         PatchType::Merge | PatchType::Strategic | PatchType::Apply => {
             let patch = match parsed.value {
                 Value::Object(patch) => patch,
@@ -108,9 +108,9 @@ fn patched(call: &Call<'_>, patch_type: PatchType, old: Map, validation: FieldVa
                 }
             };
             if patch_type == PatchType::Strategic {
-                Value::Object(apply_strategic(resource, &old, &patch)?)
+                Value::Object(apply_strategic(resource, old, &patch)?)
             } else {
-                merge::apply(Value::Object(old), Value::Object(patch))
+                Value::Object(merge::patched(old, patch))
             }
         }
     };

@@ -188,11 +188,24 @@ pub(super) async fn replace(
     cx: &Context,
     resource: &RegisteredResource,
     current: Arc<Entry>,
+    object: Map,
+    options: WriteOptions,
+    revision: RevisionSource,
+) -> Result<Bytes, AttemptError> {
+    let old = conversion::decode(cx, resource, &current.body()).await?;
+    replace_decoded(cx, resource, current, old, object, options, revision).await
+}
+
+/// Like [`replace`], for a caller that has `old`, the decoded form of `current`.
+pub(super) async fn replace_decoded(
+    cx: &Context,
+    resource: &RegisteredResource,
+    current: Arc<Entry>,
+    mut old: Map,
     mut object: Map,
     options: WriteOptions,
     revision: RevisionSource,
 ) -> Result<Bytes, AttemptError> {
-    let mut old = conversion::decode(cx, resource, &current.body()).await?;
     let entries = managed_fields::take_entries(&mut old);
     let track = |object: &mut Map| managed_fields::track_update(cx, resource, &old, entries.as_ref(), object);
     if conversion::with_field_manager(cx, resource, &mut object, track).await.is_err() {
@@ -201,13 +214,11 @@ pub(super) async fn replace(
     }
     let options =
         WriteOptions { number_type_changed: resource.version().schema.settle_numbers(&mut object), ..options };
-    if let (Some(metadata), Some(entries)) = (metadata_mut(&mut old), entries) {
-        metadata.insert("managedFields", entries);
-    }
+    managed_fields::put_entries(&mut old, entries);
     replace_tracked(cx, resource, current, old, object, options, revision).await
 }
 
-/// Like [`replace`], for an object whose managedFields are already updated. `old` is the decoded form of `current`.
+/// Like [`replace_decoded`], for an object whose managedFields are already updated.
 pub(super) async fn replace_tracked(
     cx: &Context,
     resource: &RegisteredResource,
@@ -285,7 +296,7 @@ async fn prepare_update(
         metadata::dedup_owner_references(cx, metadata);
     }
     if subresource == "status" {
-        object = merge_status(resource, old, object);
+        reset_all_but_status(resource, old, &mut object);
     }
     let (object, locks) = admission.lock(object, Some(before)).await?;
     if admission.is_stale(&locks, current).await? {
@@ -330,27 +341,25 @@ async fn prepare_update(
     Ok((object, reservation, (locks, naming_guard)))
 }
 
-/// Builds the result of a `/status` update: the old object with the new status and managedFields. Most built-in kinds
-/// also take the new metadata.
-fn merge_status(resource: &RegisteredResource, old: &Map, mut new: Map) -> Map {
-    let keeps_metadata = resource.kind.custom || resource.kind.strategy.status_keeps_metadata();
-    let fields: &[&str] = if keeps_metadata { &["status"] } else { &["metadata", "status"] };
-    let entries = managed_fields::take_entries(&mut new);
-    // The replaced fields may be most of the object, so do not copy them.
-    let kept = old.iter().filter(|(name, _)| !fields.contains(name));
-    let mut object: Map = kept.map(|(name, value)| (name.to_owned(), value.clone())).collect();
-    for field in fields {
-        if let Some(value) = new.remove(field) {
-            object.insert(*field, value);
-        }
+/// Undoes the changes of a `/status` update outside the status and managedFields. Most built-in kinds also keep the new
+/// metadata.
+fn reset_all_but_status(resource: &RegisteredResource, old: &Map, new: &mut Map) {
+    reset_except(&["metadata", "status"], old, new);
+    if (resource.kind.custom || resource.kind.strategy.status_keeps_metadata())
+        && let (Some(old), Some(new)) = (old.get("metadata").and_then(Value::as_object), metadata_mut(new))
+    {
+        reset_except(&["managedFields"], old, new);
     }
-    if let Some(metadata) = metadata_mut(&mut object) {
-        match entries {
-            Some(entries) => metadata.insert("managedFields", entries),
-            None => metadata.remove("managedFields"),
-        };
+}
+
+/// Gives `new` the fields of `old`, except those in `kept`. They rarely differ, so it compares before it copies.
+fn reset_except(kept: &[&str], old: &Map, new: &mut Map) {
+    let reset = |(name, _): &(&str, &Value)| !kept.contains(name);
+    if !old.iter().filter(reset).eq(new.iter().filter(reset)) {
+        new.retain(|name, _| kept.contains(&name));
+        let old = old.iter().filter(reset).map(|(name, value)| (name.to_owned(), value.clone()));
+        *new = old.chain(std::mem::take(new)).collect();
     }
-    object
 }
 
 /// Increments the generation if anything outside metadata and status has changed, including a number's type.
