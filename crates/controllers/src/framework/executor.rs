@@ -6,6 +6,8 @@ use kube::api::{ObjectMeta, PartialObjectMeta};
 use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 
+use super::decode::{decode_for_cache, identify};
+use super::operation::Target;
 use super::{Cache, CacheState, Cached, ObjectKey, Operation};
 
 /// The write path of one controller, for any kind in its cache.
@@ -42,10 +44,11 @@ impl<S: CacheState> Executor<S> {
         K: Resource<DynamicType = ()> + DeserializeOwned,
         C: Cached<S>,
     {
-        let Some(object) = operation.send_for_cache(&self.client, self.field_manager, key).await? else {
-            return Ok(false);
-        };
-        self.cache.apply_response(convert(object));
+        let response = operation.send_raw(&self.client, self.field_manager, Target::of::<K>(key)).await?;
+        let Some(json) = response else { return Ok(false) };
+        if !identify(&json).is_some_and(|(_, version)| C::objects(&mut self.cache.write()).has_watched(version)) {
+            self.cache.apply_response(convert(decode_for_cache(&json).map_err(kube::Error::SerdeError)?));
+        }
         Ok(true)
     }
 

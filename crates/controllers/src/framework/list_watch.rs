@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
+use allotment_machinery::json::scan::{field, items};
 use allotment_machinery::json::{self, Value};
 use futures::stream::{self, BoxStream};
 use futures::{AsyncBufReadExt, StreamExt};
@@ -19,13 +20,18 @@ use kube::{Api, Client, Resource};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 
-use super::decode::{decode, field, items};
+use super::ObjectKey;
+use super::decode::{decode, identify};
 
 /// Time without an event after which a connection counts as dead. The server ends each watch after 290 seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(295);
 
 /// A function that decodes one object of the watched kind.
 pub(super) type Decode = fn(&str) -> serde_json::Result<AnyObject>;
+
+/// A function that is told the key and version of an added or modified object. It returns whether the consumer of the
+/// watch has that state already, usually from the response to its own write.
+pub(super) type IsKnown = Box<dyn Fn(&ObjectKey, u64) -> bool + Send + Sync>;
 
 /// A decoded object with its type erased.
 pub(super) struct AnyObject {
@@ -58,7 +64,8 @@ pub fn watch_json(client: Client, path: &str, config: Config) -> BoxStream<'stat
         let version = object.at(&["metadata", "resourceVersion"]).and_then(Value::as_str);
         Ok(AnyObject { resource_version: version.map(str::to_owned), object: Box::new(object) })
     };
-    let source = Source { client, collection: Request::new(path), config, metadata_only: false, decode };
+    let source =
+        Source { client, collection: Request::new(path), config, metadata_only: false, decode, is_known: None };
     ListWatch { source, state: State::Unlisted }.events().map(|event| event.map(downcast)).boxed()
 }
 
@@ -114,6 +121,7 @@ struct Source {
     config: Config,
     metadata_only: bool,
     decode: Decode,
+    is_known: Option<IsKnown>,
 }
 
 enum State {
@@ -142,6 +150,10 @@ struct Listed {
 /// One line of a watch response.
 enum Line {
     Applied(AnyObject),
+    /// An added or modified object that need not be decoded.
+    Known {
+        resource_version: u64,
+    },
     Deleted(AnyObject),
     Bookmark(Listed),
     Failure(Box<Status>),
@@ -150,13 +162,19 @@ enum Line {
 impl ListWatch {
     pub(super) fn new<K: Resource>(api: Api<K>, config: Config, decode: Decode) -> Self {
         let (collection, metadata_only) = (Request::new(api.resource_url()), K::metadata_api());
-        let source = Source { client: api.into_client(), collection, config, metadata_only, decode };
+        let source = Source { client: api.into_client(), collection, config, metadata_only, decode, is_known: None };
         ListWatch { source, state: State::Unlisted }
     }
 
     /// Creates a watch that decodes whole objects.
     pub(super) fn of_kind<K: Resource + DeserializeOwned + Send + 'static>(api: Api<K>, config: Config) -> Self {
         ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new))
+    }
+
+    /// Omits the events whose objects are known, which saves decoding them.
+    pub(super) fn skipping(mut self, is_known: IsKnown) -> Self {
+        self.source.is_known = Some(is_known);
+        self
     }
 
     pub(super) fn events(self) -> BoxStream<'static, Result<Event<AnyObject>, Error>> {
@@ -209,7 +227,8 @@ impl ListWatch {
     }
 
     fn apply_line(&mut self, line: &str) -> Result<Option<Event<AnyObject>>, Error> {
-        let (version, event) = match parse_line(line, self.source.decode) {
+        let (version, event) = match self.source.parse_line(line) {
+            Ok(Line::Known { resource_version }) => (Some(resource_version.to_string()), None),
             Ok(Line::Applied(object)) => (object.resource_version.clone(), Some(Event::Apply(object))),
             Ok(Line::Deleted(object)) => (object.resource_version.clone(), Some(Event::Delete(object))),
             Ok(Line::Bookmark(bookmark)) => (bookmark.metadata.resource_version, None),
@@ -280,15 +299,25 @@ impl Source {
         request.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         Ok(self.client.request_stream(request).await?.lines().boxed())
     }
-}
 
-fn parse_line(line: &str, decode_object: Decode) -> serde_json::Result<Line> {
-    match (field(line, "type"), field(line, "object")) {
-        (Some(r#""ADDED""# | r#""MODIFIED""#), Some(object)) => decode_object(object).map(Line::Applied),
-        (Some(r#""DELETED""#), Some(object)) => decode_object(object).map(Line::Deleted),
-        (Some(r#""BOOKMARK""#), Some(object)) => decode(object).map(Line::Bookmark),
-        (Some(r#""ERROR""#), Some(object)) => decode(object).map(Line::Failure),
-        _ => decode::<IgnoredAny>(line).and(Err(serde_json::Error::custom("the line is not a watch event"))),
+    fn parse_applied(&self, object: &str) -> serde_json::Result<Line> {
+        if let Some(is_known) = &self.is_known
+            && let Some((key, resource_version)) = identify(object)
+            && is_known(&key, resource_version)
+        {
+            return Ok(Line::Known { resource_version });
+        }
+        (self.decode)(object).map(Line::Applied)
+    }
+
+    fn parse_line(&self, line: &str) -> serde_json::Result<Line> {
+        match (field(line, "type"), field(line, "object")) {
+            (Some(r#""ADDED""# | r#""MODIFIED""#), Some(object)) => self.parse_applied(object),
+            (Some(r#""DELETED""#), Some(object)) => (self.decode)(object).map(Line::Deleted),
+            (Some(r#""BOOKMARK""#), Some(object)) => decode(object).map(Line::Bookmark),
+            (Some(r#""ERROR""#), Some(object)) => decode(object).map(Line::Failure),
+            _ => decode::<IgnoredAny>(line).and(Err(serde_json::Error::custom("the line is not a watch event"))),
+        }
     }
 }
 

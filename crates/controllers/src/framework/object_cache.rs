@@ -128,6 +128,20 @@ impl<K: Resource> ObjectCache<K> {
         self.store(object)
     }
 
+    /// Takes the place of [`Self::apply`] if the cache holds the object at version `at` or later. Returns whether it does.
+    pub(super) fn skip_event(&mut self, key: &ObjectKey, at: u64) -> bool {
+        let is_cached = self.objects.get(key).is_some_and(|cached| version(cached.as_ref()) >= at);
+        if is_cached {
+            self.advance_watch(at);
+        }
+        is_cached
+    }
+
+    /// Returns whether the watch has delivered all changes up to this version.
+    pub(super) fn has_watched(&self, version: u64) -> bool {
+        version <= self.watch_version
+    }
+
     /// Stores an object from an API response, ahead of the watch. Ignores versions that the watch has already passed.
     pub fn apply_response(&mut self, object: K) -> Option<Change<K>> {
         if version(&object) <= self.watch_version {
@@ -285,6 +299,15 @@ mod tests {
         cache.reset_item(owned("c"));
         cache.end_reset();
         assert!(cache.iter().all(|(_, object)| object.metadata.managed_fields.is_none()));
+    }
+
+    #[test]
+    fn skips_only_the_events_of_cached_states() {
+        let (mut cache, key) = (ObjectCache::default(), ObjectKey::new("n", "a"));
+        cache.apply_response(object("a", 5));
+        assert!(!cache.skip_event(&key, 6) && !cache.skip_event(&ObjectKey::new("n", "b"), 4));
+        assert!(!cache.has_watched(4), "the response of an event that was not applied yet still counts");
+        assert!(cache.skip_event(&key, 5) && cache.has_watched(5));
     }
 
     #[test]

@@ -126,7 +126,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Returns the JSON of the object in the response. The boxed future keeps the generic callers small.
-    fn send_raw<'f>(
+    pub(super) fn send_raw<'f>(
         &'f self,
         client: &'f Client,
         manager: &'f str,
@@ -187,14 +187,14 @@ impl<'a> Operation<'a> {
 }
 
 /// The object that an operation writes.
-struct Target<'a> {
+pub(super) struct Target<'a> {
     url_path: String,
     name: &'a str,
     metadata_only: bool,
 }
 
 impl<'a> Target<'a> {
-    fn of<K: Resource<DynamicType = ()>>(key: &'a ObjectKey) -> Self {
+    pub(super) fn of<K: Resource<DynamicType = ()>>(key: &'a ObjectKey) -> Self {
         let namespace = Some(key.namespace.as_str()).filter(|namespace| !namespace.is_empty());
         Target { url_path: K::url_path(&(), namespace), name: &key.name, metadata_only: K::metadata_api() }
     }

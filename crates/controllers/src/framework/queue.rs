@@ -192,6 +192,12 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         state.ready.len() + state.processing.len()
     }
 
+    /// Returns whether the key is ready or being processed.
+    pub(crate) fn contains(&self, key: &K) -> bool {
+        let state = self.lock();
+        state.waiting.contains_key(key) || state.processing.contains_key(key)
+    }
+
     /// Returns whether no key is ready or being processed. Delayed keys do not count.
     pub fn is_empty(&self) -> bool {
         self.len() == 0

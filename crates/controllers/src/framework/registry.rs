@@ -15,6 +15,7 @@ use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 
 use super::cache::SyncBarrier;
+use super::list_watch::IsKnown;
 use super::metrics::ReconcileMetrics;
 use super::watch_set::WatchSet;
 use super::{
@@ -70,7 +71,9 @@ impl Registry {
         S: CacheState,
     {
         let cache = cache.clone();
-        self.watches.subscribe(WatchOptions::<K>::default(), move |event| cache.apply_event(event));
+        self.watches.subscribe(WatchOptions::<K>::default(), is_cached::<K, S>(cache.clone()), move |event| {
+            cache.apply_event(event)
+        });
     }
 
     /// Registers a watch that converts each object before storing it. The conversion runs outside the cache's lock.
@@ -89,7 +92,7 @@ impl Registry {
     {
         let cache = cache.clone();
         let mut mark_listed = Some(cache.barrier.add_watch());
-        self.watches.subscribe(options, move |event| match event {
+        self.watches.subscribe(options, is_cached::<C, S>(cache.clone()), move |event| match event {
             Event::Apply(object) => cache.apply_event(Event::Apply(convert(object))),
             Event::Delete(object) => cache.apply_event(Event::Delete(convert(object))),
             Event::Init => cache.apply_event(Event::<C>::Init),
@@ -139,6 +142,10 @@ impl Registry {
         }
         self.handle
     }
+}
+
+fn is_cached<K: Cached<S>, S: CacheState>(cache: Arc<Cache<S>>) -> IsKnown {
+    Box::new(move |key, version| K::objects(&mut cache.write()).skip_event(key, version))
 }
 
 /// Ends all delays after each clock jump, because their deadlines, such as a token's renewal, may have passed.

@@ -9,7 +9,7 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
 use super::decode::decode_for_cache;
-use super::list_watch::{AnyObject, ListWatch, downcast};
+use super::list_watch::{AnyObject, IsKnown, ListWatch, downcast};
 use super::watch::{PAGE_SIZE, run_watcher};
 use super::{Synced, Tasks};
 
@@ -61,15 +61,19 @@ pub(super) struct WatchSet(Vec<Box<dyn AnyWatch>>);
 
 impl WatchSet {
     /// Adds `sink` to the matching watch, creating the watch if needed.
-    pub(super) fn subscribe<K>(&mut self, options: WatchOptions<K>, sink: impl FnMut(Event<K>) + Send + 'static)
-    where
+    pub(super) fn subscribe<K>(
+        &mut self,
+        options: WatchOptions<K>,
+        is_known: IsKnown,
+        sink: impl FnMut(Event<K>) + Send + 'static,
+    ) where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
     {
         let mut same_type =
             self.0.iter_mut().filter_map(|watch| (watch.as_mut() as &mut dyn Any).downcast_mut::<Watch<K>>());
         match same_type.find(|watch| watch.options == options) {
-            Some(watch) => watch.sinks.push(Box::new(sink)),
-            None => self.0.push(Box::new(Watch { options, sinks: vec![Box::new(sink)] })),
+            Some(watch) => watch.sinks.push((is_known, Box::new(sink))),
+            None => self.0.push(Box::new(Watch { options, sinks: vec![(is_known, Box::new(sink))] })),
         }
     }
 
@@ -86,7 +90,7 @@ type Sink<K> = Box<dyn FnMut(Event<K>) + Send>;
 
 struct Watch<K> {
     options: WatchOptions<K>,
-    sinks: Vec<Sink<K>>,
+    sinks: Vec<(IsKnown, Sink<K>)>,
 }
 
 /// A [`Watch`] with its object type erased.
@@ -99,9 +103,11 @@ where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
     fn spawn(self: Box<Self>, tasks: &Tasks, client: Client, synced: Synced) {
-        let Watch { options, mut sinks } = *self;
+        let Watch { options, sinks } = *self;
+        let (known, mut sinks): (Vec<_>, Vec<_>) = sinks.into_iter().unzip();
         let api = (options.api)(client, &options.namespace);
         let watch = ListWatch::new(api, options.config, |json| decode_for_cache::<K>(json).map(AnyObject::new));
+        let watch = watch.skipping(Box::new(move |key, version| known.iter().all(|is_known| is_known(key, version))));
         let sink = Box::new(move |event| {
             // The last sink gets the original, so a watch with one sink never clones.
             let events = std::iter::repeat_n(downcast::<K>(event), sinks.len());
