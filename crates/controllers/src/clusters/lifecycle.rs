@@ -18,6 +18,9 @@ const MANAGER: &str = "allot-clusters";
 const MAX_STEPS: usize = 16;
 /// Requeue delay when a tenant's request exists but is missing from the cache.
 const STALE_CACHE_DELAY: Duration = Duration::from_secs(1);
+/// How long a new Cluster's first status waits for that of its provider, and the requeue delay meanwhile.
+const FIRST_STATUS_TIMEOUT_SECS: i64 = 5;
+const FIRST_STATUS_DELAY: Duration = Duration::from_millis(250);
 
 pub(crate) struct LifecycleController {
     client: Client,
@@ -37,6 +40,15 @@ impl LifecycleController {
         let requests = Api::<ClusterRequest>::namespaced(self.client.clone(), &confirm.request.namespace);
         let live = requests.get_opt(&confirm.request.name).await?;
         Ok(live.is_none_or(|request| request.uid().as_deref() != Some(&confirm.uid)))
+    }
+
+    /// Returns whether a built-in provider is about to report on a new Cluster. A write now would conflict with the
+    /// provider's, and its status would be outdated at once.
+    fn awaits_first_report(&self, key: &ObjectKey) -> bool {
+        let cluster = self.cache.read().clusters.get(key).filter(|cluster| cluster.status.is_none()).cloned();
+        let age =
+            cluster.and_then(|cluster| cluster.creation_timestamp()).map(|at| self.env.now().duration_since(at.0));
+        age.is_some_and(|age| age.as_secs() < FIRST_STATUS_TIMEOUT_SECS) && self.cache.queues.provisioning.contains(key)
     }
 
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
@@ -80,6 +92,9 @@ impl Reconcile for LifecycleController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        if self.awaits_first_report(key) {
+            return Ok(Next::After(FIRST_STATUS_DELAY));
+        }
         run_steps(MAX_STEPS, (), |()| self.step(key)).await
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! # Guarantees
 //! Writes that select or create a Cluster are decided in sequence, each on the result of the previous one. Requests
-//! that join existing Clusters are written as a batch, and all other writes run concurrently. Conditional writes
-//! protect against a second scheduler. A request whose write is rejected does not block other requests.
+//! that join existing Clusters or get dedicated ones are written as a batch, and all other writes run concurrently.
+//! Conditional writes protect against a second scheduler. A request whose write is rejected does not block other
+//! requests.
 
 mod batch;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 
 use allotment_core::requests::{Plan, decide_request, proposals};
 use allotment_macros::async_impl;
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use kube::Client;
 
 use super::cache::{RequestsCache, State};
@@ -22,6 +23,8 @@ use batch::Batch;
 const MANAGER: &str = "allot-scheduler";
 /// Maximum steps per reconcile. A request that creates its own Cluster needs seven.
 const MAX_STEPS: usize = 16;
+/// Maximum writes of a batch that are in flight at once.
+const MAX_CONCURRENT_WRITES: usize = 64;
 
 /// A lock held while a Cluster is selected or created, so that each decision sees the result of the previous one.
 pub(crate) type SchedulingLock = Arc<tokio::sync::Mutex<()>>;
@@ -66,7 +69,8 @@ impl Scheduler {
             if !self.cache.confirm_placement(&self.client, &steps, revision).await? {
                 continue;
             }
-            let written = join_all(steps.iter().map(|step| self.executor.apply(step.write()))).await;
+            let writes = stream::iter(0..steps.len()).map(|index| self.executor.apply(steps[index].write()));
+            let written: Vec<_> = writes.buffered(MAX_CONCURRENT_WRITES).collect().await;
             let mut own = Ok(true);
             for (step, written) in steps.iter().zip(written) {
                 match written {

@@ -1,4 +1,5 @@
-//! Schedules a batch of requests. Requests that join the same Cluster share one update of it.
+//! Schedules a batch of requests. Requests that join the same Cluster share one update of it, and dedicated
+//! Clusters are created concurrently.
 //!
 //! # Guarantees
 //! The placements are the same as if each request were scheduled and stored before the next. Requests are processed in
@@ -10,13 +11,17 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::binding::Binding;
 use super::forecast::{Destination, destination};
+use super::plan::Plan;
 use super::queue::QueueOrder;
-use super::request::{adopt, decide_placed, decide_request, patch_tenants, prefix_for, tenant};
-use super::snapshot::Snapshot;
+use super::request::{adopt, decide_placed, patch_tenants, prefix_for, tenant};
+use super::snapshot::{PlannedCluster, Snapshot};
 use crate::metadata::{annotation, has_finalizer};
 use crate::write::{ObjectKey, Write};
 use allotment_api::names;
 use allotment_api::requests::{Cluster, Tenant};
+
+/// Maximum number of dedicated Clusters that one batch creates. No grant is written until all of them exist.
+const MAX_NEW_CLUSTERS: usize = 64;
 
 /// A write for one or more requests. The steps of one batch can be applied concurrently.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,15 +33,15 @@ pub enum Step {
         /// The write.
         write: Write,
     },
-    /// Adds requests to a Cluster's `spec.tenants`.
+    /// Adds requests to a Cluster's `spec.tenants`, or creates a dedicated Cluster with its tenant.
     TakeRoom {
         /// The requests, in scheduling order.
         requests: Vec<ObjectKey>,
-        /// The conditional update of the Cluster.
+        /// The conditional update or the creation of the Cluster.
         write: Write,
     },
-    /// A write that cannot be batched, such as creating a Cluster. It is the only step of its batch, because later
-    /// requests depend on its result.
+    /// A write that cannot be batched, such as creating a shared Cluster. It is the only step of its batch, because
+    /// later requests depend on its result.
     Alone {
         /// The request.
         request: ObjectKey,
@@ -72,7 +77,8 @@ struct SharedPlacement {
 
 /// Returns the next scheduling writes for these requests. The result is empty if none needs scheduling.
 ///
-/// The snapshot is modified during the call and restored before it returns. See [`decide_request`] for `proposals`.
+/// The snapshot is modified during the call and restored before it returns. See
+/// [`decide_request`](super::decide_request) for `proposals`.
 pub fn schedule_batch(
     snapshot: &mut Snapshot,
     requests: impl IntoIterator<Item = ObjectKey>,
@@ -84,29 +90,41 @@ pub fn schedule_batch(
     let mut steps = Vec::new();
     // Per Cluster: the original tenant count and the requests that join. `None` is a request without a finalizer.
     let mut joined: BTreeMap<ObjectKey, (usize, Vec<Option<ObjectKey>>)> = BTreeMap::new();
+    let mut created = Vec::new();
     for request in queue {
-        let batchability = classify(snapshot, &request, now, proposals);
-        if let Batchability::Batched(placement) = batchability {
-            let finalizer_present = placement.add_finalizer.is_none();
-            steps.extend(placement.add_finalizer.map(|write| Step::TakeOver { request: request.clone(), write }));
-            let old_count = snapshot.assume(&placement.cluster, placement.tenant);
-            let (_, joins) = joined.entry(placement.cluster).or_insert_with(|| (old_count, Vec::new()));
-            joins.push(finalizer_present.then_some(request));
-            continue;
-        }
-        let plan = match batchability {
-            Batchability::Individual(destination) => decide_placed(snapshot, &request, *destination, now, proposals),
-            Batchability::Batched(_) | Batchability::NotSchedulable => {
-                decide_request(snapshot, &request, now, proposals)
+        match classify(snapshot, &request, now, proposals) {
+            Batchability::Batched(placement) => {
+                let finalizer_present = placement.add_finalizer.is_none();
+                steps.extend(placement.add_finalizer.map(|write| Step::TakeOver { request: request.clone(), write }));
+                let old_count = snapshot.assume(&placement.cluster, placement.tenant);
+                let (_, joins) = joined.entry(placement.cluster).or_insert_with(|| (old_count, Vec::new()));
+                joins.push(finalizer_present.then_some(request));
             }
-        };
-        if !plan.is_scheduling() {
-            continue;
+            Batchability::Dedicated(..) if created.len() == MAX_NEW_CLUSTERS => break,
+            Batchability::Dedicated(destination, cluster) => {
+                steps.push(match decide_placed(snapshot, &request, *destination, now, proposals) {
+                    Plan::RecordClusterName(write) => Step::TakeOver { request, write },
+                    Plan::CreateCluster { write, .. } => Step::TakeRoom { requests: vec![request], write },
+                    _ => continue,
+                });
+                snapshot.count_planned(&cluster, true);
+                created.push(cluster);
+            }
+            Batchability::Individual(destination) => {
+                let plan = decide_placed(snapshot, &request, *destination, now, proposals);
+                if !plan.is_scheduling() {
+                    continue;
+                }
+                if steps.is_empty() && joined.is_empty() {
+                    steps.extend(plan.write().map(|write| Step::Alone { request, write: write.clone() }));
+                }
+                break;
+            }
+            Batchability::NotSchedulable => {}
         }
-        if steps.is_empty() && joined.is_empty() {
-            steps.extend(plan.write().map(|write| Step::Alone { request, write: write.clone() }));
-        }
-        break;
+    }
+    for cluster in &created {
+        snapshot.count_planned(cluster, false);
     }
     for (key, (old_count, joins)) in joined {
         let Some(cluster) = snapshot.cluster(&key) else { continue };
@@ -126,6 +144,8 @@ pub fn schedule_batch(
 enum Batchability {
     /// The request joins a Cluster that already has tenants.
     Batched(Box<SharedPlacement>),
+    /// The request gets a new Cluster that no later request can join.
+    Dedicated(Box<Destination>, PlannedCluster),
     /// The request is handled individually. The destination is kept because it is expensive to compute.
     Individual(Box<Destination>),
     /// The request is bound, blocked, terminating or missing.
@@ -154,6 +174,14 @@ fn classify(
             .filter(|chosen| !requirements.dedicated && is_shared_already(chosen))
             .and_then(|chosen| prefix_for(requirements, request, &chosen.spec.tenants, proposals))
             .map(|prefix| (cluster.clone(), prefix)),
+        Destination::New { provider, profile, requirements, .. } if requirements.dedicated => {
+            let cluster = PlannedCluster {
+                key: ObjectKey::cluster_wide(uid),
+                purposes: request.spec.purposes.clone(),
+                profile: (provider.clone(), profile.clone()),
+            };
+            return Batchability::Dedicated(Box::new(destination), cluster);
+        }
         Destination::New { .. } | Destination::Refused(_) | Destination::NoNamespace { .. } => None,
     };
     let Some((cluster, prefix)) = joins else { return Batchability::Individual(Box::new(destination)) };

@@ -35,7 +35,11 @@ pub const STORES_LANDSCAPE: &str = "cluster.openmcp.cloud/stores-landscape";
 /// Maximum number of objects that a message lists by name.
 const MAX_LISTED_NAMES: usize = 10;
 /// Minimum interval between status writes that change only `observedGeneration`.
-const GENERATION_UPDATE_INTERVAL_SECS: i64 = 1;
+const GENERATION_UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
+/// The interval grows by up to a second for this many tenants, because each write stores all of them again.
+const TENANTS_PER_SECOND: usize = 5;
+/// Maximum seconds by which the interval grows.
+const MAX_EXTRA_INTERVAL_SECS: u32 = 9;
 
 /// Returns the next write for a Cluster.
 pub fn decide_cluster(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> ClusterPlan {
@@ -319,7 +323,7 @@ fn write_status(
     if new == old {
         return ClusterPlan::Done { again };
     }
-    if let Some(next_write) = throttled_until(&old, &new).filter(|next_write| now < *next_write) {
+    if let Some(next_write) = throttled_until(cluster, &old, &new).filter(|next_write| now < *next_write) {
         return ClusterPlan::Done { again: Some(again.map_or(next_write, |again| again.min(next_write))) };
     }
     new.last_reconcile_time = Some(Time(whole_seconds(now)));
@@ -338,14 +342,19 @@ fn write_status(
 /// Returns the earliest time to write a status that changes only `observedGeneration`, or `None` for other changes.
 ///
 /// Every new tenant bumps the generation, and a status write for each would cost more than scheduling it.
-fn throttled_until(old: &ClusterStatus, new: &ClusterStatus) -> Option<Timestamp> {
+fn throttled_until(cluster: &Cluster, old: &ClusterStatus, new: &ClusterStatus) -> Option<Timestamp> {
     let mut normalized = new.clone();
     normalized.observed_generation = old.observed_generation;
     for (condition, previous) in normalized.conditions.iter_mut().zip(&old.conditions) {
         condition.observed_generation = previous.observed_generation;
     }
     let last_write = old.last_reconcile_time.as_ref().filter(|_| normalized == *old)?;
-    last_write.0.checked_add(SignedDuration::from_secs(GENERATION_UPDATE_INTERVAL_SECS)).ok()
+    let extra_secs = u32::try_from(cluster.spec.tenants.len() / TENANTS_PER_SECOND).ok()?.min(MAX_EXTRA_INTERVAL_SECS);
+    // The last write has whole seconds. Without jitter, all busy Clusters would be written at the same moment.
+    let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
+    let millis_per_sec = 500 + uid.bytes().fold(0, |hash, byte| (hash * 31 + u32::from(byte)) % 500);
+    let extra = SignedDuration::from_millis((extra_secs * millis_per_sec).into());
+    last_write.0.checked_add(GENERATION_UPDATE_INTERVAL + extra).ok()
 }
 
 /// The conditions that the platform owns. The provider owns all others.

@@ -33,6 +33,7 @@ use crate::selectors::selects;
 use crate::write::ObjectKey;
 
 pub(crate) use cluster_classes::{ClusterClass, Origin};
+pub(crate) use clusters::PlannedCluster;
 pub use clusters::same_for_provider;
 use garden::Garden;
 pub(crate) use garden::Reservation;

@@ -67,6 +67,39 @@ fn deletes_idle_cluster_after_grace_period() {
 }
 
 #[test]
+fn crowded_cluster_reports_its_generation_within_ten_seconds() {
+    let mut store = landscape();
+    store.put(purpose("workload", json!({"maxTenants": 100})));
+    let (mut scheduler, mut names) = granted(&mut store);
+    for index in 0..50 {
+        store.put(request("team", &format!("r{index}"), json!({"purposes": ["workload"]})));
+    }
+    converge(&mut store, &mut scheduler, &mut names);
+    store.now += 5;
+    let plan = decide_cluster(&scheduler.snapshot, &only_cluster(&store).0, store.time());
+    assert!(matches!(plan, ClusterPlan::Done { again: Some(_) }), "{plan:?}");
+    store.now += 4;
+    flush_status(&mut store, &mut scheduler, &mut names);
+}
+
+#[test]
+fn batch_creates_dedicated_clusters_together_within_the_limit() {
+    let mut store = landscape();
+    store.put(purpose("own", json!({"dedicated": true, "maxClusters": 3})));
+    let keys = ["a", "b", "c", "d"].map(|name| {
+        store.put(request("team", name, json!({"purposes": ["own"]})));
+        ObjectKey::new("team", name)
+    });
+    let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
+    // The first batch records the names.
+    for (writes, clusters) in [(3, 0), (3, 3), (0, 3)] {
+        scheduler.observe(&store, usize::MAX);
+        assert_eq!(scheduler.step_batch(&mut store, &keys, &mut names).len(), writes);
+        assert_eq!(store.all("Cluster").count(), clusters);
+    }
+}
+
+#[test]
 fn new_tenant_cancels_idle_deletion() {
     let mut store = landscape();
     let (mut scheduler, mut names) = granted(&mut store);

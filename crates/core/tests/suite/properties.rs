@@ -404,8 +404,10 @@ proptest! {
     #[test]
     fn batch_matches_sequential_scheduling(
         specs in prop::collection::vec((0..PURPOSES.len(), 0i64..3, 0usize..3), 1..12), scheduled in 0usize..12, max_tenants in 1usize..5,
+        max_clusters in prop::option::of(1usize..4),
     ) {
         let mut store = start();
+        store.edit("Purpose", "", "own", &json!({"spec": {"maxClusters": max_clusters}}));
         for name in ["pair", "both"] {
             store.edit("Purpose", "", name, &json!({"spec": {"maxTenants": max_tenants}}));
         }

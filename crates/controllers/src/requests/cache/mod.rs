@@ -37,9 +37,9 @@ pub(crate) use placement::watch_placement;
 pub(crate) use provider_config::NESTED;
 pub use provider_config::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 
-/// Maximum number of queued new requests added to a scheduling batch. This is several per Cluster for a hundred
+/// Maximum number of queued new requests added to a scheduling batch. This is twenty per Cluster for a hundred
 /// Clusters. It is limited because the request that runs the batch waits for all of its writes.
-const MAX_NEW_PER_BATCH: usize = 256;
+const MAX_NEW_PER_BATCH: usize = 2048;
 
 /// One queue per controller.
 #[derive(Debug, Default)]

@@ -17,6 +17,15 @@ use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
 
+/// A dedicated Cluster that a batch is about to create.
+pub(crate) struct PlannedCluster {
+    /// A key that no other Cluster has. The Cluster may have no name yet.
+    pub(crate) key: ObjectKey,
+    pub(crate) purposes: Vec<String>,
+    /// The names of the provider and the profile.
+    pub(crate) profile: (String, String),
+}
+
 impl Snapshot {
     pub(super) fn set_cluster(&mut self, key: ObjectKey, cluster: Option<Arc<Cluster>>) {
         let (old, new) = (self.clusters.take(&key), cluster);
@@ -73,6 +82,8 @@ impl Snapshot {
         let before = cluster.spec.tenants.len();
         self.tenancies.set_member(tenant.request_uid.clone(), key, true);
         cluster.spec.tenants.push(tenant);
+        let profile = profile_key(cluster);
+        self.count_tenants(profile, 1, true);
         self.reindex_cluster(key);
         before
     }
@@ -80,10 +91,21 @@ impl Snapshot {
     /// Removes the assumed tenants by truncating the list to its previous length.
     pub(crate) fn forget_assumed(&mut self, key: &ObjectKey, before: usize) {
         let Some(cluster) = self.clusters.get_mut(key).map(Arc::make_mut) else { return };
-        for tenant in cluster.spec.tenants.split_off(before) {
+        let (profile, assumed) = (profile_key(cluster), cluster.spec.tenants.split_off(before));
+        self.count_tenants(profile, assumed.len(), false);
+        for tenant in assumed {
             self.tenancies.set_member(tenant.request_uid, key, false);
         }
         self.reindex_cluster(key);
+    }
+
+    /// Adds a Cluster to the counts that limits and strategies read, or removes it from them. Enqueues nothing.
+    pub(crate) fn count_planned(&mut self, cluster: &PlannedCluster, present: bool) {
+        for purpose in &cluster.purposes {
+            set_member(&mut self.by_purpose, purpose.clone(), &cluster.key, present);
+        }
+        set_member(&mut self.by_profile, cluster.profile.clone(), &cluster.key, present);
+        self.count_tenants(cluster.profile.clone(), 1, present);
     }
 
     fn index(&mut self, key: &ObjectKey, change: &Change<'_>) {
@@ -100,7 +122,7 @@ impl Snapshot {
                 set_member(&mut self.by_profile, profile_key(cluster), key, present);
                 self.dirty_purposes.extend(cluster.spec.purposes.iter().cloned());
             }
-            self.count_tenants(cluster, tenants, present);
+            self.count_tenants(profile_key(cluster), tenants.iter().filter(|tenant| !tenant.released).count(), present);
             if let Some(purpose) = counted_for(cluster) {
                 set_member(&mut self.unused_spares, purpose.clone(), key, present);
             }
@@ -117,13 +139,8 @@ impl Snapshot {
         }
     }
 
-    /// Updates the tenant count of the Cluster's profile.
-    fn count_tenants(&mut self, cluster: &Cluster, tenants: &[Tenant], present: bool) {
-        let count = tenants.iter().filter(|tenant| !tenant.released).count();
-        if count == 0 {
-            return;
-        }
-        let key = profile_key(cluster);
+    /// Updates the tenant count of a profile.
+    fn count_tenants(&mut self, key: (String, String), count: usize, present: bool) {
         let total = self.tenants_of_profile.entry(key.clone()).or_default();
         *total = if present { total.saturating_add(count) } else { total.saturating_sub(count) };
         if *total == 0 {
