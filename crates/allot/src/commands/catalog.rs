@@ -2,29 +2,29 @@
 
 mod diff;
 mod expiring;
-mod validate;
 
 use std::collections::BTreeMap;
 
 use allotment_client::catalog::find_parent;
 use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::manifests;
+use allotment_client::profile_files::{self, Kind};
+use allotment_client::profile_validation::{self, Finding, Level, MergedProfile, Operation, Validation};
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
 
-use self::validate::{Finding, Level, MergedProfile, Operation, Validation};
-use super::manifests;
-use super::profile_files::{self, Kind};
 use crate::cli::{CatalogLint, CatalogRender, DocumentFormat};
 use crate::output;
+
 pub(crate) use diff::run as diff;
 pub(crate) use expiring::run as expiring;
 
 /// Prints rendered profiles.
 pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
-    let rendered = Validation::accepted(&arguments.files, arguments.read, now, Operation::RENDER)?;
+    let rendered = Validation::accepted(&arguments.files, arguments.read.recursive, now, Operation::RENDER)?;
     let mut all = rendered.into_iter().map(MergedProfile::object).collect::<anyhow::Result<Vec<Value>>>()?;
     match arguments.output {
         DocumentFormat::Yaml => {
@@ -47,7 +47,8 @@ pub(crate) fn render(arguments: &CatalogRender) -> Outcome {
 /// Validates the profiles in the files. With `--server`, fetches missing parents from the server.
 async fn validate_files(target: &Target, arguments: &CatalogLint) -> Result<Validation, Failure> {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
-    let (documents, skipped) = profile_files::read_with_skipped(&arguments.files, arguments.read, &Kind::PROFILES)?;
+    let (documents, skipped) =
+        profile_files::read_with_skipped(&arguments.files, arguments.read.recursive, &Kind::PROFILES)?;
     if documents.is_empty() {
         skipped.iter().for_each(|text| manifests::warn(text));
         return Err(profile_files::no_profiles(&arguments.files).into());
@@ -55,7 +56,7 @@ async fn validate_files(target: &Target, arguments: &CatalogLint) -> Result<Vali
     let mut parents = None;
     if arguments.server {
         let (platform, parents) = (PlatformClient::connect(target).await?, parents.insert(BTreeMap::new()));
-        for name in validate::missing_parents(&documents) {
+        for name in profile_validation::missing_parents(&documents) {
             if let Some(found) = find_parent(&platform, &name).await? {
                 parents.insert(name, found.map(|parent| (parent, None)));
             }

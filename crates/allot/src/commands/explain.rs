@@ -3,7 +3,6 @@
 //! `dry_run` handles `--dry-run`. The submodules explain control planes, Shoots and profiles.
 
 pub(super) mod control_plane;
-mod input;
 pub(crate) mod profile;
 pub(crate) mod shoot;
 

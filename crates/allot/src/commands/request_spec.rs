@@ -5,11 +5,11 @@ use std::path::Path;
 use allotment_api::names;
 use allotment_api::requests::{ClusterRequestSpec, KubernetesVersion};
 use allotment_api::traits::COMPUTE;
+use allotment_client::manifests::{GroupKind, Input, Manifest, display_name};
 use allotment_client::request_spec::{parse_trait, unnamed_manifest};
 use anyhow::bail;
 use serde_json::Value;
 
-use super::manifests::{GroupKind, Input, Manifest, display_name};
 use crate::cli::{ReadFlags, SpecArgs};
 
 pub(super) const KIND: GroupKind = (names::GROUP, "ClusterRequest");
@@ -30,7 +30,7 @@ pub(crate) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
 /// Returns the ClusterRequest in `file`, or builds one from the flags if there is no file.
 pub(crate) fn manifest(file: Option<&Path>, flags: ReadFlags, spec_args: &SpecArgs) -> anyhow::Result<Value> {
     let Some(path) = file else { return unnamed_manifest(&spec(spec_args)) };
-    only_request(path, &Input::read(&[path], flags, &[KIND])?.strict()?)?.validated()
+    only_request(path, &Input::read(&[path], flags.recursive, &[KIND])?.strict()?)?.validated()
 }
 
 /// Returns the only ClusterRequest among the objects of `path`.

@@ -15,6 +15,7 @@ use allotment_api::requests::{
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
+use allotment_client::manifests::{Input, Manifest, decode_error, display_name};
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
 use allotment_core::write::ObjectKey;
 use allotment_server::env::system_env;
@@ -26,7 +27,6 @@ use kube::core::PartialObjectMeta;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::manifests::{Input, Manifest, decode_error, display_name};
 use super::placement::simulate::{self, Changes, KINDS};
 use super::request_spec;
 use crate::cli::{ExplainFormat, Simulate};
@@ -42,7 +42,7 @@ const DECISIONS_PER_UPDATE: usize = 100;
 /// Runs the simulation and prints its report.
 pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     let wanted = [[request_spec::KIND].as_slice(), &KINDS].concat();
-    let objects = Input::read(arguments.file.as_slice(), arguments.read, &wanted)?.strict()?;
+    let objects = Input::read(arguments.file.as_slice(), arguments.read.recursive, &wanted)?.strict()?;
     if let Some(changes) = Changes::read(&arguments, &objects)? {
         return simulate::run(target, &arguments, changes).await;
     }
@@ -95,7 +95,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
 fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
     let mut purposes = Vec::new();
     for path in &arguments.purpose_file {
-        let sources = Input::read(&[path], arguments.read, &[(names::GROUP, "Purpose")])?.strict();
+        let sources = Input::read(&[path], arguments.read.recursive, &[(names::GROUP, "Purpose")])?.strict();
         let sources = sources.context("cannot read the Purposes")?;
         ensure!(!sources.is_empty(), "{} contains no Purpose", display_name(path));
         for source in &sources {

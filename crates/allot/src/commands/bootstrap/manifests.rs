@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_client::errors;
+use allotment_client::manifests::{ALL_KINDS, Input, Manifest, Origin, decode_error};
 use allotment_core::kind_schema::KindSchema;
 use allotment_core::requests::PLATFORM_PURPOSE;
 use anyhow::{Context as _, Result, bail, ensure};
@@ -15,7 +16,6 @@ use serde_json::json;
 
 use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
 use crate::cli::ReadFlags;
-use crate::commands::manifests::{ALL_KINDS, Input, Manifest, Origin, decode_error};
 
 pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
 const RBAC: &str = include_str!("../../../embedded/controllers/rbac.yaml");
@@ -34,7 +34,7 @@ pub(super) struct Landscape {
 impl Landscape {
     pub(super) fn read(paths: &[PathBuf], flags: ReadFlags) -> Result<Self> {
         let (mut objects, mut origins) = (Vec::new(), BTreeMap::new());
-        for manifest in Input::read_bounded(paths, flags, ALL_KINDS)?.strict()? {
+        for manifest in Input::read_bounded(paths, flags.recursive, ALL_KINDS)?.strict()? {
             let mut object = decode(&manifest)?;
             if kind_of(&object) == REQUEST {
                 object.metadata.namespace.get_or_insert_with(|| "default".to_owned());

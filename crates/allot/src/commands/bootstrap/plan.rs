@@ -11,13 +11,12 @@ use allotment_api::names::{
     ACCESS_REQUEST, ADMIN_CREDENTIALS, EXISTING_GROUP, EXTERNAL_FINALIZER_PREFIX, GROUP, KIND_GROUP, LOCAL_GROUP,
     SUBGROUP, SYSTEM_NAMESPACE,
 };
+use allotment_client::manifests::GroupKind;
 use allotment_client::request_status::LOCAL_FINALIZER;
 use allotment_landscape::DestinationInstaller;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde_json::Value;
-
-use crate::commands::manifests::GroupKind;
 
 const CATALOG_GROUP: &str = "core.gardener.cloud";
 /// Annotation with the `namespace/name` of the Cluster that a control plane serves.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use allotment_client::catalog::private_with_parent;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::errors;
+use allotment_client::profile_validation::{Operation, Validation};
 use allotment_core::catalog;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -12,7 +13,6 @@ use allotment_views::comparison::Comparison;
 use anyhow::anyhow;
 use serde_json::{Value, json};
 
-use super::validate::{Operation, Validation};
 use crate::cli::{CatalogDiff, ExplainFormat};
 use crate::output;
 
@@ -55,19 +55,20 @@ fn join_errors(failed: &[anyhow::Error]) -> anyhow::Error {
 fn compare_files(arguments: &CatalogDiff) -> Result<Vec<Comparison>, Failure> {
     let now = arguments.at.unwrap_or_else(|| system_env().now());
     let files: Vec<PathBuf> = arguments.inputs.iter().map(Into::into).collect();
-    let accepted = Validation::accepted(&files, arguments.read, now, Operation::COMPARE).map_err(|failure| {
-        let is_file = |file: &PathBuf| file.as_os_str() == "-" || file.exists();
-        match files.iter().all(is_file) {
-            true => failure,
-            false => Failure {
-                error: anyhow!(
-                    "{:#}; to compare PrivateCloudProfiles on the server, pass their namespace with -n",
-                    failure.error
-                ),
-                ..failure
-            },
-        }
-    })?;
+    let accepted =
+        Validation::accepted(&files, arguments.read.recursive, now, Operation::COMPARE).map_err(|failure| {
+            let is_file = |file: &PathBuf| file.as_os_str() == "-" || file.exists();
+            match files.iter().all(is_file) {
+                true => failure,
+                false => Failure {
+                    error: anyhow!(
+                        "{:#}; to compare PrivateCloudProfiles on the server, pass their namespace with -n",
+                        failure.error
+                    ),
+                    ..failure
+                },
+            }
+        })?;
     let compared = accepted.into_iter().map(|profile| Comparison {
         differences: catalog::diff(&profile.base, &profile.rendered.spec),
         key: (profile.namespace, profile.name),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec};
 use allotment_client::catalog::read_catalog;
 use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::profile_files::{self, Kind};
 use allotment_core::catalog::{CachedShoot, IndexedCloudProfile};
 use allotment_machinery::time;
 use allotment_server::env::system_env;
@@ -15,7 +16,6 @@ use anyhow::{anyhow, bail};
 use serde_json::json;
 
 use crate::cli::{CatalogExpiring, ExplainFormat, ReadFlags};
-use crate::commands::profile_files::{self, Kind};
 use crate::output;
 
 /// Prints the versions that expire before the end of the period.
@@ -48,7 +48,7 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
 
 fn load_files(files: &[PathBuf], flags: ReadFlags) -> anyhow::Result<CatalogView> {
     let mut view = CatalogView::default().with_all_private_profiles();
-    for document in profile_files::read(files, flags, &Kind::ALL)? {
+    for document in profile_files::read(files, flags.recursive, &Kind::ALL)? {
         document.print_warnings();
         let invalid = |cause: String| anyhow!(document.describe(&cause));
         let object = document.metadata().map_err(invalid)?;

@@ -4,16 +4,17 @@ use allotment_api::catalog::{Shoot, Stored};
 use allotment_client::catalog;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::shoot::{Overrides, explain};
+use allotment_client::shoot_files::Files;
 use allotment_system::exit::Outcome;
 use kube::{Api, ResourceExt};
 
-use super::input::Files;
 use crate::cli::{ExplainFormat, ExplainShoot};
 use crate::output;
 
 /// Explains one Shoot.
 pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
-    let files = (!arguments.files.is_empty()).then(|| Files::read(&arguments.files, arguments.read)).transpose()?;
+    let files =
+        (!arguments.files.is_empty()).then(|| Files::read(&arguments.files, arguments.read.recursive)).transpose()?;
     let platform = PlatformClient::connect(target).await?;
     let named = arguments.namespace.clone().or_else(|| files.as_ref().and_then(|files| files.shoot.namespace()));
     let namespace = named.unwrap_or_else(|| platform.namespace.clone());

@@ -9,6 +9,7 @@ use allotment_api::catalog::GROUP;
 use allotment_api::tenancy::{ProjectGroup, SeedBinding};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::errors;
+use allotment_client::manifests::{GroupKind, Manifest, decode_error};
 use allotment_client::placement::state::{Scope, VisibleState};
 use allotment_core::placement::Policy;
 use allotment_core::placement::views::{Impact, ShootImpact};
@@ -23,7 +24,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::cli::{ExplainFormat, Simulate};
-use crate::commands::manifests::{GroupKind, Manifest, decode_error};
 use crate::commands::request_spec;
 use crate::output;
 

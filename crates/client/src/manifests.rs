@@ -9,16 +9,16 @@ use std::path::{Path, PathBuf};
 
 use allotment_core::releases::has_manifest_extension;
 use allotment_machinery::json::Value;
+use allotment_machinery::printable::sanitize;
 use allotment_machinery::yaml;
 use allotment_pki::input::read_limited;
+use allotment_system::terminal::note;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use self::select::Selection;
-use crate::cli::ReadFlags;
-use crate::output;
 
-pub(crate) use manifest::{Manifest, Origin, decode_error, unquoted_error};
-pub(crate) use select::{ALL_KINDS, GroupKind};
+pub use manifest::{Manifest, Origin, decode_error, unquoted_error};
+pub use select::{ALL_KINDS, GroupKind};
 
 /// Maximum number of problems to list. A file that is no manifest at all has one in every document.
 const MAX_PROBLEMS: usize = 100;
@@ -32,7 +32,7 @@ const MAX_TOTAL_BYTES: usize = 64 << 20;
 
 /// The objects that a command needs from its files.
 #[derive(Debug, Default)]
-pub(super) struct Input {
+pub struct Input {
     manifests: Vec<Manifest>,
     /// Describes input that was skipped, but that the user probably meant the command to read.
     problems: Vec<String>,
@@ -48,20 +48,21 @@ impl Input {
     ///
     /// # Errors
     /// Fails if a file is unreadable, exceeds a limit, or is neither YAML nor JSON.
-    pub(super) fn read(paths: &[impl AsRef<Path>], flags: ReadFlags, wanted: &[GroupKind]) -> Result<Self> {
-        Input::default().read_all(paths, flags, wanted)
+    pub fn read(paths: &[impl AsRef<Path>], recursive: bool, wanted: &[GroupKind]) -> Result<Self> {
+        Input::default().read_all(paths, recursive, wanted)
     }
 
     /// Like [`Input::read`], but also limits the sum of all files.
-    pub(super) fn read_bounded(paths: &[impl AsRef<Path>], flags: ReadFlags, wanted: &[GroupKind]) -> Result<Self> {
-        Input { budget: Some((MAX_TOTAL_VALUES, MAX_TOTAL_BYTES)), ..Input::default() }.read_all(paths, flags, wanted)
+    pub fn read_bounded(paths: &[impl AsRef<Path>], recursive: bool, wanted: &[GroupKind]) -> Result<Self> {
+        Input { budget: Some((MAX_TOTAL_VALUES, MAX_TOTAL_BYTES)), ..Input::default() }
+            .read_all(paths, recursive, wanted)
     }
 
-    fn read_all(self, paths: &[impl AsRef<Path>], flags: ReadFlags, wanted: &[GroupKind]) -> Result<Self> {
+    fn read_all(self, paths: &[impl AsRef<Path>], recursive: bool, wanted: &[GroupKind]) -> Result<Self> {
         let mut input = self;
         for path in paths.iter().map(AsRef::as_ref) {
             let is_directory = path != Path::new("-") && path.is_dir();
-            let files = if is_directory { list(path, flags) } else { Ok(vec![path.to_owned()]) };
+            let files = if is_directory { list(path, recursive) } else { Ok(vec![path.to_owned()]) };
             for file in files.with_context(|| format!("cannot read {}", path.display()))? {
                 let name = display_name(&file);
                 let text = text(&file).with_context(|| format!("cannot read {name}"))?;
@@ -73,13 +74,13 @@ impl Input {
         }
         if !input.others.is_empty() {
             let counts: Vec<String> = input.others.iter().map(|(kind, count)| format!("{kind} ({count})")).collect();
-            output::note(&output::sanitize(&format!("skipped other kinds: {}", counts.join(", "))));
+            note(&sanitize(&format!("skipped other kinds: {}", counts.join(", "))));
         }
         Ok(input)
     }
 
     /// Adds the objects in the text of one file, and returns their number.
-    pub(super) fn add(&mut self, file: &str, text: String, wanted: &[GroupKind]) -> Result<usize> {
+    pub fn add(&mut self, file: &str, text: String, wanted: &[GroupKind]) -> Result<usize> {
         let (mut count, first, len) = (0, self.manifests.len(), text.len());
         let on_manifest = |manifest: Manifest| {
             count += 1;
@@ -111,24 +112,24 @@ impl Input {
     }
 
     /// Returns the objects, and the problems for the caller to report.
-    pub(super) fn into_parts(self) -> (Vec<Manifest>, Vec<String>) {
+    pub fn into_parts(self) -> (Vec<Manifest>, Vec<String>) {
         (self.manifests, self.problems)
     }
 
     /// Returns the objects. Fails if there is a problem.
-    pub(super) fn strict(self) -> Result<Vec<Manifest>> {
+    pub fn strict(self) -> Result<Vec<Manifest>> {
         ensure!(self.problems.is_empty(), "{}", self.problems.join("; "));
         Ok(self.manifests)
     }
 }
 
 /// Prints a warning that may quote the input.
-pub(super) fn warn(text: &str) {
-    output::note(&output::sanitize(&format!("warning: {text}")));
+pub fn warn(text: &str) {
+    note(&sanitize(&format!("warning: {text}")));
 }
 
 /// Returns the name to use for an input file in messages.
-pub(super) fn display_name(path: &Path) -> String {
+pub fn display_name(path: &Path) -> String {
     match path.to_str() {
         Some("-") => "stdin".to_owned(),
         _ => path.display().to_string(),
@@ -153,16 +154,16 @@ fn count_values(value: &Value) -> usize {
 
 /// Lists the manifest files of a directory as kubectl does: by name, depth first, and without following links to
 /// directories.
-fn list(directory: &Path, flags: ReadFlags) -> Result<Vec<PathBuf>> {
+fn list(directory: &Path, recursive: bool) -> Result<Vec<PathBuf>> {
     let (mut files, mut pending) = (Vec::new(), entries(directory)?);
     while let Some(path) = pending.pop_first() {
         if !path.is_dir() {
             files.extend(is_manifest(&path).then_some(path));
-        } else if flags.recursive && !path.is_symlink() {
+        } else if recursive && !path.is_symlink() {
             pending.extend(entries(&path).with_context(|| format!("cannot list {}", path.display()))?);
         } else if may_have_manifests(&path) {
             let fix = if path.is_symlink() { "it is a link, so pass its path" } else { "pass -R" };
-            output::note(&output::sanitize(&format!("skipped the subdirectory {}; {fix} to read it", path.display())));
+            note(&sanitize(&format!("skipped the subdirectory {}; {fix} to read it", path.display())));
         }
     }
     ensure!(!files.is_empty(), "the directory has no .yaml, .yml or .json files");

@@ -11,29 +11,29 @@ use allotment_core::catalog::{
 };
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::printable::{counted, sanitize};
 use allotment_system::exit::{Code, Failure};
+use allotment_system::terminal::note;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-use crate::cli::ReadFlags;
-use crate::commands::profile_files::{self, Document, Kind};
-use crate::output;
+use crate::profile_files::{self, Document, Kind};
 
 /// The operation that needs the profiles, as worded in error messages.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Operation {
+pub struct Operation {
     verb: &'static str,
     participle: &'static str,
 }
 
 impl Operation {
-    pub(super) const RENDER: Operation = Operation { verb: "render", participle: "rendered" };
-    pub(super) const COMPARE: Operation = Operation { verb: "compare", participle: "compared" };
+    pub const RENDER: Operation = Operation { verb: "render", participle: "rendered" };
+    pub const COMPARE: Operation = Operation { verb: "compare", participle: "compared" };
 }
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Level {
+pub enum Level {
     /// The API server accepts the profile with a warning.
     Warning,
     /// The API server rejects the profile, but the CLI can correct the formatting error.
@@ -44,15 +44,15 @@ pub(super) enum Level {
 
 /// An error or warning about one profile.
 #[derive(Debug)]
-pub(super) struct Finding {
-    pub(super) level: Level,
+pub struct Finding {
+    pub level: Level,
     /// The message, with the file, object and line.
     text: String,
 }
 
 impl Finding {
     /// Returns the warning for input that the reader skipped.
-    pub(super) fn skipped(text: String) -> Self {
+    pub fn skipped(text: String) -> Self {
         Finding { level: Level::Warning, text }
     }
 }
@@ -65,30 +65,30 @@ impl fmt::Display for Finding {
 
 /// The result of validating a set of profiles.
 #[derive(Debug, Default)]
-pub(super) struct Validation {
+pub struct Validation {
     /// The findings, in file and document order.
-    pub(super) findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
     /// The valid private profiles, in the same order.
-    pub(super) rendered: Vec<MergedProfile>,
+    pub rendered: Vec<MergedProfile>,
 }
 
 /// A private profile merged with its parent.
 #[derive(Debug)]
-pub(super) struct MergedProfile {
-    pub(super) namespace: String,
-    pub(super) name: String,
+pub struct MergedProfile {
+    pub namespace: String,
+    pub name: String,
     /// The parent's name.
-    pub(super) parent: String,
+    pub parent: String,
     /// The parent's spec.
-    pub(super) base: CloudProfileSpec,
-    pub(super) rendered: Rendered,
+    pub base: CloudProfileSpec,
+    pub rendered: Rendered,
     /// The parent's `providerConfig`, with its number text preserved.
     config: Option<Value>,
 }
 
 impl MergedProfile {
     /// Converts the rendered profile to a standalone CloudProfile object.
-    pub(super) fn object(self) -> anyhow::Result<Value> {
+    pub fn object(self) -> anyhow::Result<Value> {
         let profile = RenderedProfile::new(self.name, self.rendered.spec);
         let mut value = json::parse(&serde_json::to_vec(&profile)?)?;
         // The typed spec loses the original number text, so restore it.
@@ -100,10 +100,10 @@ impl MergedProfile {
 }
 
 /// A CloudProfile and its `providerConfig`, with the number text preserved.
-pub(super) type ParentProfile = (Parent, Option<Value>);
+pub type ParentProfile = (Parent, Option<Value>);
 
 /// CloudProfiles by name. An error explains why a profile cannot be used as a parent.
-pub(super) type Parents = BTreeMap<String, Result<ParentProfile, String>>;
+pub type Parents = BTreeMap<String, Result<ParentProfile, String>>;
 
 /// The message for a parent in the files that failed validation.
 const INVALID_PARENT: &str = "is invalid: fix its errors first";
@@ -116,7 +116,7 @@ struct Context<'a> {
 }
 
 /// Returns the names of parents that `documents` refer to but do not contain.
-pub(super) fn missing_parents(documents: &[Document]) -> BTreeSet<String> {
+pub fn missing_parents(documents: &[Document]) -> BTreeSet<String> {
     let public = documents.iter().filter(|document| document.kind == Kind::Public);
     let present: BTreeSet<&String> = public.map(|document| &document.name).collect();
     let private = documents.iter().filter(|document| document.kind != Kind::Public);
@@ -127,21 +127,21 @@ pub(super) fn missing_parents(documents: &[Document]) -> BTreeSet<String> {
 
 impl Validation {
     /// Validates the files, prints the findings and returns the rendered profiles. Fails if there is any error.
-    pub(super) fn accepted(
+    pub fn accepted(
         files: &[PathBuf],
-        flags: ReadFlags,
+        recursive: bool,
         now: Timestamp,
         operation: Operation,
     ) -> Result<Vec<MergedProfile>, Failure> {
-        let validation = Validation::from_files(files, flags, now)?;
+        let validation = Validation::from_files(files, recursive, now)?;
         for warning in validation.findings.iter().filter(|finding| finding.level != Level::Error) {
-            output::note(&output::sanitize(&format!("warning: {warning}")));
+            note(&sanitize(&format!("warning: {warning}")));
         }
         let errors: Vec<&Finding> =
             validation.findings.iter().filter(|finding| finding.level == Level::Error).collect();
         if !errors.is_empty() {
-            errors.iter().for_each(|error| output::note(&output::sanitize(&format!("error: {error}"))));
-            let count = output::counted(errors.len(), "error");
+            errors.iter().for_each(|error| note(&sanitize(&format!("error: {error}"))));
+            let count = counted(errors.len(), "error");
             let participle = operation.participle;
             return Err(Failure::new(Code::Failed, format!("nothing was {participle}: {count} in the profiles")));
         }
@@ -153,16 +153,12 @@ impl Validation {
         Ok(validation.rendered)
     }
 
-    fn from_files(files: &[PathBuf], flags: ReadFlags, now: Timestamp) -> Result<Validation, Failure> {
-        Ok(Validation::from_documents(&profile_files::read(files, flags, &Kind::PROFILES)?, None, now))
+    fn from_files(files: &[PathBuf], recursive: bool, now: Timestamp) -> Result<Validation, Failure> {
+        Ok(Validation::from_documents(&profile_files::read(files, recursive, &Kind::PROFILES)?, None, now))
     }
 
     /// Validates `documents`. Parents come from the documents and, if given, from `server_parents`.
-    pub(super) fn from_documents(
-        documents: &[Document],
-        server_parents: Option<Parents>,
-        now: Timestamp,
-    ) -> Validation {
+    pub fn from_documents(documents: &[Document], server_parents: Option<Parents>, now: Timestamp) -> Validation {
         let missing = match server_parents {
             Some(_) => "is neither in the files nor on the server: create it, or add its file",
             None => "is in none of the files: add its file",

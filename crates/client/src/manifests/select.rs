@@ -26,10 +26,10 @@ const GARDENER_KINDS: [&str; 11] = [
 const CORE_KINDS: [&str; 3] = ["ConfigMap", "Namespace", "Secret"];
 
 /// An API group and a kind.
-pub(crate) type GroupKind = (&'static str, &'static str);
+pub type GroupKind = (&'static str, &'static str);
 
 /// The list of kinds that selects every object.
-pub(crate) const ALL_KINDS: &[GroupKind] = &[("*", "*")];
+pub const ALL_KINDS: &[GroupKind] = &[("*", "*")];
 
 /// What a command does with a document.
 pub(super) enum Selection {

@@ -3,27 +3,26 @@
 use std::path::PathBuf;
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec, Shoot};
-use allotment_client::shoot::Overrides;
 use allotment_core::catalog::IndexedCloudProfile;
 use anyhow::{anyhow, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
-use crate::cli::ReadFlags;
-use crate::commands::profile_files::{self, Document, Kind};
+use crate::profile_files::{self, Document, Kind};
+use crate::shoot::Overrides;
 
 /// The objects in the input files.
 #[derive(Debug)]
-pub(super) struct Files {
-    pub(super) shoot: Shoot,
+pub struct Files {
+    pub shoot: Shoot,
     cloud: Vec<IndexedCloudProfile>,
     private: Vec<CachedProfile>,
 }
 
 impl Files {
     /// Reads the files and prints their warnings. They must contain exactly one Shoot.
-    pub(super) fn read(paths: &[PathBuf], flags: ReadFlags) -> anyhow::Result<Files> {
-        let documents = profile_files::read_any(paths, flags, &Kind::ALL)?;
+    pub fn read(paths: &[PathBuf], recursive: bool) -> anyhow::Result<Files> {
+        let documents = profile_files::read_any(paths, recursive, &Kind::ALL)?;
         documents.iter().for_each(Document::print_all_warnings);
         Files::from_documents(&documents, &profile_files::display_names(paths))
     }
@@ -62,7 +61,7 @@ impl Files {
     }
 
     /// Returns the Shoot and the profiles available in `namespace`, which is also the default for private profiles.
-    pub(super) fn within(self, namespace: &str) -> anyhow::Result<(Shoot, Overrides)> {
+    pub fn within(self, namespace: &str) -> anyhow::Result<(Shoot, Overrides)> {
         let mut overrides = Overrides::default();
         for profile in self.cloud {
             let name = profile.parent.name().to_owned();

@@ -12,15 +12,14 @@ use anyhow::anyhow;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
 
-use super::manifests::{self, GroupKind, Input, Manifest, decode_error, display_name, unquoted_error};
-use crate::cli::ReadFlags;
+use crate::manifests::{self, GroupKind, Input, Manifest, decode_error, display_name, unquoted_error};
 
 /// Gardener's name for the private profile kind.
 const NAMESPACED: &str = "NamespacedCloudProfile";
 
 /// A supported kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
     /// A CloudProfile.
     Public,
     /// A PrivateCloudProfile.
@@ -32,8 +31,8 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const PROFILES: [Kind; 3] = [Kind::Public, Kind::Private, Kind::Namespaced];
-    pub(super) const ALL: [Kind; 4] = [Kind::Public, Kind::Private, Kind::Namespaced, Kind::Shoot];
+    pub const PROFILES: [Kind; 3] = [Kind::Public, Kind::Private, Kind::Namespaced];
+    pub const ALL: [Kind; 4] = [Kind::Public, Kind::Private, Kind::Namespaced, Kind::Shoot];
 
     fn read(kind: &str) -> Option<Self> {
         match kind {
@@ -65,23 +64,23 @@ impl Kind {
 
 /// A profile or Shoot in a file.
 #[derive(Debug)]
-pub(super) struct Document {
+pub struct Document {
     /// The object, after corrections.
-    pub(super) manifest: Manifest,
-    pub(super) kind: Kind,
-    pub(super) namespace: String,
-    pub(super) name: String,
+    pub manifest: Manifest,
+    pub kind: Kind,
+    pub namespace: String,
+    pub name: String,
     /// The formatting errors that were corrected.
-    pub(super) corrections: Vec<String>,
+    pub corrections: Vec<String>,
     /// Warnings about ignored fields.
-    pub(super) warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// Errors in the metadata, and unknown fields.
-    pub(super) errors: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 /// Reads the objects of the given kinds in file order, and warns about skipped input. Fails if there are none.
-pub(super) fn read(paths: &[PathBuf], flags: ReadFlags, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let found = read_any(paths, flags, kinds)?;
+pub fn read(paths: &[PathBuf], recursive: bool, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
+    let found = read_any(paths, recursive, kinds)?;
     if found.is_empty() {
         return Err(no_profiles(paths));
     }
@@ -89,38 +88,38 @@ pub(super) fn read(paths: &[PathBuf], flags: ReadFlags, kinds: &[Kind]) -> anyho
 }
 
 /// Returns the error for files without a profile.
-pub(super) fn no_profiles(paths: &[PathBuf]) -> anyhow::Error {
+pub fn no_profiles(paths: &[PathBuf]) -> anyhow::Error {
     anyhow!("{} contains no CloudProfile or PrivateCloudProfile of {GROUP}", display_names(paths))
 }
 
 /// Reads like [`read`], but allows an empty result.
-pub(super) fn read_any(paths: &[PathBuf], flags: ReadFlags, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
-    let (documents, skipped) = read_with_skipped(paths, flags, kinds)?;
+pub fn read_any(paths: &[PathBuf], recursive: bool, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
+    let (documents, skipped) = read_with_skipped(paths, recursive, kinds)?;
     skipped.iter().for_each(|text| manifests::warn(text));
     Ok(documents)
 }
 
 /// Reads like [`read_any`], but returns the messages about skipped input.
-pub(super) fn read_with_skipped(
+pub fn read_with_skipped(
     paths: &[PathBuf],
-    flags: ReadFlags,
+    recursive: bool,
     kinds: &[Kind],
 ) -> anyhow::Result<(Vec<Document>, Vec<String>)> {
     let wanted: Vec<GroupKind> = kinds.iter().map(|kind| kind.group_kind()).collect();
-    let (manifests, skipped) = Input::read(paths, flags, &wanted)?.into_parts();
+    let (manifests, skipped) = Input::read(paths, recursive, &wanted)?.into_parts();
     Ok((manifests.into_iter().filter_map(Document::new).collect(), skipped))
 }
 
 /// Parses the objects of the given kinds from one file's text.
 #[cfg(test)]
-pub(super) fn parse_file(file: &str, text: &str, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
+pub(crate) fn parse_file(file: &str, text: &str, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
     let mut input = Input::default();
     input.add(file, text.to_owned(), &kinds.iter().map(|kind| kind.group_kind()).collect::<Vec<_>>())?;
     Ok(input.strict()?.into_iter().filter_map(Document::new).collect())
 }
 
 /// Joins file names for messages.
-pub(super) fn display_names(paths: &[PathBuf]) -> String {
+pub fn display_names(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| display_name(path)).collect::<Vec<_>>().join(", ")
 }
 
@@ -151,24 +150,24 @@ impl Document {
     }
 
     /// Returns the namespace and name.
-    pub(super) fn id(&self) -> (&str, &str) {
+    pub fn id(&self) -> (&str, &str) {
         (&self.namespace, &self.name)
     }
 
     /// Adds the file, kind, name and line to a message.
-    pub(super) fn describe(&self, message: &str) -> String {
+    pub fn describe(&self, message: &str) -> String {
         let (origin, slash) = (&self.manifest.origin, if self.namespace.is_empty() { "" } else { "/" });
         let (kind, message) = (self.kind.as_str(), origin.with_line(message));
         format!("{}: {kind} {}{slash}{}: {message}", origin.file(), self.namespace, self.name)
     }
 
     /// Decodes the metadata.
-    pub(super) fn metadata(&self) -> Result<ObjectMeta, String> {
+    pub fn metadata(&self) -> Result<ObjectMeta, String> {
         self.manifest.metadata()
     }
 
     /// Returns the schema violations. A NamespacedCloudProfile is checked only against the size limits.
-    pub(super) fn violations(&self) -> Vec<String> {
+    pub fn violations(&self) -> Vec<String> {
         let is_size_limit =
             |error: &FieldError| matches!(error.kind, FieldErrorKind::TooLong | FieldErrorKind::TooMany(_));
         let all = self.kind.schema().into_iter().flat_map(|schema| schema.violations(&self.manifest.value));
@@ -178,13 +177,13 @@ impl Document {
     }
 
     /// Fails with the first reason for which the API server would reject the corrected object before admission.
-    pub(super) fn check(&self) -> anyhow::Result<()> {
+    pub fn check(&self) -> anyhow::Result<()> {
         let error = self.errors.first().cloned().or_else(|| self.violations().into_iter().next());
         error.map_or(Ok(()), |error| Err(anyhow!(self.describe(&error))))
     }
 
     /// Checks that the object has a name.
-    pub(super) fn require_name(&self) -> Result<(), String> {
+    pub fn require_name(&self) -> Result<(), String> {
         match self.name.as_str() {
             "" => Err(format!("metadata.name: Required value: the {} needs a name", self.kind.as_str())),
             _ => Ok(()),
@@ -193,7 +192,7 @@ impl Document {
 
     /// Decodes a Shoot, which may be unnamed. A NamespacedCloudProfile reference becomes a PrivateCloudProfile
     /// reference.
-    pub(super) fn shoot(&self) -> Result<Shoot, String> {
+    pub fn shoot(&self) -> Result<Shoot, String> {
         let (metadata, mut spec) = (self.metadata()?, self.unnamed_spec::<ShootSpec>()?);
         if let Some(profile) = spec.cloud_profile.as_mut().filter(|profile| profile.kind.as_deref() == Some(NAMESPACED))
         {
@@ -203,17 +202,17 @@ impl Document {
     }
 
     /// Prints the corrections and ignored fields to stderr.
-    pub(super) fn print_warnings(&self) {
+    pub fn print_warnings(&self) {
         self.corrections.iter().chain(&self.warnings).for_each(|text| manifests::warn(&self.describe(text)));
     }
 
     /// Prints [`Document::all_warnings`] to stderr.
-    pub(super) fn print_all_warnings(&self) {
+    pub fn print_all_warnings(&self) {
         self.all_warnings().iter().for_each(|text| manifests::warn(text));
     }
 
     /// Returns the corrections, the ignored fields, and anything else that must change before the file can be applied.
-    pub(super) fn all_warnings(&self) -> Vec<String> {
+    pub fn all_warnings(&self) -> Vec<String> {
         let uses = || self.manifest.value.at(&["spec", "cloudProfile", "kind"]).and_then(Value::as_str);
         let private = Kind::Private.as_str();
         let other = match self.kind {
@@ -228,7 +227,7 @@ impl Document {
     }
 
     /// Decodes the spec. The error names the invalid field if possible.
-    pub(super) fn spec<T: DeserializeOwned>(&self) -> Result<T, String> {
+    pub fn spec<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.require_name()?;
         self.unnamed_spec()
     }

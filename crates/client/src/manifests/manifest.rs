@@ -17,16 +17,16 @@ const MAX_SPEC_BYTES: usize = 3 << 20;
 
 /// An object in a file.
 #[derive(Debug)]
-pub(crate) struct Manifest {
-    pub(crate) value: Value,
-    pub(crate) origin: Origin,
+pub struct Manifest {
+    pub value: Value,
+    pub origin: Origin,
     /// A message for each repeated key.
-    pub(crate) duplicates: Vec<String>,
+    pub duplicates: Vec<String>,
 }
 
 /// The position of an object in a file.
 #[derive(Debug)]
-pub(crate) struct Origin {
+pub struct Origin {
     document: Arc<Source>,
     /// The object's path in a List, or an empty string.
     item: String,
@@ -77,12 +77,12 @@ fn with_hint(mut error: YamlError, text: &str) -> YamlError {
 }
 
 impl Origin {
-    pub(crate) fn file(&self) -> &str {
+    pub fn file(&self) -> &str {
         &self.document.file
     }
 
     /// Appends the line of the field whose path starts the message, or else the line of the object.
-    pub(crate) fn with_line(&self, message: &str) -> String {
+    pub fn with_line(&self, message: &str) -> String {
         let Source { text, line, offset, lines, .. } = &*self.document;
         let relative = lines.get_or_init(|| FieldLines::new(&text[*offset..])).line(&format!("{}{message}", self.item));
         format!("{message} (line {})", line + relative - 1)
@@ -90,17 +90,17 @@ impl Origin {
 }
 
 impl Manifest {
-    pub(crate) fn kind(&self) -> &str {
+    pub fn kind(&self) -> &str {
         self.text(&["kind"])
     }
 
     /// Returns a string field, or an empty string.
-    pub(crate) fn text(&self, path: &[&str]) -> &str {
+    pub fn text(&self, path: &[&str]) -> &str {
         self.value.at(path).and_then(Value::as_str).unwrap_or_default()
     }
 
     /// Returns an error that names the file, the object, and the line of each message.
-    pub(crate) fn error(&self, messages: &[String]) -> anyhow::Error {
+    pub fn error(&self, messages: &[String]) -> anyhow::Error {
         let subject = format!("{} {}", self.kind(), self.text(&["metadata", "name"]));
         let messages: Vec<String> = messages.iter().map(|message| self.origin.with_line(message)).collect();
         anyhow!("{}: {}: {}", self.origin.file(), subject.trim_end(), messages.join("; "))
@@ -108,7 +108,7 @@ impl Manifest {
 
     /// Returns the object as kubectl would send it, without its status, if it matches the schema of its kind. The name
     /// is optional.
-    pub(crate) fn validated(&self) -> Result<serde_json::Value> {
+    pub fn validated(&self) -> Result<serde_json::Value> {
         let group = self.text(&["apiVersion"]).split('/').next().unwrap_or_default();
         let schema = KindSchema::find(group, self.kind()).ok_or_else(|| self.error(&["unknown kind".to_owned()]))?;
         let mistakes = schema.mistakes(&self.value);
@@ -136,14 +136,14 @@ impl Manifest {
     }
 
     /// Returns an error if the spec is too large to apply. Decoding it would also take much memory.
-    pub(crate) fn size_error(&self) -> Option<String> {
+    pub fn size_error(&self) -> Option<String> {
         let bytes = self.value.get("spec").map_or(0, |spec| spec.to_vec().len());
         (bytes > MAX_SPEC_BYTES)
             .then(|| format!("spec: Too long: has {bytes} bytes, but the API server accepts at most {MAX_SPEC_BYTES}"))
     }
 
     /// Decodes the metadata.
-    pub(crate) fn metadata(&self) -> Result<ObjectMeta, String> {
+    pub fn metadata(&self) -> Result<ObjectMeta, String> {
         let Some(metadata) = self.value.get("metadata").filter(|metadata| !metadata.is_null()) else {
             return Ok(ObjectMeta::default());
         };
@@ -151,7 +151,7 @@ impl Manifest {
     }
 
     /// Validates `apiVersion` and `metadata`.
-    pub(crate) fn header_errors(&self, schema: &KindSchema) -> Vec<String> {
+    pub fn header_errors(&self, schema: &KindSchema) -> Vec<String> {
         let mut errors = Vec::new();
         let (api_version, served) = (self.text(&["apiVersion"]), schema.api_versions());
         if !served.iter().any(|served| served == api_version) {
@@ -198,7 +198,7 @@ fn remove_null_fields(value: &mut Value) {
 }
 
 /// Describes a number or boolean in a string field.
-pub(crate) fn unquoted_error((path, value): &(Path, Value)) -> String {
+pub fn unquoted_error((path, value): &(Path, Value)) -> String {
     let detail = match value {
         Value::Number(number) if path.to_string().ends_with(".version") => {
             format!("must be a string, not a number: quote the version as \"{number}\"")
@@ -209,7 +209,7 @@ pub(crate) fn unquoted_error((path, value): &(Path, Value)) -> String {
 }
 
 /// Formats a decoding error without its position, which refers to internal JSON rather than the user's file.
-pub(crate) fn decode_error(error: &serde_json::Error) -> String {
+pub fn decode_error(error: &serde_json::Error) -> String {
     let text = allotment_machinery::text::without_position(error);
     let unquoted = text.starts_with("invalid type: ") && text.ends_with("expected a string");
     if unquoted { format!("{text}: put it in quotes") } else { text }
