@@ -66,7 +66,7 @@ pub(crate) use encryption::{EncryptionFlags, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
-pub(crate) use inspect::{Section, Simulate, SortBy, Top, TopFormat, Tree};
+pub(crate) use inspect::{Simulate, Top, TopFormat, Tree};
 pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
 pub(crate) use load::{Load, LoadImage};

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_system::duration;
+use allotment_views::top::{Section, SortBy};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, ValueEnum};
 
 use super::requests::SPEC_OPTIONS;
@@ -49,13 +51,13 @@ If stdout is not a terminal, --watch prints only when something changes. With -o
 line.")]
 pub(crate) struct Top {
     /// Section to show [default: all]
-    #[arg(value_enum, value_name = "SECTION")]
+    #[arg(value_name = "SECTION", value_parser = one_of(SECTIONS))]
     pub(crate) section: Option<Section>,
     /// Show only the requests and access in this namespace, and the Clusters that they use
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
     /// Sort order
-    #[arg(long, value_name = "BY", value_enum, default_value = "health")]
+    #[arg(long, value_name = "BY", value_parser = one_of(ORDERS), default_value = "health")]
     pub(crate) sort: SortBy,
     /// Maximum number of rows per section, or 0 for no limit
     #[arg(long, value_name = "ROWS", default_value_t = 20)]
@@ -68,42 +70,37 @@ pub(crate) struct Top {
     pub(crate) output: TopFormat,
 }
 
-/// A section of `allot top`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Section {
-    /// Clusters
-    Clusters,
-    /// Purposes
-    Purposes,
-    /// Pending and denied ClusterRequests
-    Requests,
-    /// ClusterProviders
-    Providers,
-    /// The hosts of virtual clusters, with their checks
-    Hosts,
-    /// The Pods and quotas of virtual clusters
-    Pods,
-    /// Objects and bytes in logical clusters, with their limits
-    Storage,
-    /// The server's connections, watches and memory, and who uses most of them
-    Shares,
-}
+/// The name, value and help of each choice for an enum that a library defines.
+type Choices<T> = &'static [(&'static str, T, &'static str)];
 
-/// The row order of `allot top`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum SortBy {
-    /// Unhealthy first, then by name
-    Health,
-    /// By name
-    Name,
-    /// Oldest first
-    Age,
-    /// Fullest Clusters first; Purposes and providers by number of Clusters
-    Tenants,
-    /// Most AccessRequests first
-    Access,
-    /// Longest idle first
-    Idle,
+/// The sections of `allot top`.
+const SECTIONS: Choices<Section> = &[
+    ("clusters", Section::Clusters, "Clusters"),
+    ("purposes", Section::Purposes, "Purposes"),
+    ("requests", Section::Requests, "Pending and denied ClusterRequests"),
+    ("providers", Section::Providers, "ClusterProviders"),
+    ("hosts", Section::Hosts, "The hosts of virtual clusters, with their checks"),
+    ("pods", Section::Pods, "The Pods and quotas of virtual clusters"),
+    ("storage", Section::Storage, "Objects and bytes in logical clusters, with their limits"),
+    ("shares", Section::Shares, "The server's connections, watches and memory, and who uses most of them"),
+];
+
+/// The row orders of `allot top`.
+const ORDERS: Choices<SortBy> = &[
+    ("health", SortBy::Health, "Unhealthy first, then by name"),
+    ("name", SortBy::Name, "By name"),
+    ("age", SortBy::Age, "Oldest first"),
+    ("tenants", SortBy::Tenants, "Fullest Clusters first; Purposes and providers by number of Clusters"),
+    ("access", SortBy::Access, "Most AccessRequests first"),
+    ("idle", SortBy::Idle, "Longest idle first"),
+];
+
+fn one_of<T: Copy + Send + Sync + 'static>(choices: Choices<T>) -> impl TypedValueParser<Value = T> {
+    PossibleValuesParser::new(choices.iter().map(|&(name, _, help)| PossibleValue::new(name).help(help))).try_map(
+        move |text: String| {
+            choices.iter().find(|(name, ..)| *name == text).map(|&(_, value, _)| value).ok_or("unknown value")
+        },
+    )
 }
 
 /// The output format of `allot top`.

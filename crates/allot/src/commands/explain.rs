@@ -6,24 +6,17 @@ pub(super) mod control_plane;
 pub(crate) mod profile;
 pub(crate) mod shoot;
 
-use allotment_api::requests::{
-    ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, Extensions as _, RequestStatusExtensions,
-};
+use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
 use allotment_client::scope::Scope;
 use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_client::{errors, hosts};
-use allotment_core::lifetime::deadline;
 use allotment_system::exit::Outcome;
-use allotment_views::denial::Denial;
-use allotment_views::lifetime::describe;
-use allotment_views::offer::granted_lines;
-use allotment_views::rejection::Rejections;
+use allotment_views::request::{GrantLookup, as_text, as_value};
 use anyhow::anyhow;
 use jiff::Timestamp;
-use kube::{Api, ResourceExt};
-use serde_json::json;
+use kube::Api;
 
 use crate::cli::{DecisionFormat, ExplainRequest};
 use crate::output;
@@ -75,96 +68,8 @@ pub(super) async fn explain_existing(
         DecisionFormat::Json => output::data(&output::json(&hosts.add_to_value(as_value(&request, &grant)))?),
         DecisionFormat::Yaml => output::data(&output::yaml(&hosts.add_to_value(as_value(&request, &grant)))?),
         DecisionFormat::Text | DecisionFormat::Wide => {
-            output::data(&hosts.add_to_text(as_text(&request, &grant, &hosts.advice, format == DecisionFormat::Wide)))
+            let text = as_text(&request, &grant, &hosts.advice, format == DecisionFormat::Wide, Timestamp::now());
+            output::data(&hosts.add_to_text(text))
         }
     }
-}
-
-/// The result of fetching a request's Grant.
-enum GrantLookup {
-    Found(Box<ClusterRequestGrant>),
-    NotFound,
-    Forbidden,
-}
-
-impl GrantLookup {
-    /// Returns the Cluster reference from the Grant, or from the request's status if reading the Grant is forbidden.
-    fn cluster(&self, request: &ClusterRequest) -> serde_json::Value {
-        let from_status = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
-        match self {
-            GrantLookup::Found(grant) => json!(grant.spec.cluster_ref),
-            GrantLookup::Forbidden => json!(from_status),
-            GrantLookup::NotFound => serde_json::Value::Null,
-        }
-    }
-
-    fn grant(&self) -> Option<&ClusterRequestGrant> {
-        match self {
-            GrantLookup::Found(grant) => Some(grant),
-            GrantLookup::NotFound | GrantLookup::Forbidden => None,
-        }
-    }
-}
-
-fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Value {
-    let status = request.status.clone().unwrap_or_default();
-    json!({
-        "namespace": request.namespace(),
-        "name": request.name_any(),
-        "current": status.observed_generation == request.metadata.generation,
-        "status": status.status,
-        "reason": status.reason,
-        "message": status.message,
-        "grantSeen": !matches!(grant, GrantLookup::Forbidden),
-        "cluster": grant.cluster(request),
-        "prefix": grant.grant().map(|grant| &grant.spec.prefix),
-        "resolved": grant.grant().map(|grant| &grant.spec.resolved),
-        "granted": RequestStatusExtensions::of(request).granted,
-        "expiresAt": deadline(request),
-        "conditions": status.conditions,
-        "findings": status.findings,
-        "findingsOmitted": status.findings_omitted.unwrap_or(0),
-    })
-}
-
-fn as_text(request: &ClusterRequest, grant: &GrantLookup, advice: &[String], wide: bool) -> String {
-    let status = request.status.clone().unwrap_or_default();
-    let mut lines = vec![format!("ClusterRequest {}/{}", request.namespace().unwrap_or_default(), request.name_any())];
-    lines.push(format!("  purposes   {}", request.spec.purposes.join(", ")));
-    let verdict = status.status.map_or("not decided yet", |verdict| verdict.as_str());
-    match (status.reason.as_str(), Denial::of(&status)) {
-        ("", _) => lines.push(format!("  status     {verdict}")),
-        (reason, Some(denial)) => {
-            lines.push(format!("  status     {verdict} ({reason})"));
-            lines.extend(denial.with_advice(advice).as_lines());
-        }
-        (reason, None) => lines.push(format!("  status     {verdict} ({reason}): {}", status.message)),
-    }
-    if status.observed_generation != request.metadata.generation {
-        lines.push("             this status is outdated; the latest spec has not been scheduled yet".to_owned());
-    }
-    match grant {
-        GrantLookup::Found(grant) => {
-            let cluster = &grant.spec.cluster_ref;
-            lines.push(format!("  cluster    {}/{} ({})", cluster.namespace, cluster.name, cluster.uid));
-            let dedicated = grant.spec.prefix.is_empty();
-            let prefix = if dedicated { "none, the cluster is dedicated" } else { &grant.spec.prefix };
-            lines.push(format!("  prefix     {prefix}"));
-        }
-        GrantLookup::Forbidden => {
-            if let Some(cluster) = &status.cluster_ref {
-                let namespace = cluster.namespace.as_deref().unwrap_or_default();
-                lines.push(format!("  cluster    {namespace}/{}", cluster.name));
-            }
-        }
-        GrantLookup::NotFound => {}
-    }
-    lines.extend(RequestStatusExtensions::of(request).granted.iter().flat_map(granted_lines));
-    lines.extend(describe(request, Timestamp::now()).map(|deadline| format!("  expires    {deadline}")));
-    for condition in &status.conditions {
-        let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);
-        lines.push(format!("  condition  {}", text.trim_end()));
-    }
-    lines.extend(Rejections::of(&status).as_lines(wide));
-    lines.join("\n")
 }

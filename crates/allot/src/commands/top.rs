@@ -2,23 +2,18 @@
 //!
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
-mod hosts;
-mod rows;
-mod shares;
-mod storage;
-mod table;
-
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::overview;
 use allotment_client::watch::{self, Output};
 use allotment_server::env::system_env;
 use allotment_system::exit::Outcome;
 use allotment_views::overview::Overview;
+use allotment_views::top::{self, Section};
 use anyhow::anyhow;
 use futures::FutureExt as _;
 use k8s_openapi::jiff::Timestamp;
 
-use crate::cli::{Section, Top, TopFormat};
+use crate::cli::{Top, TopFormat};
 use crate::output;
 
 /// Prints the overview once, or repeatedly with `--watch`.
@@ -58,25 +53,13 @@ async fn refresh(platform: &PlatformClient, arguments: &Top) -> Outcome {
 }
 
 fn render(snapshot: &Overview, arguments: &Top, now: Timestamp) -> anyhow::Result<String> {
-    let mut sections = rows::sections(snapshot, arguments, now);
+    let Top { section, sort, limit, .. } = *arguments;
+    let options = top::Options { section, namespace: arguments.namespace.clone(), sort, limit };
     Ok(match (arguments.output, arguments.watch) {
-        (TopFormat::Json, Some(_)) => serde_json::to_string(&table::as_value(&sections, &snapshot.omissions))?,
-        (TopFormat::Json, None) => output::json(&table::as_value(&sections, &snapshot.omissions))?,
-        (format, _) => {
-            let is_wide = format == TopFormat::Wide;
-            let width = terminal_width().filter(|_| !is_wide);
-            if let Some(width) = width {
-                sections.iter_mut().for_each(|section| section.fit(width));
-            }
-            let text = table::as_text(&sections, is_wide);
-            match snapshot.storage.as_ref().and_then(|report| report.store_problem.as_ref()) {
-                Some(problem) => {
-                    let warning = format!("WARNING: {}", output::sanitize(problem));
-                    format!("{}\n\n{text}", table::wrap(&warning, width.unwrap_or(usize::MAX)))
-                }
-                None => text,
-            }
-        }
+        (TopFormat::Json, Some(_)) => top::as_value(snapshot, &options, now).to_string(),
+        (TopFormat::Json, None) => output::json(&top::as_value(snapshot, &options, now))?,
+        (TopFormat::Wide, _) => top::as_text(snapshot, &options, true, None, now),
+        (TopFormat::Text, _) => top::as_text(snapshot, &options, false, terminal_width(), now),
     })
 }
 

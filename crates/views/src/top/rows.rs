@@ -3,55 +3,55 @@
 use std::collections::BTreeMap;
 
 use allotment_core::requests::MAX_TENANT_RECORDS;
-use allotment_views::format::age;
-use allotment_views::overview::{
-    ClusterSummary, Overview, ProviderSummary, PurposeSummary, RequestSummary, Requests, Usage, capacity, health_rank,
-    tenant_limits, usage,
-};
+use allotment_machinery::printable::counted;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-use super::table::{Row, Table};
+use super::options::{Options, Section, SortBy};
+use super::table::{Row, Table, sort_and_limit};
 use super::{hosts, shares, storage};
-use crate::cli::{Section, SortBy, Top};
-use crate::output;
+use crate::format::age;
+use crate::overview::{
+    ClusterSummary, Overview, ProviderSummary, PurposeSummary, RequestSummary, Requests, Usage, capacity, health_rank,
+    tenant_limits, usage,
+};
 
 /// Maximum number of prefixes or profiles in a table cell.
 const MAX_NAMES: usize = 3;
 
 /// Builds the selected sections, sorted and truncated.
-pub(super) fn sections(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Vec<Table> {
-    let is_selected = |section| arguments.section.is_none_or(|only| only == section);
+pub(super) fn sections(snapshot: &Overview, options: &Options, now: Timestamp) -> Vec<Table> {
+    let is_selected = |section| options.section.is_none_or(|only| only == section);
     let mut tables = Vec::new();
     if is_selected(Section::Clusters) {
-        tables.push(clusters(snapshot, arguments, now));
+        tables.push(clusters(snapshot, options, now));
     }
     if is_selected(Section::Purposes) {
-        tables.push(purposes(snapshot, arguments, now));
+        tables.push(purposes(snapshot, options, now));
     }
     if is_selected(Section::Requests) {
-        tables.push(requests(snapshot, arguments, now));
+        tables.push(requests(snapshot, options, now));
     }
     if is_selected(Section::Providers) {
-        tables.push(providers(snapshot, arguments, now));
+        tables.push(providers(snapshot, options, now));
     }
     // The overview has these sections only on a platform with virtual clusters.
-    let is_shown = |section, has_rows: bool| arguments.section.map_or(has_rows, |only| only == section);
+    let is_shown = |section, has_rows: bool| options.section.map_or(has_rows, |only| only == section);
     if is_shown(Section::Hosts, snapshot.hosts.as_ref().is_some_and(|all| !all.is_empty())) {
-        let table = snapshot.hosts.as_ref().map(|all| hosts::hosts(all, arguments));
+        let table = snapshot.hosts.as_ref().map(|all| hosts::hosts(all, options));
         tables.push(table.unwrap_or_else(|| forbidden("hosts", "Hosts")));
     }
     if is_shown(Section::Pods, snapshot.clusters.iter().flatten().any(|cluster| cluster.host_usage.is_some())) {
-        let table = snapshot.clusters.as_ref().map(|all| hosts::pods(all, arguments));
+        let table = snapshot.clusters.as_ref().map(|all| hosts::pods(all, options));
         tables.push(table.unwrap_or_else(|| forbidden("pods", "Clusters")));
     }
     match &snapshot.storage {
-        Some(report) if is_selected(Section::Storage) => tables.push(storage::table(report, arguments)),
-        None if arguments.section == Some(Section::Storage) => tables.push(forbidden("storage", "Storage")),
+        Some(report) if is_selected(Section::Storage) => tables.push(storage::table(report, options)),
+        None if options.section == Some(Section::Storage) => tables.push(forbidden("storage", "Storage")),
         _ => {}
     }
-    if arguments.section == Some(Section::Shares) {
-        let table = snapshot.shares.as_ref().map(|usage| shares::table(usage, arguments));
+    if options.section == Some(Section::Shares) {
+        let table = snapshot.shares.as_ref().map(|usage| shares::table(usage, options));
         tables.push(table.unwrap_or_else(|| forbidden("shares", "Shares")));
     }
     tables
@@ -76,17 +76,7 @@ fn count_or_dash(count: Option<usize>) -> String {
     count.map_or("-".to_owned(), |count| count.to_string())
 }
 
-/// Sorts by the key `by` and keeps `limit` items. Also returns the number of dropped items.
-pub(super) fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&T) -> K) -> (Vec<&T>, usize) {
-    let mut sorted: Vec<&T> = items.iter().collect();
-    sorted.sort_by_cached_key(|item| by(item));
-    let kept = if limit == 0 { sorted.len() } else { limit.min(sorted.len()) };
-    let omitted = sorted.len() - kept;
-    sorted.truncate(kept);
-    (sorted, omitted)
-}
-
-fn clusters(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
+fn clusters(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
     let Some(items) = &snapshot.clusters else { return forbidden("clusters", "Clusters") };
     let limits = tenant_limits(snapshot.purposes.as_deref().unwrap_or_default());
     let access = |cluster: &ClusterSummary| {
@@ -96,8 +86,8 @@ fn clusters(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
         // Utilization in thousandths. A Cluster with an unknown limit counts as empty.
         capacity(cluster, &limits).map_or(0, |capacity| cluster.tenants * 1000 / capacity.max(1))
     };
-    let (sorted, omitted) = sort_and_limit(items, arguments.limit, |cluster| {
-        let first = match arguments.sort {
+    let (sorted, omitted) = sort_and_limit(items, options.limit, |cluster| {
+        let first = match options.sort {
             SortBy::Name => (0, 0),
             SortBy::Health => (health_rank(cluster), 0),
             SortBy::Age => (seconds(cluster.created), 0),
@@ -139,7 +129,7 @@ fn clusters(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let idle = items.iter().filter(|cluster| cluster.idle_since.is_some()).count();
     Table {
         field: "clusters",
-        title: format!("{}, {ready} ready, {idle} idle", output::counted(total, "Cluster")),
+        title: format!("{}, {ready} ready, {idle} idle", counted(total, "Cluster")),
         visible: true,
         heading: &[
             "CLUSTER", "PURPOSES", "TENANTS", "ACCESS", "HEALTH", "AGE", "IDLE", "PREFIXES", "PROFILE", "VERSION",
@@ -152,7 +142,7 @@ fn clusters(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     }
 }
 
-fn purposes(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
+fn purposes(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
     let Some(items) = &snapshot.purposes else { return forbidden("purposes", "Purposes") };
     let not_granted = snapshot.requests.iter().flat_map(|requests| &requests.not_granted);
     let uses = usage(snapshot.clusters.iter().flatten(), not_granted);
@@ -164,8 +154,8 @@ fn purposes(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
         (None, _) => Some(false),
         (Some(limit), clusters) => clusters.map(|clusters| clusters >= limit),
     };
-    let (sorted, omitted) = sort_and_limit(items, arguments.limit, |purpose| {
-        let first = match arguments.sort {
+    let (sorted, omitted) = sort_and_limit(items, options.limit, |purpose| {
+        let first = match options.sort {
             SortBy::Name => 0,
             SortBy::Health => {
                 let is_short = used(purpose).waiting > 0 || purpose.spares.is_some_and(|spares| spares < purpose.warm);
@@ -198,7 +188,7 @@ fn purposes(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let partial = if snapshot.partial { "; TENANTS and WAITING count only the objects shown" } else { "" };
     Table {
         field: "purposes",
-        title: format!("{}{partial}", output::counted(items.len(), "Purpose")),
+        title: format!("{}{partial}", counted(items.len(), "Purpose")),
         visible: true,
         heading: &["PURPOSE", "KIND", "CLUSTERS", "SPARES", "TENANTS", "WAITING", "AGE", "MAX-TENANTS"],
         wide: 1,
@@ -208,13 +198,13 @@ fn purposes(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     }
 }
 
-fn requests(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
+fn requests(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
     let Some(Requests { granted, not_granted }) = &snapshot.requests else {
         return forbidden("requests", "ClusterRequests");
     };
-    let (sorted, omitted) = sort_and_limit(not_granted, arguments.limit, |request: &RequestSummary| {
+    let (sorted, omitted) = sort_and_limit(not_granted, options.limit, |request: &RequestSummary| {
         // The other sort orders do not apply to requests, so they fall back to age.
-        let first = if arguments.sort == SortBy::Name { 0 } else { seconds(request.created) };
+        let first = if options.sort == SortBy::Name { 0 } else { seconds(request.created) };
         (first, request.name.clone())
     });
     let rows = sorted.into_iter().map(|request| Row {
@@ -251,16 +241,16 @@ fn requests(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     }
 }
 
-fn providers(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
+fn providers(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
     let Some(items) = &snapshot.providers else { return forbidden("providers", "ClusterProviders") };
     let count = |provider: &ProviderSummary| {
         snapshot.clusters_by_provider.as_ref().map(|counts| counts.get(&provider.name).copied().unwrap_or(0))
     };
     // The overview leaves out a healthy opt-in provider until it is used. `allot top providers` always shows it.
     let is_unused = |provider: &ProviderSummary| provider.opt_in && provider.ready && count(provider) == Some(0);
-    let items: Vec<_> = items.iter().filter(|provider| arguments.section.is_some() || !is_unused(provider)).collect();
-    let (sorted, omitted) = sort_and_limit(&items, arguments.limit, |provider| {
-        let first = match arguments.sort {
+    let items: Vec<_> = items.iter().filter(|provider| options.section.is_some() || !is_unused(provider)).collect();
+    let (sorted, omitted) = sort_and_limit(&items, options.limit, |provider| {
+        let first = match options.sort {
             SortBy::Name => 0,
             SortBy::Health => i64::from(provider.ready),
             SortBy::Age => seconds(provider.created),
@@ -289,7 +279,7 @@ fn providers(snapshot: &Overview, arguments: &Top, now: Timestamp) -> Table {
     let ready = items.iter().filter(|provider| provider.ready).count();
     Table {
         field: "providers",
-        title: format!("{}, {ready} ready", output::counted(items.len(), "ClusterProvider")),
+        title: format!("{}, {ready} ready", counted(items.len(), "ClusterProvider")),
         visible: true,
         heading: &["PROVIDER", "HEALTH", "REASON", "CLUSTERS", "PROFILES", "AGE", "PACKAGE", "MESSAGE"],
         wide: 2,
@@ -318,13 +308,11 @@ fn abbreviate(names: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
     use serde_json::Value;
 
     use super::super as top;
     use super::super::table::{as_text, as_value};
     use super::*;
-    use crate::cli::{Cli, Command};
 
     fn cluster(name: &str, tenants: usize, health: &'static str) -> ClusterSummary {
         ClusterSummary {
@@ -399,16 +387,15 @@ mod tests {
         }
     }
 
-    fn arguments(words: &[&str]) -> Top {
-        match Cli::try_parse_from([&["allot", "top"], words].concat()).expect("a command").command {
-            Command::Top(arguments) => arguments,
-            other => panic!("{other:?}"),
-        }
+    const ALL: Options = Options { section: None, namespace: None, sort: SortBy::Health, limit: 0 };
+
+    fn only(section: Section) -> Options {
+        Options { section: Some(section), ..ALL }
     }
 
     #[test]
     fn renders_all_four_sections() {
-        let text = as_text(&sections(&snapshot(), &arguments(&[]), at(0)), false);
+        let text = as_text(&sections(&snapshot(), &ALL, at(0)), false);
         let expect = "\
 3 Clusters, 2 ready, 1 idle
 CLUSTER   PURPOSES   TENANTS   ACCESS   HEALTH         AGE   IDLE   PREFIXES
@@ -433,31 +420,31 @@ p          Ready    AllGood   3          q          -";
     #[test]
     fn shows_dashes_for_forbidden_resources() {
         let mut snapshot = snapshot();
-        let check = |snapshot: &Overview, words: &[&str], expect: &str| {
-            assert_eq!(as_text(&sections(snapshot, &arguments(words), at(0)), false), expect, "{words:?}");
+        let check = |snapshot: &Overview, options: Options, expect: &str| {
+            assert_eq!(as_text(&sections(snapshot, &options, at(0)), false), expect);
         };
         snapshot.access = None;
         let clusters = "3 Clusters, 2 ready, 1 idle\n\
             CLUSTER   PURPOSES   TENANTS   ACCESS   HEALTH      AGE   IDLE   PREFIXES\n\
             n/c       w          1/5       -        Unhealthy   2h    -      p0-\nand 2 more; --limit 0 shows all";
-        check(&snapshot, &["clusters", "--limit", "1"], clusters);
+        check(&snapshot, Options { limit: 1, ..only(Section::Clusters) }, clusters);
         // The Cluster count then comes from the Purpose's status.
         (snapshot.clusters, snapshot.clusters_by_provider, snapshot.requests, snapshot.partial) =
             (None, None, None, true);
         let purposes = "1 Purpose; TENANTS and WAITING count only the objects shown\n\
             PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   WAITING   AGE\n\
             w         shared   3/3        1/2      -         -         4d";
-        check(&snapshot, &["purposes"], purposes);
+        check(&snapshot, only(Section::Purposes), purposes);
         let providers = "1 ClusterProvider, 1 ready\n\
             PROVIDER   HEALTH   REASON    CLUSTERS   PROFILES   AGE\n\
             p          Ready    AllGood   -          q          -";
-        check(&snapshot, &["providers"], providers);
-        check(&snapshot, &["clusters"], "- Clusters: no permission to list");
-        check(&snapshot, &["requests"], "- ClusterRequests: no permission to list");
+        check(&snapshot, only(Section::Providers), providers);
+        check(&snapshot, only(Section::Clusters), "- Clusters: no permission to list");
+        check(&snapshot, only(Section::Requests), "- ClusterRequests: no permission to list");
         for purpose in snapshot.purposes.iter_mut().flatten() {
             (purpose.clusters, purpose.spares) = (None, None);
         }
-        let value = as_value(&sections(&snapshot, &arguments(&[]), at(0)), &["why".to_owned()]);
+        let value = as_value(&sections(&snapshot, &ALL, at(0)), &["why".to_owned()]);
         let purpose = &value["purposes"]["items"][0];
         assert_eq!(
             [&purpose["clusters"], &purpose["full"], &purpose["tenants"], &purpose["waiting"]],
@@ -467,14 +454,14 @@ p          Ready    AllGood   3          q          -";
         assert_eq!(value["unseen"], json!(["why"]));
         snapshot = Overview::default();
         let nothing = ["Clusters", "Purposes", "ClusterRequests", "ClusterProviders"];
-        check(&snapshot, &[], &nothing.map(|resource| format!("- {resource}: no permission to list")).join("\n\n"));
+        check(&snapshot, ALL, &nothing.map(|resource| format!("- {resource}: no permission to list")).join("\n\n"));
     }
 
     #[test]
     fn unset_max_tenants_shows_the_real_limit() {
         let mut snapshot = snapshot();
         snapshot.purposes.iter_mut().flatten().for_each(|purpose| purpose.max_tenants = None);
-        let text = as_text(&sections(&snapshot, &arguments(&[]), at(0)), true);
+        let text = as_text(&sections(&snapshot, &ALL, at(0)), true);
         assert!(text.contains(" 5/1000 ") && text.contains(" 1000\n"), "{text}");
     }
 
@@ -482,35 +469,35 @@ p          Ready    AllGood   3          q          -";
     fn store_problem_comes_first_in_every_section() {
         let mut snapshot = snapshot();
         snapshot.storage.get_or_insert_default().store_problem = Some("the disk is full".to_owned());
-        let text = top::render(&snapshot, &arguments(&["purposes"]), at(0)).expect("text");
+        let text = top::as_text(&snapshot, &only(Section::Purposes), false, None, at(0));
         assert_eq!(text.lines().next(), Some("WARNING: the disk is full"));
     }
 
     #[test]
     fn json_does_not_depend_on_the_current_time() {
-        let at = |seconds| as_value(&sections(&snapshot(), &arguments(&[]), at(seconds)), &[]);
+        let at = |seconds| as_value(&sections(&snapshot(), &ALL, at(seconds)), &[]);
         assert_eq!(at(0), at(4711));
     }
 
     #[test]
     fn sorts_and_truncates_rows() {
-        let first = |words: &[&str]| {
-            let tables = sections(&snapshot(), &arguments(words), at(0));
+        let first = |options: Options| {
+            let tables = sections(&snapshot(), &options, at(0));
             let value = as_value(&tables, &[]);
             let items = value["clusters"]["items"].as_array().expect("items").clone();
             let names: Vec<String> =
                 items.iter().map(|item| item["cluster"].as_str().expect("a name").to_owned()).collect();
             (names.join(" "), value["clusters"]["omitted"].as_u64())
         };
-        let check = |words: &[&str], names: &str, omitted: u64| {
-            assert_eq!(first(words), (names.to_owned(), Some(omitted)), "{words:?}");
+        let check = |sort: SortBy, limit: usize, names: &str, omitted: u64| {
+            assert_eq!(first(Options { sort, limit, ..ALL }), (names.to_owned(), Some(omitted)), "{sort:?}");
         };
-        check(&["--sort", "name"], "n/a n/b n/c", 0);
-        check(&["--sort", "tenants"], "n/a n/c n/b", 0);
-        check(&["--sort", "access", "--limit", "1"], "n/a", 2);
-        check(&["--sort", "idle", "--limit", "1"], "n/b", 2);
-        check(&["--limit", "0"], "n/c n/a n/b", 0);
-        let tables = sections(&snapshot(), &arguments(&["clusters", "--limit", "2", "-o", "wide"]), at(0));
+        check(SortBy::Name, 0, "n/a n/b n/c", 0);
+        check(SortBy::Tenants, 0, "n/a n/c n/b", 0);
+        check(SortBy::Access, 1, "n/a", 2);
+        check(SortBy::Idle, 1, "n/b", 2);
+        check(SortBy::Health, 0, "n/c n/a n/b", 0);
+        let tables = sections(&snapshot(), &Options { limit: 2, ..only(Section::Clusters) }, at(0));
         let text = as_text(&tables, true);
         assert!(
             text.ends_with("and 1 more; --limit 0 shows all") && text.contains("p/q") && !text.contains("Purposes")

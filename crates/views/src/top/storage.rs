@@ -1,23 +1,22 @@
 //! The storage section of `allot top`: the usage of each quota, and warnings about the store.
 
 use allotment_core::quota::{FULL_PERCENT, QuotaUsage, UsageReport};
-use allotment_views::format::size;
+use allotment_machinery::printable::counted;
 use serde_json::json;
 
-use super::rows::sort_and_limit;
-use super::table::{Row, Table};
-use crate::cli::{SortBy, Top};
-use crate::output;
+use super::options::{Options, SortBy};
+use super::table::{Row, Table, sort_and_limit};
+use crate::format::size;
 
 /// Builds the section. The report is already sorted by utilization, which serves for every order except by name.
-pub(super) fn table(report: &UsageReport, arguments: &Top) -> Table {
+pub(super) fn table(report: &UsageReport, options: &Options) -> Table {
     let is_selected = |quota: &&QuotaUsage| {
         let owner = quota.request.as_ref().unwrap_or(&quota.cluster);
-        arguments.namespace.as_deref().is_none_or(|namespace| owner.split('/').next() == Some(namespace))
+        options.namespace.as_deref().is_none_or(|namespace| owner.split('/').next() == Some(namespace))
     };
     let quotas: Vec<&QuotaUsage> = report.quotas.iter().filter(is_selected).collect();
-    let (sorted, omitted) = sort_and_limit(&quotas, arguments.limit, |quota| {
-        (arguments.sort == SortBy::Name).then(|| (quota.cluster.clone(), quota.request.clone()))
+    let (sorted, omitted) = sort_and_limit(&quotas, options.limit, |quota| {
+        (options.sort == SortBy::Name).then(|| (quota.cluster.clone(), quota.request.clone()))
     });
     let or_dash = |text: &Option<String>| text.as_deref().unwrap_or("-").to_owned();
     let rows = sorted.into_iter().map(|quota| Row {
@@ -33,7 +32,7 @@ pub(super) fn table(report: &UsageReport, arguments: &Top) -> Table {
     });
     let full = quotas.iter().filter(|quota| quota.percent() >= FULL_PERCENT).count();
     let bytes = quotas.iter().map(|quota| quota.bytes).sum();
-    let mut title = format!("Storage: {} in {}, {full} full", size(bytes), output::counted(quotas.len(), "quota"));
+    let mut title = format!("Storage: {} in {}, {full} full", size(bytes), counted(quotas.len(), "quota"));
     if report.omitted > 0 {
         title = format!("{title}; {} emptier ones are not reported", report.omitted);
     }
@@ -54,7 +53,7 @@ pub(super) fn table(report: &UsageReport, arguments: &Top) -> Table {
 
 #[cfg(test)]
 mod tests {
-    use allotment_views::format;
+    use crate::format;
 
     #[test]
     fn formats_sizes() {

@@ -1,20 +1,19 @@
 //! The sections of `allot top` about virtual clusters: their hosts, and their Pods and quotas.
 
-use allotment_views::host::{self, HostSummary};
-use allotment_views::overview::ClusterSummary;
+use allotment_machinery::printable::counted;
 use serde_json::json;
 
-use super::rows::sort_and_limit;
-use super::table::{Row, Table};
-use crate::cli::{SortBy, Top};
-use crate::output::counted;
+use super::options::{Options, SortBy};
+use super::table::{Row, Table, sort_and_limit};
+use crate::host::{self, HostSummary};
+use crate::overview::ClusterSummary;
 
 const RESOURCES: [&str; 4] = ["pods", "requests.cpu", "requests.memory", "requests.storage"];
 
 /// Builds the section of hosts. Sort orders that do not apply to hosts put those with problems first.
-pub(super) fn hosts(hosts: &[HostSummary], arguments: &Top) -> Table {
-    let (sorted, omitted) = sort_and_limit(hosts, arguments.limit, |host| {
-        let first = match arguments.sort {
+pub(super) fn hosts(hosts: &[HostSummary], options: &Options) -> Table {
+    let (sorted, omitted) = sort_and_limit(hosts, options.limit, |host| {
+        let first = match options.sort {
             SortBy::Name => (None, None),
             SortBy::Age => (host.created, None),
             SortBy::Tenants => (None, host.clusters.map(|count| usize::MAX - count)),
@@ -36,10 +35,10 @@ pub(super) fn hosts(hosts: &[HostSummary], arguments: &Top) -> Table {
 }
 
 /// Builds the section of virtual clusters that have had Pods, with the most Pods first unless sorted by name.
-pub(super) fn pods(clusters: &[ClusterSummary], arguments: &Top) -> Table {
+pub(super) fn pods(clusters: &[ClusterSummary], options: &Options) -> Table {
     let all: Vec<_> = clusters.iter().filter_map(|cluster| Some((cluster, cluster.host_usage.as_deref()?))).collect();
-    let (sorted, omitted) = sort_and_limit(&all, arguments.limit, |(cluster, usage)| {
-        (std::cmp::Reverse((arguments.sort != SortBy::Name).then(|| usage.pods())), cluster.name.clone())
+    let (sorted, omitted) = sort_and_limit(&all, options.limit, |(cluster, usage)| {
+        (std::cmp::Reverse((options.sort != SortBy::Name).then(|| usage.pods())), cluster.name.clone())
     });
     let rows = sorted.into_iter().map(|(cluster, usage)| Row {
         cells: [cluster.name.clone(), cluster.profile.clone()]

@@ -1,18 +1,17 @@
 //! The shares section of `allot top`: the server's totals and their largest holders.
 
-use allotment_views::format::size;
-use allotment_views::overview::ShareUsage;
 use serde_json::json;
 
-use super::rows::sort_and_limit;
-use super::table::{Row, Table};
-use crate::cli::{SortBy, Top};
+use super::options::{Options, SortBy};
+use super::table::{Row, Table, sort_and_limit};
+use crate::format::size;
+use crate::overview::ShareUsage;
 
 /// Builds the section, with the fullest shares first unless they are sorted by name.
-pub(super) fn table(shares: &[ShareUsage], arguments: &Top) -> Table {
+pub(super) fn table(shares: &[ShareUsage], options: &Options) -> Table {
     let percent = |share: &ShareUsage| share.limit.map(|limit| share.used.saturating_mul(100) / limit.max(1));
-    let (sorted, omitted) = sort_and_limit(shares, arguments.limit, |share| {
-        let name = (arguments.sort == SortBy::Name).then(|| (share.resource.clone(), share.name.clone()));
+    let (sorted, omitted) = sort_and_limit(shares, options.limit, |share| {
+        let name = (options.sort == SortBy::Name).then(|| (share.resource.clone(), share.name.clone()));
         (name, std::cmp::Reverse(percent(share)))
     });
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());

@@ -1,8 +1,9 @@
 //! Formats the sections of `allot top` as text or JSON, and fits them to the terminal.
 
+use allotment_machinery::printable::sanitize;
 use serde_json::{Value, json};
 
-use crate::output;
+use crate::format;
 
 /// The spaces between two columns.
 const GAP: usize = 3;
@@ -33,6 +34,16 @@ pub(super) struct Row {
     pub(super) value: Value,
 }
 
+/// Sorts by the key `by` and keeps `limit` items. Also returns the number of dropped items.
+pub(super) fn sort_and_limit<T, K: Ord>(items: &[T], limit: usize, by: impl Fn(&T) -> K) -> (Vec<&T>, usize) {
+    let mut sorted: Vec<&T> = items.iter().collect();
+    sorted.sort_by_cached_key(|item| by(item));
+    let kept = if limit == 0 { sorted.len() } else { limit.min(sorted.len()) };
+    let omitted = sorted.len() - kept;
+    sorted.truncate(kept);
+    (sorted, omitted)
+}
+
 /// Formats the sections as tables separated by blank lines.
 pub(super) fn as_text(sections: &[Table], wide: bool) -> String {
     let mut parts = Vec::new();
@@ -42,7 +53,7 @@ pub(super) fn as_text(sections: &[Table], wide: bool) -> String {
         let rows: Vec<Vec<String>> = section.rows.iter().map(cells).collect();
         let mut text = section.title.clone();
         if !rows.is_empty() {
-            text = format!("{text}\n{}", output::table(&section.heading[..columns], &rows));
+            text = format!("{text}\n{}", format::table(&section.heading[..columns], &rows));
         }
         if section.omitted > 0 {
             text = format!("{text}\nand {} more; --limit 0 shows all", section.omitted);
@@ -70,7 +81,7 @@ impl Table {
     /// Fits the default columns into `width`. Shortens the longest cells, and drops trailing columns if that is not
     /// enough.
     pub(super) fn fit(&mut self, width: usize) {
-        let len = |text: &str| output::sanitize(text).chars().count();
+        let len = |text: &str| sanitize(text).chars().count();
         let widest = |column: usize| {
             self.rows.iter().map(|row| len(&row.cells[column])).fold(self.heading[column].len(), usize::max)
         };
@@ -85,7 +96,7 @@ impl Table {
         self.wide = self.heading.len() - widths.len();
         self.title = wrap(&self.title, width);
         for cell in self.rows.iter_mut().flat_map(|row| &mut row.cells) {
-            *cell = shorten(&output::sanitize(cell), cap);
+            *cell = shorten(&sanitize(cell), cap);
         }
     }
 }
