@@ -68,7 +68,7 @@ struct Metadata {
 
 impl Noun {
     /// Users know a cluster by the name of its request.
-    pub(crate) const CLUSTER: Noun = Noun::namespaced::<ClusterRequest>("cluster", "clusters");
+    pub const CLUSTER: Noun = Noun::namespaced::<ClusterRequest>("cluster", "clusters");
 
     const fn namespaced<K>(singular: &'static str, plural: &'static str) -> Self
     where

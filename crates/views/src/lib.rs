@@ -3,6 +3,7 @@
 //! This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
 
 pub mod catalog;
+pub mod cluster;
 pub mod comparison;
 pub mod control_plane;
 pub mod denial;

@@ -5,18 +5,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
-use allotment_api::reasons::{ConditionType, RequestReadyReason};
-use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, Extensions as _, RequestExtensions};
+use allotment_api::requests::{ClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
+use allotment_client::creation::{ensure_request, is_unfinished, wait_until_ready};
 use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::merge;
-use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
-use allotment_client::scope::{Scope, post_params};
-use allotment_client::{access, local_nodes, request_status, requests, snapshots, typos};
-use allotment_core::{conditions, lifetime};
+use allotment_client::scope::Scope;
+use allotment_client::{access, kind_provider, local_nodes, request_status, requests, simulated_rollouts, typos};
+use allotment_core::lifetime;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -24,24 +22,15 @@ use allotment_system::shell::quote_path;
 use allotment_views::lifetime::describe;
 use anyhow::{anyhow, bail};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{DeleteParams, ObjectMeta, Preconditions};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use serde_json::json;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::simulation;
 use crate::cli::{ClusterFlags, CreateCluster};
 use crate::commands::release::Installation;
 use crate::commands::{local, request_spec};
 use crate::output::{self, note};
-
-/// The label on the requests that this command creates.
-const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "allot");
-/// The time that the scheduler has to revise a denial, as it does when a provider has only just started.
-const DENIAL_GRACE: Duration = Duration::from_secs(1);
-const DENIAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Creates the cluster, or refreshes the kubeconfig of an existing one.
 pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
@@ -143,8 +132,8 @@ pub(super) async fn submit(
 ) -> Result<bool, Failure> {
     let spec = request_spec::spec(&flags.spec_args);
     typos::check(scope, name, spec.clone()).await?;
-    super::kind::ensure_provider(scope, &spec).await?;
-    simulation::ensure_profile(scope, &spec).await?;
+    kind_provider::ensure_provider(scope, &spec).await?;
+    simulated_rollouts::ensure_profile(scope, &spec).await?;
     let mut extensions = RequestExtensions::default();
     extensions.nodes = flags.nodes;
     extensions.snapshot_ref.clone_from(&flags.from);
@@ -183,137 +172,11 @@ pub(super) async fn install(
 ) -> Result<Option<serde_json::Value>, Failure> {
     let Some(mut installation) = installation else { return Ok(None) };
     let client = connect(scope, granted)?;
-    if installation.waits_for_workloads() && simulation::lacks_rollouts(scope, request, &client).await {
+    if installation.waits_for_workloads() && simulated_rollouts::lacks_rollouts(scope, request, &client).await {
         installation.skip_waiting();
     }
     let report = installation.apply(&client, scope.remaining()).await?;
     Ok(Some(json!(report)))
-}
-
-/// Creates the ClusterRequest, or checks that the existing one matches the flags and scales it. Returns whether it is new.
-pub(crate) async fn ensure_request(
-    scope: &Scope,
-    name: &str,
-    flags: ClusterRequestSpec,
-    extensions: &RequestExtensions,
-    annotations: &[(&str, &str)],
-) -> anyhow::Result<bool> {
-    let has_flags = flags != ClusterRequestSpec::default();
-    let mut desired = ClusterRequest::new(name, flags);
-    if desired.spec.purposes.is_empty() {
-        desired.spec.purposes.push(DEFAULT_PURPOSE.to_owned());
-    }
-    desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
-    for &(key, value) in annotations {
-        desired.annotations_mut().insert(key.to_owned(), value.to_owned());
-    }
-    let nodes = extensions.nodes;
-    let nodes_of = |request: &ClusterRequest| RequestExtensions::of(request).nodes;
-    match requests::get(scope, name).await? {
-        None => ensure_namespace(scope).await,
-        Some(existing)
-            if existing.metadata.deletion_timestamp.is_some() || lifetime::has_expired(&existing.metadata) =>
-        {
-            scope.wait_for_deletion(&existing).await?
-        }
-        Some(existing)
-            if (existing.spec != desired.spec || RequestExtensions::of(&existing) != *extensions)
-                && is_failed_attempt(&existing) =>
-        {
-            // The precondition protects a request that was granted in the meantime.
-            let unchanged = Preconditions { uid: existing.uid(), resource_version: existing.resource_version() };
-            let deleted =
-                scope.api::<ClusterRequest>().delete(name, &DeleteParams::default().preconditions(unchanged)).await;
-            deleted.map_err(|error| scope.error::<ClusterRequest>(name, &error))?;
-            scope.wait_for_deletion(&existing).await?;
-        }
-        Some(existing)
-            if (existing.spec != desired.spec && has_flags)
-                || (nodes.is_some() && nodes_of(&existing).is_none())
-                || extensions
-                    .snapshot_ref
-                    .as_ref()
-                    .is_some_and(|wanted| !snapshots::is_named_by(&existing, wanted)) =>
-        {
-            bail!(request_status::conflict(&scope.namespace, name))
-        }
-        Some(existing) => {
-            if let Some(nodes) = nodes.filter(|_| nodes != nodes_of(&existing)) {
-                requests::scale(scope, &existing, nodes).await?;
-            }
-            let is_ready = existing.status.is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
-            if is_ready && extensions.snapshot_ref.is_some() {
-                note(&format!(
-                    "warning: an existing cluster is not copied again, even if its snapshot was replaced; for a new \
-                     copy, first run `allot delete cluster {}`",
-                    scope.arguments(name)
-                ));
-            }
-            return Ok(false);
-        }
-    }
-    requests::create(scope, &desired, extensions).await?;
-    Ok(true)
-}
-
-/// Returns whether an earlier run of this command was denied. Such a request has no cluster, so it can be replaced.
-fn is_failed_attempt(request: &ClusterRequest) -> bool {
-    request_status::denial(request).is_some() && is_managed(request)
-}
-
-fn is_managed(request: &ClusterRequest) -> bool {
-    request.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1)
-}
-
-/// Returns whether an earlier run of this command was denied or interrupted before it requested access.
-async fn is_unfinished(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
-    Ok(is_managed(request) && scope.get::<AccessRequest>(&request.name_any()).await?.is_none())
-}
-
-/// Creates a missing namespace if the user may. Otherwise, creating the request reports the problem.
-async fn ensure_namespace(scope: &Scope) {
-    let api = Api::<Namespace>::all(scope.platform.client.clone());
-    if scope.namespace == "default" || !matches!(api.get_opt(&scope.namespace).await, Ok(None)) {
-        return;
-    }
-    let metadata = ObjectMeta { name: Some(scope.namespace.clone()), ..ObjectMeta::default() };
-    if api.create(&post_params(), &Namespace { metadata, ..Namespace::default() }).await.is_ok() {
-        note(&format!("Created namespace {} on the platform.", scope.namespace));
-    }
-}
-
-pub(crate) async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
-    let cancel = format!("`allot delete cluster {}` to cancel", scope.arguments(name));
-    wait_with_hint(scope, name, &format!("run this command again to keep waiting, or {cancel}")).await
-}
-
-/// Waits until the request is ready. The error for a timeout ends with `hint`.
-pub(super) async fn wait_with_hint(scope: &Scope, name: &str, hint: &str) -> Result<ClusterRequest, Failure> {
-    let delete = format!("`allot delete cluster {}`", scope.arguments(name));
-    let wait = async || {
-        let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
-        waited.map_err(|failure| anyhow!("{}\nhint: {hint}", errors::describe(&failure.error)))
-    };
-    let mut request = wait().await?;
-    let decided = Instant::now();
-    while request_status::denial(&request).is_some()
-        && decided.elapsed() < DENIAL_GRACE
-        && scope.remaining() > DENIAL_GRACE
-    {
-        tokio::time::sleep(DENIAL_POLL_INTERVAL).await;
-        request = wait().await?;
-    }
-    if is_lost(&request) {
-        return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
-    }
-    request_status::check_with_advice(&scope.platform, &request).await?;
-    Ok(request)
-}
-
-fn is_lost(request: &ClusterRequest) -> bool {
-    let ready = request.status.as_ref().and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
-    let reason = ready.and_then(|ready| RequestReadyReason::from_text(&ready.reason));
-    matches!(reason, Some(RequestReadyReason::ClusterLost | RequestReadyReason::ClusterDeleting))
 }
 
 /// Connects to the new cluster with the user's access, to apply a release.

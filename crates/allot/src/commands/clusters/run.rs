@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::Target;
+use allotment_client::creation::wait_with_hint;
 use allotment_client::lifetime::{Extension, extend, limits};
 use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::scope::Scope;
@@ -99,7 +100,7 @@ impl TemporaryCluster {
         let (scope, name, flags, started) = (&self.scope, &self.name, &self.arguments.flags, Instant::now());
         create::submit(scope, name, flags, Some(self.lifetime_at(Duration::ZERO)), &[(SKIP_IDLE_GRACE, "true")])
             .await?;
-        let request = create::wait_with_hint(scope, name, "to wait longer, raise --timeout").await?;
+        let request = wait_with_hint(scope, name, "to wait longer, raise --timeout").await?;
         let (granted, notes) = create::ensure_access(scope, &request, flags).await?;
         write_private(kubeconfig, create::render_kubeconfig(scope, name, flags, &granted)?.as_bytes())?;
         note(&format!("Created cluster {name} in {} ({}).", duration::human(started.elapsed()), granted.describe()));

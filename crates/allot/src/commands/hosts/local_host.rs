@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::CLUSTERS_NAMESPACE;
 use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, ObjectRef, RequestExtensions};
+use allotment_client::creation::{ensure_request, wait_until_ready};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
 use allotment_core::requests::requested_nodes;
@@ -17,7 +18,6 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
 use crate::cli::Settings;
-use crate::commands::clusters::create::{ensure_request, wait_until_ready};
 use crate::commands::load::find_control_plane;
 use crate::commands::local;
 

@@ -7,23 +7,23 @@ use allotment_api::requests::{
     ClusterProvider, ClusterRequest, ClusterRequestSpec, ProviderConfig, ProviderConfigSpec,
 };
 use allotment_api::traits::SIMULATED_ROLLOUTS;
-use allotment_client::request_status;
-use allotment_client::scope::{Scope, post_params};
 use allotment_controllers::providers::LOCAL;
+use allotment_system::terminal::note;
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use crate::output::note;
+use crate::request_status;
+use crate::scope::{Scope, post_params};
 
 const PROVIDER: &str = "local";
 const CONFIG: &str = "simulated";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Creates the ProviderConfig if the request needs it and the user may. Otherwise, the request's denial has the cause.
-pub(super) async fn ensure_profile(scope: &Scope, request: &ClusterRequestSpec) -> Result<()> {
+pub async fn ensure_profile(scope: &Scope, request: &ClusterRequestSpec) -> Result<()> {
     let mut required = request.traits.iter().filter(|entry| !entry.is_optional() && !entry.is_negated());
     if !required.any(|entry| entry.key() == Some(SIMULATED_ROLLOUTS)) {
         return Ok(());
@@ -35,7 +35,7 @@ pub(super) async fn ensure_profile(scope: &Scope, request: &ClusterRequestSpec) 
 }
 
 /// Returns whether the cluster's workloads are known to never become ready.
-pub(super) async fn lacks_rollouts(scope: &Scope, request: &ClusterRequest, client: &Client) -> bool {
+pub async fn lacks_rollouts(scope: &Scope, request: &ClusterRequest, client: &Client) -> bool {
     request_status::is_workerless(&scope.platform, request).await && !is_simulated(client).await
 }
 

@@ -7,20 +7,20 @@ use std::time::Duration;
 use allotment_api::names::KIND_OPT_IN;
 use allotment_api::requests::{ClusterProvider, ClusterRequestSpec, KindConfig};
 use allotment_api::traits;
-use allotment_client::scope::{Scope, post_params};
 use allotment_controllers::providers::KIND;
+use allotment_system::terminal::note;
 use anyhow::{Context as _, Result};
 use kube::Api;
 use kube::api::ListParams;
 use serde_json::json;
 
-use crate::output::note;
+use crate::scope::{Scope, post_params};
 
 const NAME: &str = "kind";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Creates the provider if the request requires it and the user may. Otherwise, the request's denial has the cause.
-pub(super) async fn ensure_provider(scope: &Scope, request: &ClusterRequestSpec) -> Result<()> {
+pub async fn ensure_provider(scope: &Scope, request: &ClusterRequestSpec) -> Result<()> {
     let mut required = request.traits.iter().filter(|entry| !entry.is_optional() && !entry.is_negated());
     if !required.any(|entry| entry.key() == Some(traits::KIND)) {
         return Ok(());

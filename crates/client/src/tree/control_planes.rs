@@ -7,15 +7,16 @@ use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::Cluster;
-use allotment_client::connection::PlatformClient;
-use allotment_client::listing::{self, ListError, NotServed};
-use allotment_client::scope::Object;
 use allotment_controllers::MOVED_FROM;
 use allotment_core::conditions;
 use allotment_views::control_plane::condition;
 use allotment_views::tree::key;
 use kube::ResourceExt;
 use serde_json::{Value, json};
+
+use crate::connection::PlatformClient;
+use crate::listing::{self, ListError, NotServed};
+use crate::scope::Object;
 
 /// Lists the control planes or pools in the selected namespace, and those of Clusters.
 pub(super) async fn list<K: Object>(platform: &PlatformClient, filter: Option<&str>) -> anyhow::Result<Vec<K>> {

@@ -1,0 +1,122 @@
+//! Lists ClusterRequests with their Clusters and access.
+
+use std::collections::BTreeMap;
+
+use allotment_api::reasons::Verdict;
+use allotment_api::requests::{
+    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, Extensions as _,
+    RequestStatusExtensions,
+};
+use allotment_core::lifetime::deadline;
+use allotment_core::providers::node_pool::node_problem;
+use allotment_system::terminal::note;
+use allotment_views::cluster::Row;
+use allotment_views::host::HostUsage;
+use allotment_views::overview::request_state;
+use anyhow::anyhow;
+use kube::ResourceExt;
+
+use crate::connection::PlatformClient;
+use crate::listing::{self, ListError};
+use crate::person;
+use crate::role_access::refers_to;
+use crate::roles;
+use crate::scope::Object;
+
+/// Objects by `NAMESPACE/NAME`.
+type Index<K> = BTreeMap<String, K>;
+
+/// The objects that add details to a row.
+struct Related {
+    grants: Index<ClusterRequestGrant>,
+    clusters: Index<Cluster>,
+    access: Index<AccessRequest>,
+}
+
+/// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
+pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Option<&str>) -> anyhow::Result<Vec<Row>> {
+    let requests = listing::all::<ExtendedClusterRequest>(platform, namespace).await?;
+    let mut requests: Vec<ClusterRequest> = requests.into_iter().map(ExtendedClusterRequest::fold).collect();
+    let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
+    if let Some(name) = name {
+        requests.retain(|request| request.name_any() == name);
+        if requests.is_empty() {
+            return Err(anyhow!("cluster {name} does not exist{location}; run `allot get clusters -A` to list all"));
+        }
+    }
+    let related = Related::fetch(platform, namespace).await?;
+    let rows: Vec<Row> = requests.iter().map(|request| related.row(request)).collect();
+    for row in &rows {
+        if let Some(problem) = row.cluster.as_ref().and_then(|key| node_problem(related.clusters.get(key)?)) {
+            note(&format!("warning: the nodes of cluster {} are not ready: {problem}", row.name));
+        }
+    }
+    Ok(rows)
+}
+
+impl Related {
+    async fn fetch(platform: &PlatformClient, namespace: Option<&str>) -> Result<Self, ListError> {
+        let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
+        let mut namespaces: Vec<Option<&str>> =
+            grants.values().map(|grant| namespace.and(Some(grant.spec.cluster_ref.namespace.as_str()))).collect();
+        namespaces.sort_unstable();
+        namespaces.dedup();
+        let mut clusters = Index::new();
+        for namespace in namespaces {
+            clusters.extend(index::<Cluster>(platform, namespace).await?);
+        }
+        Ok(Related { grants, clusters, access: index(platform, namespace).await? })
+    }
+
+    fn row(&self, request: &ClusterRequest) -> Row {
+        let key = key(request);
+        let grant = self.grants.get(&key).map(|grant| &grant.spec);
+        let prefix = grant.map(|grant| grant.prefix.clone()).unwrap_or_default();
+        let cluster = grant.map(|grant| format!("{}/{}", grant.cluster_ref.namespace, grant.cluster_ref.name));
+        let version = cluster.as_ref().and_then(|key| self.clusters.get(key)?.status.as_ref()?.kubernetes.clone());
+        let granted = RequestStatusExtensions::of(request).granted.unwrap_or_default();
+        let is_granted =
+            |access: &AccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
+        let access = self.access.get(&key).filter(|access| refers_to(access, request)).and_then(|access| {
+            match is_granted(access) {
+                true => Some(roles::name_of(&access.spec.permissions, &prefix).to_owned()),
+                false => access.status.as_ref().map(|status| status.reason.clone()),
+            }
+        });
+        let start = format!("{key}.");
+        let shares =
+            self.access.range(start.clone()..).map_while(|(key, access)| Some((key.strip_prefix(&start)?, access)));
+        let shares = shares.filter(|(_, access)| refers_to(access, request) && is_granted(access));
+        Row {
+            name: request.name_any(),
+            namespace: request.namespace().unwrap_or_default(),
+            status: request_state(request).to_owned(),
+            message: request.status.as_ref().map(|status| status.message.clone()).unwrap_or_default(),
+            purposes: request.spec.purposes.clone(),
+            version: version
+                .and_then(|kubernetes| kubernetes.version)
+                .or(Some(granted.version).filter(|it| !it.is_empty())),
+            traits: granted.traits,
+            runs_pods: granted.runs_pods,
+            access,
+            shared_with: shares.map(|(encoded, _)| person::decode(encoded)).collect(),
+            prefix: (!prefix.is_empty()).then_some(prefix),
+            host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
+            cluster,
+            expires_at: deadline(request),
+            created: request.creation_timestamp().map(|time| time.0),
+        }
+    }
+}
+
+/// Lists the objects of a kind. The result is empty if the user may not list them.
+async fn index<K: Object>(platform: &PlatformClient, namespace: Option<&str>) -> Result<Index<K>, ListError> {
+    match listing::all::<K>(platform, namespace).await {
+        Err(ListError::Forbidden(_)) => Ok(Index::new()),
+        listed => Ok(listed?.into_iter().map(|object| (key(&object), object)).collect()),
+    }
+}
+
+fn key(object: &impl Object) -> String {
+    format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
+}

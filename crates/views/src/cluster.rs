@@ -1,0 +1,83 @@
+//! A cluster as its user sees it: a ClusterRequest with its Cluster and its access.
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use crate::format::{self, age};
+use crate::host::HostUsage;
+use crate::lifetime::remaining;
+
+/// One cluster in the output.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Row {
+    pub name: String,
+    pub namespace: String,
+    pub status: String,
+    pub message: String,
+    pub purposes: Vec<String>,
+    pub version: Option<String>,
+    pub traits: Vec<String>,
+    pub runs_pods: Option<bool>,
+    /// The role of the AccessRequest with the same name, or the reason why it is not granted.
+    pub access: Option<String>,
+    /// The names passed to `allot share cluster --with` whose access is granted.
+    pub shared_with: Vec<String>,
+    pub prefix: Option<String>,
+    pub cluster: Option<String>,
+    pub created: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_usage: Option<HostUsage>,
+}
+
+pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> String {
+    let heading = [
+        "NAMESPACE",
+        "NAME",
+        "STATUS",
+        "PURPOSE",
+        "VERSION",
+        "ACCESS",
+        "PREFIX",
+        "PODS",
+        "AGE",
+        "EXPIRES",
+        "SHARED-WITH",
+        "CLUSTER",
+        "MESSAGE",
+    ];
+    let columns = usize::from(!with_namespace)..heading.len() - if wide { 0 } else { 3 };
+    let has_pods = wide || rows.iter().any(|row| row.host_usage.is_some());
+    let has_deadline = rows.iter().any(|row| row.expires_at.is_some());
+    let is_shown = |title: &str| (has_pods || title != "PODS") && (has_deadline || title != "EXPIRES");
+    let columns: Vec<usize> = columns.filter(|column| is_shown(heading[*column])).collect();
+    let cells = |row: &Row| {
+        let runs_pods = row.runs_pods.map(|runs| if runs { "yes" } else { "no" }.to_owned());
+        let access = match row.access.as_deref() {
+            // On a shared cluster, this role applies only in the tenant's namespaces.
+            Some("cluster-admin") if row.prefix.is_some() => "own-namespaces",
+            access => access.unwrap_or_default(),
+        };
+        let cells = [
+            row.namespace.clone(),
+            row.name.clone(),
+            row.status.clone(),
+            row.purposes.join(","),
+            row.version.clone().unwrap_or_default(),
+            access.to_owned(),
+            row.prefix.clone().unwrap_or_default(),
+            row.host_usage.as_ref().map(|usage| usage.ratio("pods")).or(runs_pods).unwrap_or_default(),
+            age(row.created, now),
+            row.expires_at.map(|time| remaining(time, now)).unwrap_or_default(),
+            row.shared_with.join(","),
+            row.cluster.clone().unwrap_or_default(),
+            row.message.clone(),
+        ];
+        let cells = cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell });
+        columns.iter().map(|column| cells[*column].clone()).collect()
+    };
+    let heading: Vec<&str> = columns.iter().map(|column| heading[*column]).collect();
+    format::table(&heading, &rows.iter().map(cells).collect::<Vec<_>>())
+}
