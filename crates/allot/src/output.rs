@@ -23,6 +23,32 @@ pub(crate) fn render(
     })
 }
 
+/// Writes the result of [`render`].
+pub(crate) fn report(format: ExplainFormat, report: &impl Serialize, text: impl FnOnce() -> String) -> Outcome {
+    data(&render(format, report, text)?)
+}
+
+/// Writes a list as JSON, YAML or names, or else calls `write_table` with whether the format is `wide`. The last two
+/// replace an empty list with the note `if_empty`.
+pub(crate) fn list<T: Serialize>(
+    format: Option<Format>,
+    items: &[T],
+    name: fn(&T) -> &str,
+    if_empty: &str,
+    write_table: impl FnOnce(bool) -> Outcome,
+) -> Outcome {
+    match format {
+        Some(Format::Json) => data(&json(&items)?),
+        Some(Format::Yaml) => data(&yaml(&items)?),
+        _ if items.is_empty() => {
+            note(if_empty);
+            Ok(())
+        }
+        Some(Format::Name) => data(&lines(&items.iter().map(|item| name(item).to_owned()).collect::<Vec<_>>())),
+        Some(Format::Wide) | None => write_table(format.is_some()),
+    }
+}
+
 /// Writes one object as JSON, YAML or its name. The default and `wide` formats write the result of `line`.
 pub(crate) fn object(
     value: &impl Serialize,

@@ -31,10 +31,6 @@ impl Table {
         self.rows.iter().map(|row| &row["object"]).collect()
     }
 
-    pub fn names(&self) -> Vec<String> {
-        self.rows.iter().map(|row| cell(&row["object"]["metadata"]["name"])).collect()
-    }
-
     /// Renders one row for each object.
     pub fn render(&self, with_namespace: bool, is_wide: bool) -> String {
         let is_shown = |index: &usize| is_wide || self.columns[*index]["priority"].as_u64().unwrap_or(0) == 0;

@@ -12,7 +12,7 @@ use anyhow::anyhow;
 use jiff::Timestamp;
 
 use super::local;
-use crate::cli::{Format, HostAdd, HostList, HostRemove};
+use crate::cli::{HostAdd, HostList, HostRemove};
 use crate::output::{self, note};
 
 /// Adds or updates a host, and prints the results of its checks.
@@ -84,20 +84,18 @@ async fn prepare_local(scope: &Scope, settings: &mut Settings) -> Result<Source,
 /// Prints the hosts.
 pub(crate) async fn list(target: &Target, arguments: HostList) -> Outcome {
     let hosts = hosts::list(&connection::discover(target).await?.connect().await?).await?;
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&hosts)?),
-        Some(Format::Yaml) => output::data(&output::yaml(&hosts)?),
-        _ if hosts.is_empty() => {
-            note(&format!("No hosts found. {ADD_HOST}"));
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(hosts.iter().map(|host| &host.name))),
-        Some(Format::Wide) | None => {
-            output::data(&host::table(&hosts, arguments.output.is_some(), Timestamp::now()))?;
+    let if_empty = format!("No hosts found. {ADD_HOST}");
+    output::list(
+        arguments.output,
+        &hosts,
+        |host| &host.name,
+        &if_empty,
+        |is_wide| {
+            output::data(&host::table(&hosts, is_wide, Timestamp::now()))?;
             hosts.iter().filter_map(HostSummary::problem).for_each(|problem| note(&problem));
             Ok(())
-        }
-    }
+        },
+    )
 }
 
 /// Removes a host from the platform, or prints its role.

@@ -19,7 +19,7 @@ use allotment_system::shell::quote_path;
 use anyhow::anyhow;
 use serde::Serialize;
 
-use crate::cli::{Down, ExplainFormat, Logs, Settings, Status};
+use crate::cli::{Down, Logs, Settings, Status};
 use crate::output::{self, note};
 
 pub(super) const LOCAL_NODES_FLAG: &str = "--local-nodes";
@@ -254,11 +254,7 @@ pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
         report.status = if report.message.is_none() { "Ready" } else { "NotReady" };
         (report.server, report.kubeconfig) = (Some(platform.server), Some(platform.kubeconfig));
     }
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&report)?,
-        ExplainFormat::Yaml => output::yaml(&report)?,
-        ExplainFormat::Text => report.to_text(),
-    })?;
+    output::report(arguments.output, &report, || report.to_text())?;
     report.message.map_or(Ok(()), |_| Err(Failure::silent(Code::Failed)))
 }
 

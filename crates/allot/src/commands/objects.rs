@@ -3,7 +3,7 @@
 use allotment_client::connection::{self, Target};
 use allotment_system::exit::Outcome;
 
-use crate::cli::{ByNoun, DeleteObjects, ExplainObject, Format, GetObjects};
+use crate::cli::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
 use crate::output::{self, note};
 
 pub(super) async fn get(target: &Target, command: ByNoun<GetObjects>) -> Outcome {
@@ -15,23 +15,21 @@ pub(super) async fn get(target: &Target, command: ByNoun<GetObjects>) -> Outcome
         Some(name) => noun.get(&platform, namespace, name).await?,
         None => noun.list(&platform, filter).await?,
     };
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&table.objects())?),
-        Some(Format::Yaml) => output::data(&output::yaml(&table.objects())?),
-        _ if table.objects().is_empty() => {
-            note(&format!("No {} found{}.", noun.plural, noun.location(filter)));
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(&table.names())),
-        format => output::data(&table.render(noun.is_namespaced && filter.is_none(), format.is_some())),
-    }
+    let if_empty = format!("No {} found{}.", noun.plural, noun.location(filter));
+    output::list(
+        arguments.output,
+        &table.objects(),
+        |object| object["metadata"]["name"].as_str().unwrap_or_default(),
+        &if_empty,
+        |is_wide| output::data(&table.render(noun.is_namespaced && filter.is_none(), is_wide)),
+    )
 }
 
 pub(super) async fn explain(target: &Target, command: ByNoun<ExplainObject>) -> Outcome {
     let ByNoun { noun, namespace, arguments } = command;
     let platform = connection::discover(target).await?.connect().await?;
     let table = noun.get(&platform, namespace.as_ref().unwrap_or(&platform.namespace), &arguments.name).await?;
-    output::data(&output::render(arguments.output, &table.objects().first(), || table.explain())?)
+    output::report(arguments.output, &table.objects().first(), || table.explain())
 }
 
 pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> Outcome {

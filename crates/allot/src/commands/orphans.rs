@@ -9,7 +9,7 @@ use allotment_system::exit::Outcome;
 use allotment_views::format;
 use jiff::Timestamp;
 
-use crate::cli::{Format, OrphanArgs, OrphanList};
+use crate::cli::{OrphanArgs, OrphanList};
 use crate::output::{self, note};
 
 /// Prints the orphans.
@@ -21,18 +21,14 @@ pub(crate) async fn list(target: &Target, arguments: OrphanList) -> Outcome {
         let kind = if orphans::is_virtual(orphan) { "virtual" } else { "local" };
         vec![orphan.id.clone(), cluster, kind.to_owned(), age]
     };
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&all)?),
-        Some(Format::Yaml) => output::data(&output::yaml(&all)?),
-        _ if all.is_empty() => {
-            note("No orphans found.");
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(all.iter().map(|orphan| &orphan.id))),
-        Some(Format::Wide) | None => {
-            output::data(&output::table(&["ID", "CLUSTER", "TYPE", "AGE"], &all.iter().map(row).collect::<Vec<_>>()))
-        }
-    }
+    let if_empty = "No orphans found.";
+    output::list(
+        arguments.output,
+        &all,
+        |orphan| &orphan.id,
+        if_empty,
+        |_| output::data(&output::table(&["ID", "CLUSTER", "TYPE", "AGE"], &all.iter().map(row).collect::<Vec<_>>())),
+    )
 }
 
 /// Serves an orphan again.

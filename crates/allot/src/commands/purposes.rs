@@ -7,7 +7,7 @@ use allotment_system::exit::Outcome;
 use allotment_views::offer::{self, PurposeOffer};
 use anyhow::bail;
 
-use crate::cli::{ExplainPurpose, Format, GetPurposes};
+use crate::cli::{ExplainPurpose, GetPurposes};
 use crate::output::{self, note};
 
 pub(crate) async fn get(target: &Target, arguments: GetPurposes) -> Outcome {
@@ -15,30 +15,28 @@ pub(crate) async fn get(target: &Target, arguments: GetPurposes) -> Outcome {
     if let Some(name) = &arguments.name {
         purposes = vec![find(&purposes, name)?.clone()];
     }
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&purposes)?),
-        Some(Format::Yaml) => output::data(&output::yaml(&purposes)?),
-        _ if purposes.is_empty() => {
-            note("No Purposes found. Ask an operator to create one.");
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(purposes.iter().map(|purpose| &purpose.name))),
-        Some(Format::Wide) | None => {
-            output::data(&offer::table(&purposes, arguments.output.is_some()))?;
+    let if_empty = "No Purposes found. Ask an operator to create one.";
+    output::list(
+        arguments.output,
+        &purposes,
+        |purpose| &purpose.name,
+        if_empty,
+        |is_wide| {
+            output::data(&offer::table(&purposes, is_wide))?;
             if let Some(PurposeOffer { name, .. }) = purposes.iter().find(|purpose| purpose.offers.is_empty()) {
                 note(&format!(
                     "To see why a Purpose offers no version, run `allot explain purpose {name} -n {namespace}`."
                 ));
             }
             Ok(())
-        }
-    }
+        },
+    )
 }
 
 pub(crate) async fn explain(target: &Target, arguments: ExplainPurpose) -> Outcome {
     let (namespace, purposes) = list(target, arguments.namespace).await?;
     let purpose = find(&purposes, &arguments.name)?;
-    output::data(&output::render(arguments.output, purpose, || purpose.as_text(&namespace))?)
+    output::report(arguments.output, purpose, || purpose.as_text(&namespace))
 }
 
 /// Returns the selected namespace and its offers.

@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 
 use super::placement::simulate::{self, Changes, KINDS};
 use super::request_spec;
-use crate::cli::{ExplainFormat, Simulate};
+use crate::cli::Simulate;
 use crate::output;
 
 /// The name prefix of simulated requests.
@@ -85,11 +85,9 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     progress.end();
 
     let report = Report::new(&simulation, &keys, &waiting);
-    match arguments.output {
-        ExplainFormat::Json => output::data(&output::json(&report.as_value(&namespace, spec.as_ref()))?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&report.as_value(&namespace, spec.as_ref()))?),
-        ExplainFormat::Text => output::data(&report.as_text(&namespace, spec.as_ref())),
-    }
+    output::report(arguments.output, &report.as_value(&namespace, spec.as_ref()), || {
+        report.as_text(&namespace, spec.as_ref())
+    })
 }
 
 fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {

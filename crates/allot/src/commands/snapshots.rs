@@ -9,7 +9,7 @@ use allotment_views::snapshot::{describe, notes, table};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use crate::cli::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, Format, GetSnapshots};
+use crate::cli::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, GetSnapshots};
 use crate::output::{self, note};
 
 pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcome {
@@ -33,26 +33,23 @@ pub(super) async fn get(target: &Target, arguments: GetSnapshots) -> Outcome {
         Some(name) => vec![snapshots::get(&platform, namespace, name).await?],
         None => snapshots::list(&platform, filter).await?,
     };
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&rows)?),
-        Some(Format::Yaml) => output::data(&output::yaml(&rows)?),
-        _ if rows.is_empty() => {
-            let location = filter.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
-            note(&format!(
-                "No snapshots found{location}. To take one, run `allot create snapshot NAME --cluster CLUSTER`."
-            ));
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(rows.iter().map(|row| &row.name))),
-        format => output::data(&table(&rows, filter.is_none(), format.is_some(), Timestamp::now())),
-    }
+    let location = filter.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
+    let if_empty =
+        format!("No snapshots found{location}. To take one, run `allot create snapshot NAME --cluster CLUSTER`.");
+    output::list(
+        arguments.output,
+        &rows,
+        |row| &row.name,
+        &if_empty,
+        |is_wide| output::data(&table(&rows, filter.is_none(), is_wide, Timestamp::now())),
+    )
 }
 
 pub(super) async fn explain(target: &Target, arguments: ExplainSnapshot) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let namespace = arguments.object.namespace.as_deref().unwrap_or(&platform.namespace);
     let snapshot = snapshots::get(&platform, namespace, &arguments.object.name).await?;
-    output::data(&output::render(arguments.output, &snapshot, || snapshot.explain())?)
+    output::report(arguments.output, &snapshot, || snapshot.explain())
 }
 
 pub(super) async fn delete(target: &Target, arguments: DeleteSnapshot) -> Outcome {

@@ -9,8 +9,8 @@ use allotment_views::team;
 use anyhow::anyhow;
 use jiff::Timestamp;
 
-use crate::cli::{Format, GetTeams};
-use crate::output::{self, note};
+use crate::cli::GetTeams;
+use crate::output;
 
 pub(crate) async fn get(target: &Target, kind: TeamKind, arguments: GetTeams) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
@@ -24,14 +24,12 @@ pub(crate) async fn get(target: &Target, kind: TeamKind, arguments: GetTeams) ->
             return Err(anyhow!("{} does not exist, or you are not a member", kind.named(name)).into());
         }
     }
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&teams)?),
-        Some(Format::Yaml) => output::data(&output::yaml(&teams)?),
-        _ if teams.is_empty() => {
-            note(&format!("You are not a member of any {}.", kind.name()));
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(teams.iter().map(|team| &team.name))),
-        Some(Format::Wide) | None => output::data(&team::table(&teams, arguments.output.is_some(), Timestamp::now())),
-    }
+    let if_empty = format!("You are not a member of any {}.", kind.name());
+    output::list(
+        arguments.output,
+        &teams,
+        |team| &team.name,
+        &if_empty,
+        |is_wide| output::data(&team::table(&teams, is_wide, Timestamp::now())),
+    )
 }

@@ -42,11 +42,7 @@ impl Controllers {
 
 impl Report {
     pub(super) fn print(&self, format: ExplainFormat) -> Outcome {
-        match format {
-            ExplainFormat::Json => output::data(&output::json(self)?),
-            ExplainFormat::Yaml => output::data(&output::yaml(self)?),
-            ExplainFormat::Text => output::data(&self.text()),
-        }?;
+        output::report(format, self, || self.text())?;
         if !self.pending.is_empty() {
             let objects = self.pending.join(", ");
             note(&format!("warning: not applied yet: {objects}; run this command again once the controllers run"));

@@ -29,21 +29,16 @@ pub(crate) async fn run(target: &Target, arguments: &CatalogExpiring) -> Outcome
     };
     view.note_warnings(namespace, output::note);
     let rows = expiring_versions(&view, now, until);
-    let value = || {
-        json!({
-            "at": time::format(now), "until": time::format(until), "versions": rows, "unseen": view.omissions, "unread": view.decode_errors,
-        })
-    };
-    match arguments.output {
-        ExplainFormat::Json => output::data(&output::json(&value())?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&value())?),
-        ExplainFormat::Text if rows.is_empty() => {
-            let qualifier = if view.omissions.is_empty() && view.decode_errors.is_empty() { "" } else { " visible" };
-            output::note(&format!("no{qualifier} versions expire before {}", time::format(until)));
-            Ok(())
-        }
-        ExplainFormat::Text => output::data(&versions::table(&rows, now)),
+    if rows.is_empty() && matches!(arguments.output, ExplainFormat::Text) {
+        let qualifier = if view.omissions.is_empty() && view.decode_errors.is_empty() { "" } else { " visible" };
+        output::note(&format!("no{qualifier} versions expire before {}", time::format(until)));
+        return Ok(());
     }
+    let report = json!({
+        "at": time::format(now), "until": time::format(until), "versions": rows, "unseen": view.omissions,
+        "unread": view.decode_errors,
+    });
+    output::report(arguments.output, &report, || versions::table(&rows, now))
 }
 
 fn load_files(files: &[PathBuf], flags: ReadFlags) -> anyhow::Result<CatalogView> {

@@ -7,7 +7,7 @@ use allotment_system::exit::Outcome;
 use allotment_views::node::{self, NodeSummary};
 use jiff::Timestamp;
 
-use crate::cli::{Format, NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
+use crate::cli::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 use crate::output::{self, note, sanitize};
 
 pub(crate) async fn run(target: &Target, command: NodeCommand) -> Outcome {
@@ -35,20 +35,18 @@ async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
 async fn list(target: &Target, arguments: NodeList) -> Outcome {
     let nodes = nodes::list(&connect(target, &arguments.selection).await?).await?;
     let nodes: Vec<NodeSummary> = nodes.iter().map(NodeSummary::of).collect();
-    match arguments.output {
-        Some(Format::Json) => output::data(&output::json(&nodes)?),
-        Some(Format::Yaml) => output::data(&output::yaml(&nodes)?),
-        _ if nodes.is_empty() => {
-            note("No nodes found in this cluster. To select another one, pass --cluster NAME.");
-            Ok(())
-        }
-        Some(Format::Name) => output::data(&output::lines(nodes.iter().map(|node| &node.name))),
-        Some(Format::Wide) | None => {
+    let if_empty = "No nodes found in this cluster. To select another one, pass --cluster NAME.";
+    output::list(
+        arguments.output,
+        &nodes,
+        |node| &node.name,
+        if_empty,
+        |_| {
             output::data(&node::table(&nodes, Timestamp::now()))?;
             nodes.iter().filter_map(NodeSummary::problem).for_each(|problem| note(&sanitize(&problem)));
             Ok(())
-        }
-    }
+        },
+    )
 }
 
 async fn remove(target: &Target, arguments: NodeRemove) -> Outcome {

@@ -5,7 +5,7 @@ use allotment_client::control_planes::{get_control_plane, read_components, read_
 use allotment_system::exit::Outcome;
 use allotment_views::control_plane::{as_text, as_value};
 
-use crate::cli::{ExplainFormat, ExplainNcp};
+use crate::cli::ExplainNcp;
 use crate::output;
 
 /// Explains one control plane. It reads no Secrets.
@@ -15,9 +15,5 @@ pub(crate) async fn run(target: &Target, arguments: ExplainNcp) -> Outcome {
     let ncp = get_control_plane(&platform.client, namespace, &arguments.name).await?;
     let components = read_components(&platform, &ncp).await?;
     let pools = read_pools(&platform, &ncp).await;
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&as_value(&ncp, &components, &pools))?,
-        ExplainFormat::Yaml => output::yaml(&as_value(&ncp, &components, &pools))?,
-        ExplainFormat::Text => as_text(&ncp, &components, &pools),
-    })
+    output::report(arguments.output, &as_value(&ncp, &components, &pools), || as_text(&ncp, &components, &pools))
 }

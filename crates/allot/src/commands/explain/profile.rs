@@ -8,9 +8,8 @@ use allotment_server::env::system_env;
 use allotment_system::exit::Outcome;
 use allotment_views::profile::{CloudProfileReport, PrivateProfileReport};
 use kube::Api;
-use serde_json::Value;
 
-use crate::cli::{ExplainFormat, ExplainProfile, ObjectArgs};
+use crate::cli::{ExplainProfile, ObjectArgs};
 use crate::output;
 
 /// Explains a CloudProfile.
@@ -20,7 +19,7 @@ pub(crate) async fn cloud_profile(target: &Target, arguments: ExplainProfile) ->
     let indexed = catalog::cloud_profile(&platform, &arguments.object.name).await?;
     let view = catalog::observe_cloud_profile(&platform, &indexed, namespace).await?;
     let report = CloudProfileReport::new(&indexed, &view, namespace, system_env().now());
-    print(arguments.output, || report.as_value(), || report.as_text())
+    output::report(arguments.output, &report.as_value(), || report.as_text())
 }
 
 /// Explains a PrivateCloudProfile.
@@ -32,13 +31,5 @@ pub(crate) async fn private_profile(target: &Target, arguments: ExplainProfile) 
     let private = catalog::get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
     let view = catalog::observe_private_profile(&platform, &private).await?;
     let report = PrivateProfileReport::new(&private, &view, system_env().now());
-    print(arguments.output, || report.as_value(), || report.as_text())
-}
-
-fn print(format: ExplainFormat, value: impl Fn() -> Value, text: impl Fn() -> String) -> Outcome {
-    match format {
-        ExplainFormat::Json => output::data(&output::json(&value())?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&value())?),
-        ExplainFormat::Text => output::data(&text()),
-    }
+    output::report(arguments.output, &report.as_value(), || report.as_text())
 }

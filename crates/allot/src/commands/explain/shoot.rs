@@ -8,7 +8,7 @@ use allotment_client::shoot_files::Files;
 use allotment_system::exit::Outcome;
 use kube::{Api, ResourceExt};
 
-use crate::cli::{ExplainFormat, ExplainShoot};
+use crate::cli::ExplainShoot;
 use crate::output;
 
 /// Explains one Shoot.
@@ -29,9 +29,5 @@ pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
         }
     };
     let report = explain(&platform, &namespace, shoot, is_stored, overrides).await?;
-    match arguments.output {
-        ExplainFormat::Json => output::data(&output::json(&report.as_value())?),
-        ExplainFormat::Yaml => output::data(&output::yaml(&report.as_value())?),
-        ExplainFormat::Text => output::data(&report.as_text()),
-    }
+    output::report(arguments.output, &report.as_value(), || report.as_text())
 }

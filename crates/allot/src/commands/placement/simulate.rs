@@ -23,7 +23,7 @@ use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cli::{ExplainFormat, Simulate};
+use crate::cli::Simulate;
 use crate::commands::request_spec;
 use crate::output;
 
@@ -145,11 +145,7 @@ pub(crate) async fn run(target: &Target, arguments: &Simulate, mut changes: Chan
             .extend(objection(name, Api::<ProjectGroup>::all(platform.client.clone()).delete(name, &delete).await)?);
     }
     let report = state.report(Simulation { impact, rejections });
-    output::data(&match arguments.output {
-        ExplainFormat::Json => output::json(&report)?,
-        ExplainFormat::Yaml => output::yaml(&report)?,
-        ExplainFormat::Text => text(&report.view),
-    })
+    output::report(arguments.output, &report, || text(&report.view))
 }
 
 fn decode<K: Resource<DynamicType = ()> + DeserializeOwned>(manifests: &[Manifest]) -> Result<Vec<K>> {

@@ -21,7 +21,7 @@ use allotment_system::signal::stop_signal;
 use kube::Client;
 
 use super::{dry_run, load};
-use crate::cli::{ExplainFormat, InstallArgs, ReleaseApply, SelectorArgs};
+use crate::cli::{InstallArgs, ReleaseApply, SelectorArgs};
 use crate::commands::clusters;
 use crate::output::{self, counted, note};
 
@@ -69,11 +69,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
         return dry_run::report(&preview, arguments.output);
     }
     let report = apply(&client, &payload, &options).await?;
-    output::data(&match arguments.output {
-        ExplainFormat::Text => describe(&report),
-        ExplainFormat::Json => output::json(&report)?,
-        ExplainFormat::Yaml => output::yaml(&report)?,
-    })
+    output::report(arguments.output, &report, || describe(&report))
 }
 
 /// A release that was checked before its cluster is requested.

@@ -9,7 +9,7 @@ use allotment_system::exit::Outcome;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Serialize;
 
-use crate::cli::{ExplainFormat, NodeCluster, ReleaseStatus, SelectorArgs};
+use crate::cli::{NodeCluster, ReleaseStatus, SelectorArgs};
 use crate::commands::clusters;
 use crate::output;
 
@@ -50,11 +50,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseStatus) -> Outcome {
         unmatched,
         deleting: objects(ObjectState::Deleting),
     };
-    output::data(&match arguments.output {
-        ExplainFormat::Text => describe(&status),
-        ExplainFormat::Json => output::json(&status)?,
-        ExplainFormat::Yaml => output::yaml(&status)?,
-    })
+    output::report(arguments.output, &status, || describe(&status))
 }
 
 fn describe(status: &Status) -> String {
