@@ -119,7 +119,7 @@ pub fn check_source<'a>(state: &'a Snapshot, request: &ObjectKey, groups: &[Stri
     if !is_supported {
         return Err(format!(
             "the cluster of ClusterRequest {request} is neither logical nor virtual; to save a control plane that the \
-             platform runs, use `allot cp backup {name} DIR -n {namespace}`"
+             platform runs, use `allot controlplane backup {name} DIR -n {namespace}`"
         ));
     }
     if !is_provisioned(cluster) || fleet::waiting_message(cluster).is_some() {

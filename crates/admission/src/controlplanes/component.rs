@@ -61,7 +61,7 @@ pub(super) fn owner_for_dry_run(change: &Change<Component>) -> Option<&OwnerRefe
 pub(super) fn validate_spec(kind: ComponentKind, spec: &ComponentSpec, at: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
     if let Some(version) = spec.version().filter(|version| !is_valid_template_version(version)) {
-        let detail = "must match [a-z0-9.-]+ and not begin with a dot; see `allot cp templates`";
+        let detail = "must match [a-z0-9.-]+ and not begin with a dot; see `allot controlplane templates`";
         errors.push(FieldError::invalid(&at.child("version"), version, detail));
     }
     if !is_valid_channel_name(spec.channel()) {

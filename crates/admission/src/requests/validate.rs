@@ -294,7 +294,7 @@ fn applies_after_grant(request: &Request<'_>, requested: &ClusterRequestSpec) ->
 }
 
 /// Reports the predicted decision as warnings: the outcome, its explanation, then one finding per candidate. `allot
-/// explain request --dry-run` parses their prefixes.
+/// explain cluster --dry-run` parses their prefixes.
 fn report_forecast(forecast: &Forecast, report: &mut Report) {
     report.warnings.push(forecast.to_string());
     match forecast {

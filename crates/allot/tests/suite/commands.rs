@@ -1,4 +1,4 @@
-//! The inspection commands: `explain request --dry-run`, `simulate`, `top` and `tree`.
+//! The inspection commands: `explain cluster --dry-run`, `simulate`, `top` and `tree`.
 //!
 //! `permissions` covers their behavior for restricted users.
 

@@ -138,7 +138,7 @@ fn every_command_reads_subdirectories_on_request() {
         ("catalog diff", 1),
         ("catalog expiring", 1),
         ("explain shoot -f", 1),
-        ("explain request --dry-run -f", 1),
+        ("explain cluster --dry-run -f", 1),
         ("simulate -f", 1),
         ("simulate --purpose mcp --purpose-file", 1),
         ("bootstrap --data-dir data -f", 1),
@@ -206,7 +206,7 @@ fn errors_name_the_file_field_and_line() {
         (request, unquoted(REQUEST), &format!("in.yaml: ClusterRequest build: {quote} (line 8)")),
         (request, REQUEST.replace("cluster.", "clusters."), "convert-from-openmcp.md"),
         (request, binding.to_owned(), "spec.seedSelecter: unknown field; use seedSelector (line 5)"),
-        ("explain request --dry-run -f in.yaml", unquoted(REQUEST), quote),
+        ("explain cluster --dry-run -f in.yaml", unquoted(REQUEST), quote),
         ("explain shoot -f in.yaml", unquoted(SHOOT), &format!("{quote} (line 6)")),
         ("catalog expiring in.yaml", PROFILE.replace("v1beta1", "v1"), "is not served"),
     ] {

@@ -209,8 +209,8 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
         ("get clusters", "3/50"),
         ("tree", "Host lab Ready (1 cluster; NetworkIsolated failed)"),
         ("tree", "Ready (pods 3/50)"),
-        ("explain request dev", "pods 3/50, requests.cpu 30m/8"),
-        ("explain request dev", "host       lab (Ready)"),
+        ("explain cluster dev", "pods 3/50, requests.cpu 30m/8"),
+        ("explain cluster dev", "host       lab (Ready)"),
     ] {
         fixture.check(line, 0, expect);
     }
@@ -238,8 +238,8 @@ async fn unisolated_host_denies_tenants_on_every_path() {
     fixture.create_host(&[COMPUTE, VIRTUAL, ADMINISTRATORS_ONLY]).await;
     fixture.report(1, &["NetworkIsolated"]).await;
     fixture.check_as(&kubeconfig, "create cluster dev -n team --pods", 2, "set spec.allowUnisolated");
-    fixture.check_as(&kubeconfig, "explain request --dry-run -n team -p mcp --pods", 0, "set spec.allowUnisolated");
-    fixture.check("explain request dev -n team", 0, "Host lab serves only administrators: repair NetworkIsolated");
+    fixture.check_as(&kubeconfig, "explain cluster --dry-run -n team -p mcp --pods", 0, "set spec.allowUnisolated");
+    fixture.check("explain cluster dev -n team", 0, "Host lab serves only administrators: repair NetworkIsolated");
 
     fixture.check("create cluster own --pods", 0, "Created");
 

@@ -51,7 +51,7 @@ string_enums! {
         WaitingForAPIServer,
         /// The API server's update would leave the controller manager two minor versions behind. Update that first.
         WaitingForControllerManager,
-        /// The version or channel has no template. List the templates with `allot cp templates`.
+        /// The version or channel has no template. List the templates with `allot controlplane templates`.
         TemplateNotFound,
         /// A patch matches nothing or changes a protected setting. Correct `spec.patches`.
         PatchInvalid,

@@ -1,4 +1,4 @@
-//! One control plane, as `allot explain ncp` and `allot certs` describe it.
+//! One control plane, as `allot explain controlplane` and `allot certs` describe it.
 
 use allotment_api::controlplanes::{Component, NestedAPIServer, NestedControllerManager, NestedEtcd, names};
 use allotment_client::certificates::{SecretSummary, read_certificates};
@@ -59,7 +59,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         (ui::card("Details", ui::facts(facts)))
         div.components { @for component in &components { (component_card(component, Settings::new(&ncp, component))) } }
         (ui::card("Conditions", ui::conditions(cx, &status.conditions)))
-        (ui::command(cx, &["allot", "explain", "ncp", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", "controlplane", name, "-n", namespace]))
         (ui::card("Certificates", certificates))
         (ui::command(cx, &["allot", "certs", name, "-n", namespace]))
     };

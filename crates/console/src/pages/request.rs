@@ -57,7 +57,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         (pods)
         (decision::candidates(&Rejections::of(&status.base)))
         @if !status.base.conditions.is_empty() { (ui::folded("Conditions", ui::conditions(cx, &status.base.conditions))) }
-        (ui::command(cx, &["allot", "explain", "request", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
     let has_local_nodes = status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == LOCAL_NODES);
     let actions = html! {

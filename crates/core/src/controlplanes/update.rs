@@ -200,7 +200,7 @@ fn check_skew(role: Role, reached: Option<&str>, target: &str, peer: Option<(Rol
     if kind == ComponentKind::Etcd && minor(&target) == (3, 6) && reached < MIN_ETCD_FOR_3_6 {
         let why = format!(
             "may not start on the data of {reached}; set spec.version to {MIN_ETCD_FOR_3_6} or a later 3.5 release \
-             from `allot cp templates` first"
+             from `allot controlplane templates` first"
         );
         return blocked(Reason::SkippedMinor, why);
     }

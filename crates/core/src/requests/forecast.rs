@@ -1,4 +1,4 @@
-//! Predicts the scheduler's decision for dry runs and `allot explain request --dry-run`.
+//! Predicts the scheduler's decision for dry runs and `allot explain cluster --dry-run`.
 //!
 //! The forecast and the scheduler share [`Binding::of`] and [`destination`], so they agree.
 

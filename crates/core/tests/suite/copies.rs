@@ -190,7 +190,7 @@ fn source_is_dedicated_logical_and_fully_accessible() {
     for (name, cause) in [
         ("limited", "permission ceiling of Purpose \"limited\""),
         ("shared", "is shared"),
-        ("real", "allot cp backup real"),
+        ("real", "allot controlplane backup real"),
         ("new", "still being created"),
         ("missing", "does not exist"),
     ] {

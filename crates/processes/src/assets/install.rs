@@ -108,7 +108,10 @@ fn copy(package: Package, version: &Version, from: &Path, staging: &Path) -> Res
         if path.is_file() {
             fs::copy(&path, staging.join(program)).with_context(|| format!("cannot copy {}", path.display()))?;
         } else {
-            terminal::note(&format!("warning: {} does not exist; `allot cp restore` needs it", path.display()));
+            terminal::note(&format!(
+                "warning: {} does not exist; `allot controlplane restore` needs it",
+                path.display()
+            ));
         }
     }
     Ok(())

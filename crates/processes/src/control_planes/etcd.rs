@@ -119,7 +119,7 @@ impl EtcdCluster {
         // Without a majority, the survivors may lack acknowledged writes and cannot replace the others.
         if plane.initialized && lost >= stored.len() {
             let message = format!(
-                "{} etcd members have lost their data in {}; put it back, or run `allot cp restore BACKUP`",
+                "{} etcd members have lost their data in {}; put it back, or run `allot controlplane restore BACKUP`",
                 if stored.is_empty() { "all" } else { "too many" },
                 members.dir.join(directory::DATA).display(),
             );
@@ -294,7 +294,7 @@ async fn list_members(members: &Members, template: &Template<'_>) -> Result<Vec<
 
 fn split_problem(dir: &Path) -> Problem {
     let message = format!(
-        "the etcd members in {} belong to different clusters; run `allot cp restore BACKUP --force`",
+        "the etcd members in {} belong to different clusters; run `allot controlplane restore BACKUP --force`",
         dir.join(directory::DATA).display()
     );
     Problem::new(Reason::RuntimeFailed, message)

@@ -92,7 +92,7 @@ impl ProcessRuntime {
         let Some(agents) = network.and_then(|network| network.tunnel) else {
             return members.set_desired(MemberId::TUNNEL, None);
         };
-        let secret = secret.context("the konnectivity server has no certificate; see `allot explain ncp`")?;
+        let secret = secret.context("the konnectivity server has no certificate; see `allot explain controlplane`")?;
         volumes::write_secret(&members.dir.join(TUNNEL_CREDENTIALS), secret)?;
         members.set_desired(MemberId::TUNNEL, Some(launch(self.tunnel_spec(members, agents, secret)?)))
     }

@@ -1,4 +1,4 @@
-//! The subcommands of `allot cp` that work on one control plane.
+//! The subcommands of `allot controlplane` that work on one control plane.
 
 pub(super) mod backup;
 pub(super) mod kubeconfig;

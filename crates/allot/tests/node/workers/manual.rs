@@ -105,7 +105,7 @@ fn scheduler_and_listeners_follow_the_control_plane() {
     let certificates = platform.allot("certs c -n default -o wide");
     assert!(certificates.contains("10.97.0.1") && !certificates.contains("10.96.0.1"), "{certificates}");
     assert!(certificates.contains("system:kube-scheduler"), "{certificates}");
-    for command in ["tree", "explain ncp c -n default"] {
+    for command in ["tree", "explain controlplane c -n default"] {
         assert!(platform.allot(command).contains("NestedScheduler"), "{command}");
     }
 

@@ -31,7 +31,7 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
     admin.wait_for(POOL, "0:WaitingForControlPlane");
     admin.run("apply -f examples/control-planes/demo.yaml");
     admin.wait_for(POOL, "0:WaitingForNodes");
-    assert!(platform.allot("explain ncp demo -n default").contains("allot node join-command"));
+    assert!(platform.allot("explain controlplane demo -n default").contains("allot node join-command"));
     let cluster = platform.connect("demo");
     cluster.wait_for("get deployment coredns -n kube-system -o name", "deployment.apps/coredns");
     assert_eq!(cluster.run("get crds -o name"), "", "the add-ons must not use the cluster's ClusterVersion");

@@ -295,7 +295,7 @@ async fn describes_a_control_plane(garden: &Garden, admin: &Session<'_>, ada: &S
     garden.admin.wait_for_reason(&plane, "Ready", "Ready").await;
 
     let path = "/control-planes/team/demo";
-    let (page, report) = (admin.page(path, "demo-kubeconfig").await, admin.json("explain ncp demo -n team"));
+    let (page, report) = (admin.page(path, "demo-kubeconfig").await, admin.json("explain controlplane demo -n team"));
     page.has(report["endpoint"].as_str().expect("an endpoint")).has_fields(&report["components"], &["kind"]);
     page.has_fields(&report["status"]["conditions"], &["type"]).lacks("-----BEGIN");
     let secrets = admin.json("certs demo -n team");

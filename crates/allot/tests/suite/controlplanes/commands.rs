@@ -1,4 +1,4 @@
-//! `allot certs`, `cp kubeconfig`, `explain ncp` and `tree`, with good and bad Secrets.
+//! `allot certs`, `cp kubeconfig`, `explain controlplane` and `tree`, with good and bad Secrets.
 
 use allotment_api::controlplanes::{NestedControlPlane, names};
 use allotment_pki::{CertificateAuthority, KeySource as _, Kubeconfig, KubeconfigUser, Leaf, LeafUsage, RandomKeys};
@@ -36,7 +36,7 @@ async fn commands_describe_a_control_plane() {
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--controlplane-runtime", "logical"]).await;
     let admin = client(&env.kubeconfig()).await;
-    for command in ["certs demo", "cp kubeconfig demo", "explain ncp demo"] {
+    for command in ["certs demo", "cp kubeconfig demo", "explain controlplane demo"] {
         allot(&env, command, 1, &["default/demo does not exist"]);
     }
     allot(&env, "certs -A --rotate ca", 64, &[]);
@@ -45,8 +45,14 @@ async fn commands_describe_a_control_plane() {
     let kubeconfig = allot(&env, "cp kubeconfig demo -n team --wait", 0, &[]);
     client_from(&kubeconfig).await.list_core_api_versions().await.unwrap();
 
-    allot(&env, "explain ncp demo -n team", 0, &["runtime    logical", "Available=True", "NestedAPIServer demo"]);
-    let report: Value = serde_json::from_str(&allot(&env, "explain ncp demo -n team -o json", 0, &[])).unwrap();
+    allot(
+        &env,
+        "explain controlplane demo -n team",
+        0,
+        &["runtime    logical", "Available=True", "NestedAPIServer demo"],
+    );
+    let report: Value =
+        serde_json::from_str(&allot(&env, "explain controlplane demo -n team -o json", 0, &[])).unwrap();
     assert_eq!(report["components"][2]["status"]["ready"], true);
     allot(&env, "tree", 0, &["NestedControlPlane team/demo logical Ready\n├─ NestedEtcd team/demo"]);
     allot(&env, "tree -n team -o name", 0, &["nestedetcd.controlplane.cluster.x-k8s.io/demo\n"]);
@@ -115,7 +121,7 @@ async fn supplied_and_damaged_secrets_are_reported() {
     let patch = Patch::Merge(json!({"stringData": {"next.key": key.to_pem().as_str()}}));
     secrets.patch("demo-proxy", &PatchParams::default(), &patch).await.unwrap();
     wait_for_reason(&planes, "demo", "CAInvalid").await;
-    allot(&env, "explain ncp demo", 0, &["Secret demo-proxy is invalid: next.key does not match"]);
+    allot(&env, "explain controlplane demo", 0, &["Secret demo-proxy is invalid: next.key does not match"]);
     secrets.delete("demo-proxy", &DeleteParams::default()).await.unwrap();
     wait_for_reason(&planes, "demo", "CAMissing").await;
     allot(&env, "certs demo --rotate ca", 1, &["Secret demo-proxy was deleted"]);

@@ -23,7 +23,7 @@ async fn logical_control_plane_claims_no_etcd_and_warns_about_ignored_settings()
     let scaled = patch_for_warnings(&admin, &format!("{base}/nestedetcds/demo"), &json!({"spec": three})).await;
     assert_eq!(scaled, [REPLICAS]);
     allot(&env, "tree", 0, &["NestedEtcd default/demo built-in\n"]);
-    let text = allot(&env, "explain ncp demo", 0, &["version    built-in\n  replicas   1 (requested: 3)\n"]);
+    let text = allot(&env, "explain controlplane demo", 0, &["version    built-in\n  replicas   1 (requested: 3)\n"]);
     assert!(!text.contains("probes"), "{text}");
 
     let create = async |kind: &str, query: &str, metadata: Value, spec: &Value| {

@@ -70,11 +70,11 @@ async fn request_says_what_it_waits_for(platform: &Platform<'_>) {
             .await;
     };
     says("must correct spec.release of ProviderConfig fleet").await;
-    let explained = platform.run("explain request a", "the payload cannot be loaded");
+    let explained = platform.run("explain cluster a", "the payload cannot be loaded");
     assert!(!explained.contains("/missing"), "requesters do not see host paths: {explained}");
     platform.set_release(FLEET, release(platform.env, 1, "default", true)).await;
     says("installing release 1.0.0: 0 of 1 done").await;
-    platform.run("explain request a", "Ready=False (WaitingForRelease)");
+    platform.run("explain cluster a", "Ready=False (WaitingForRelease)");
 
     let access = Api::<AccessRequest>::default_namespaced(platform.requester.clone());
     let rules = json!([{"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]}]);

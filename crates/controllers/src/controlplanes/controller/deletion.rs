@@ -73,7 +73,7 @@ impl Pass<'_> {
         } else if has_claimed_name(&self.ncp) && !orphans.is_empty() {
             format!(
                 "the components were orphaned, but the data cannot outlive the control plane; save it with \
-                 `allot cp backup`, and then delete {orphans} to delete the data"
+                 `allot controlplane backup`, and then delete {orphans} to delete the data"
             )
         } else {
             return None;

@@ -145,7 +145,7 @@ impl<'a> Pass<'a> {
         }
         let [Some(apiserver), manager] = [Role::ApiServer, Role::ControllerManager].map(|it| self.report.workload(it))
         else {
-            return Err(waiting("the control plane has no usable NestedAPIServer; see `allot explain ncp`"));
+            return Err(waiting("the control plane has no usable NestedAPIServer; see `allot explain controlplane`"));
         };
         let plan = NetworkPlan::decide(&self.nodes.pools, self.nodes.network.as_ref(), apiserver, manager)?;
         if plan.is_local && self.plane.runtime != RuntimeKind::Process {

@@ -122,7 +122,7 @@ impl Backup {
                 Err(error) => cause = error.to_string(),
             }
         }
-        Err(location.error(&format!("has no etcd that delivers a snapshot: {cause}; see `allot explain ncp`")))
+        Err(location.error(&format!("has no etcd that delivers a snapshot: {cause}; see `allot explain controlplane`")))
     }
 
     /// Starts a snapshot on the etcd member at `url`.
@@ -139,7 +139,7 @@ impl Backup {
                 Err(error) => cause = error.to_string(),
             }
         }
-        Err(location.error(&format!("has no etcd that responds: {cause}; see `allot explain ncp`")))
+        Err(location.error(&format!("has no etcd that responds: {cause}; see `allot explain controlplane`")))
     }
 
     /// Creates the objects that do not exist at `location`, and returns the NestedControlPlane.

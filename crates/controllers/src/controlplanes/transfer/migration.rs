@@ -144,7 +144,7 @@ impl Migration {
         } else if let Some(name) = backup.missing_authorities().first() {
             format!("Secret {name} is missing; restore it")
         } else if from != RuntimeKind::Logical && backup.etcd_addresses().is_empty() {
-            "its etcd is not running; see `allot explain ncp`".to_owned()
+            "its etcd is not running; see `allot explain controlplane`".to_owned()
         } else {
             return Ok(());
         };

@@ -122,7 +122,7 @@ impl RestorePod<'_> {
 async fn stopped_etcd(location: &Location, plane: &ControlPlane) -> Result<StatefulSet, RuntimeError> {
     let set = with_timeout(location.api::<StatefulSet>().get_opt(&plane.workload_name(Etcd))).await?;
     let set = set.filter(|set| set.labels().get(CONTROL_PLANE_UID_LABEL) == Some(&plane.uid));
-    let set = set.ok_or_else(|| location.error("has no StatefulSet for etcd; see `allot explain ncp`"))?;
+    let set = set.ok_or_else(|| location.error("has no StatefulSet for etcd; see `allot explain controlplane`"))?;
     if set.spec.as_ref().and_then(|spec| spec.replicas) != Some(0) {
         return Err(location.error("was woken during the restore; keep its NestedEtcd's spec.replicas at 0"));
     }

@@ -57,7 +57,7 @@ impl Observed {
             && ordinals.all(|ordinal| self.pods.get(&ordinal).is_some_and(|pod| has_empty_volume(pod)))
         {
             let message = format!(
-                "all volumes of StatefulSet {} are empty, so etcd does not start; restore the volumes, or run `allot cp restore BACKUP`",
+                "all volumes of StatefulSet {} are empty, so etcd does not start; restore the volumes, or run `allot controlplane restore BACKUP`",
                 plane.workload_name_for(kind)
             );
             state.readiness = Readiness::NotReady(Problem::new(DataLoss, &message));

@@ -1,4 +1,4 @@
-//! Full and lost storage, and `allot cp backup` and `restore`.
+//! Full and lost storage, and `allot controlplane backup` and `restore`.
 
 use std::os::unix::fs::MetadataExt as _;
 
