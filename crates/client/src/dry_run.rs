@@ -103,7 +103,7 @@ async fn submit(
     name: Option<&str>,
     manifest: &Value,
 ) -> anyhow::Result<Option<Value>> {
-    let api_error = |error: &kube::Error| anyhow!("{}: {}", describe(namespace, name), errors::explain(error));
+    let api_error = |error: &kube::Error| errors::about(&describe(namespace, name), error);
     let created = send(platform, "POST", namespace, None, manifest).await;
     let Some(name) = name.filter(|_| matches!(&created, Err(kube::Error::Api(status)) if status.code == 409)) else {
         return created.map(Some).map_err(|error| api_error(&error));

@@ -45,6 +45,27 @@ pub fn explain(error: &kube::Error) -> String {
     }
 }
 
+/// Explains an error about `subject`, such as `ClusterRequest team/dev`, and names the object only once.
+pub fn about(subject: &str, error: &kube::Error) -> anyhow::Error {
+    anyhow::Error::msg(with_subject(subject, &explain(error)))
+}
+
+fn with_subject(subject: &str, message: &str) -> String {
+    let denial = message.strip_prefix("admission webhook ").and_then(|text| text.split_once(" denied the request: "));
+    match predicate(subject, denial.map_or(message, |(_, cause)| cause)) {
+        Some(predicate) => format!("{subject} {predicate}"),
+        None => format!("{subject}: {message}"),
+    }
+}
+
+/// Returns what follows `KIND.GROUP "NAME"` or `RESOURCE.GROUP` in a message, if that is the kind of `subject`.
+fn predicate<'a>(subject: &str, message: &'a str) -> Option<&'a str> {
+    let (qualified, rest) = message.split_once(' ')?;
+    let kind = qualified.split_once('.')?.0.trim_end_matches('s');
+    let unnamed = rest.strip_prefix('"').and_then(|text| text.split_once("\" ")).map_or(rest, |(_, text)| text);
+    subject.split(' ').any(|word| word.eq_ignore_ascii_case(kind)).then_some(unnamed)
+}
+
 /// Returns whether `status` refers to an object of this kind.
 fn is_about(status: &kube::core::Status, kind: &str) -> bool {
     status.details.as_ref().is_some_and(|details| details.kind == kind)
@@ -62,4 +83,22 @@ pub(crate) fn root_cause(error: &kube::Error) -> String {
         cause = deeper;
     }
     cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_the_object_once() {
+        for (message, expect) in [
+            (r#"Shoot.example.com "b" is invalid: spec: "x" is long"#, r#" is invalid: spec: "x" is long"#),
+            (r#"shoots.example.com is forbidden: User "u" cannot"#, r#" is forbidden: User "u" cannot"#),
+            (r#"admission webhook "w" denied the request: shoots.example.com "b" is forbidden"#, " is forbidden"),
+            (r#"admission webhook "w" denied the request: no"#, r#": admission webhook "w" denied the request: no"#),
+            (r#"seeds.example.com "b" not found"#, r#": seeds.example.com "b" not found"#),
+        ] {
+            assert_eq!(with_subject("Shoot a/b", message), format!("Shoot a/b{expect}"));
+        }
+    }
 }

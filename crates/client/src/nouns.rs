@@ -173,7 +173,7 @@ impl Noun {
                 let flag = if self.is_namespaced { format!(" -n {namespace}") } else { String::new() };
                 anyhow!("{singular} {name} does not exist{location}; run `allot get {plural}{flag}` for the names")
             }
-            _ => anyhow!("{singular} {name}{location}: {}", errors::explain(error)),
+            _ => errors::about(&format!("{singular} {name}{location}"), error),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_controllers::framework::is_conflict;
 use allotment_system::progress::Progress;
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, bail};
 use futures::future::LocalBoxFuture;
 use kube::api::{DeleteParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
@@ -78,7 +78,7 @@ impl Scope {
     }
 
     pub fn error<K: Object>(&self, name: &str, error: &kube::Error) -> anyhow::Error {
-        anyhow!("{} {}/{name}: {}", K::kind(&()), self.namespace, errors::explain(error))
+        errors::about(&format!("{} {}/{name}", K::kind(&()), self.namespace), error)
     }
 
     pub async fn get<K: Object>(&self, name: &str) -> anyhow::Result<Option<K>> {

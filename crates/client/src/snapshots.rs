@@ -30,7 +30,7 @@ pub async fn get(reader: &impl Reader, namespace: &str, name: &str) -> anyhow::R
                 "snapshot {name} does not exist in namespace {namespace}; run `allot get snapshots -n {namespace}`"
             ))
         }
-        Err(error) => Err(anyhow!("ClusterSnapshot {namespace}/{name}: {}", errors::explain(&error))),
+        Err(error) => Err(errors::about(&format!("ClusterSnapshot {namespace}/{name}"), &error)),
     }
 }
 

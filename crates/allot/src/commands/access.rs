@@ -46,7 +46,7 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
         Err(error) => {
             let is_missing = matches!(&error, kube::Error::Api(status) if status.code == 404);
             let hint = if is_missing { format!("\n{hint}") } else { String::new() };
-            return Err(anyhow!("AccessRequest {namespace}/{name}: {}{hint}", errors::explain(&error)).into());
+            return Err(anyhow!("{}{hint}", errors::about(&format!("AccessRequest {namespace}/{name}"), &error)).into());
         }
     };
     let denied = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));

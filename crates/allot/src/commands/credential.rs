@@ -37,12 +37,11 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         kube::Error::Api(status) if inline.is_some() && matches!(status.code, 401 | 403 | 404) => {
             anyhow!("the shared access {namespace}/{name} was revoked; ask the cluster's owner for a new kubeconfig")
         }
-        kube::Error::Api(status) if status.code == 404 => anyhow!(
-            "AccessRequest {namespace}/{name}: {}\nhint: the cluster or your access was deleted; select another \
-             kubeconfig, or run `allot create cluster {name} -n {namespace}`",
-            errors::explain(&error)
+        kube::Error::Api(status) if status.code == 404 && status.details.is_some() => anyhow!(
+            "AccessRequest {namespace}/{name} not found\nhint: the cluster or your access was deleted; select \
+             another kubeconfig, or run `allot create cluster {name} -n {namespace}`"
         ),
-        _ => anyhow!("AccessRequest {namespace}/{name}: {}", errors::explain(&error)),
+        _ => errors::about(&format!("AccessRequest {namespace}/{name}"), &error),
     })?;
     let secret = fetch_unexpired(&platform, request, &namespace).await?;
     if is_oidc(&secret) {
@@ -83,6 +82,6 @@ async fn fetch_unexpired(
         tokio::time::sleep(POLL_INTERVAL).await;
         // The request itself may have expired instead.
         let latest = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace).get(&name).await;
-        request = latest.map_err(|error| anyhow!("AccessRequest {namespace}/{name}: {}", errors::explain(&error)))?;
+        request = latest.map_err(|error| errors::about(&format!("AccessRequest {namespace}/{name}"), &error))?;
     }
 }

@@ -46,7 +46,7 @@ pub(super) async fn explain_existing(
         );
     }
     let mut request = request
-        .map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}{hint}", errors::explain(&error)))?
+        .map_err(|error| anyhow!("{}{hint}", errors::about(&format!("ClusterRequest {namespace}/{name}"), &error)))?
         .fold();
     // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
@@ -57,7 +57,7 @@ pub(super) async fn explain_existing(
         }
         Ok(grant) => grant.map_or(GrantLookup::NotFound, |grant| GrantLookup::Found(Box::new(grant))),
         Err(error) => {
-            return Err(anyhow!("ClusterRequestGrant {namespace}/{name}: {}", errors::explain(&error)).into());
+            return Err(errors::about(&format!("ClusterRequestGrant {namespace}/{name}"), &error).into());
         }
     };
     if format != DecisionFormat::Text {

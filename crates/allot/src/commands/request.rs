@@ -25,14 +25,14 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
         Err(error) if is_conflict(&error) => {
             let read = api.get(name).await;
             let existing =
-                read.map_err(|error| anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)))?;
+                read.map_err(|error| errors::about(&format!("ClusterRequest {namespace}/{name}"), &error))?;
             if existing.spec != desired.spec {
                 return Err(anyhow!(request_status::conflict(&namespace, name)).into());
             }
             existing
         }
         Err(error) => {
-            return Err(anyhow!("ClusterRequest {namespace}/{name}: {}", errors::explain(&error)).into());
+            return Err(errors::about(&format!("ClusterRequest {namespace}/{name}"), &error).into());
         }
         Ok(created) => created,
     };
