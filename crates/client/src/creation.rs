@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, Extensions as _, RequestExtensions};
+use allotment_core::requests::{is_well_formed, nearest_prefix};
 use allotment_core::{conditions, lifetime};
-use allotment_system::exit::Failure;
+use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;
+use allotment_views::denial::Denial;
 use anyhow::{anyhow, bail};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
@@ -23,6 +25,18 @@ const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "allot");
 /// The time that the scheduler has to revise a denial, as it does when a provider has only just started.
 const DENIAL_GRACE: Duration = Duration::from_secs(1);
 const DENIAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Fails with a suggestion if `--prefix` is malformed.
+pub fn check_prefix(spec: &ClusterRequestSpec) -> anyhow::Result<()> {
+    match spec.prefix.as_deref().filter(|prefix| !prefix.is_empty() && !is_well_formed(prefix)) {
+        Some(prefix) => bail!(
+            "--prefix {prefix:?} is invalid: use 3 to 19 lowercase letters and digits, starting with a letter, and \
+             then a hyphen\nhint: Try `--prefix {}`.",
+            nearest_prefix(prefix)
+        ),
+        None => Ok(()),
+    }
+}
 
 /// Creates the ClusterRequest, or checks that the existing one matches the flags and scales it. Returns whether it is new.
 pub async fn ensure_request(
@@ -54,12 +68,7 @@ pub async fn ensure_request(
             if (existing.spec != desired.spec || RequestExtensions::of(&existing) != *extensions)
                 && is_failed_attempt(&existing) =>
         {
-            // The precondition protects a request that was granted in the meantime.
-            let unchanged = Preconditions { uid: existing.uid(), resource_version: existing.resource_version() };
-            let deleted =
-                scope.api::<ClusterRequest>().delete(name, &DeleteParams::default().preconditions(unchanged)).await;
-            deleted.map_err(|error| scope.error::<ClusterRequest>(name, &error))?;
-            scope.wait_for_deletion(&existing).await?;
+            withdraw(scope, &existing).await?;
         }
         Some(existing)
             if (existing.spec != desired.spec && has_flags)
@@ -95,6 +104,15 @@ fn is_failed_attempt(request: &ClusterRequest) -> bool {
     request_status::denial(request).is_some() && is_managed(request)
 }
 
+/// Deletes a denied request, unless it has changed. It may have been granted in the meantime.
+async fn withdraw(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<()> {
+    let unchanged = Preconditions { uid: request.uid(), resource_version: request.resource_version() };
+    let (name, params) = (request.name_any(), DeleteParams::default().preconditions(unchanged));
+    let deleted = scope.api::<ClusterRequest>().delete(&name, &params).await;
+    deleted.map_err(|error| scope.error::<ClusterRequest>(&name, &error))?;
+    scope.wait_for_deletion(request).await
+}
+
 fn is_managed(request: &ClusterRequest) -> bool {
     request.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1)
 }
@@ -121,7 +139,7 @@ pub async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterReques
     wait_with_hint(scope, name, &format!("run this command again to keep waiting, or {cancel}")).await
 }
 
-/// Waits until the request is ready. The error for a timeout ends with `hint`.
+/// Waits until the request is ready. The error for a timeout ends with `hint`. A request with a typo is deleted.
 pub async fn wait_with_hint(scope: &Scope, name: &str, hint: &str) -> Result<ClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
@@ -139,6 +157,15 @@ pub async fn wait_with_hint(scope: &Scope, name: &str, hint: &str) -> Result<Clu
     }
     if is_lost(&request) {
         return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
+    }
+    if let Some(typo) = request_status::denial(&request).and_then(Denial::of).filter(|denial| denial.is_typo)
+        && is_managed(&request)
+        && withdraw(scope, &request).await.is_ok()
+    {
+        return Err(Failure::new(
+            Code::Denied,
+            typo.as_error(&format!("ClusterRequest {}/{name} was", scope.namespace)),
+        ));
     }
     request_status::check_with_advice(&scope.platform, &request).await?;
     Ok(request)

@@ -48,6 +48,5 @@ pub mod simulated_rollouts;
 pub mod snapshots;
 pub mod teams;
 pub mod tree;
-pub mod typos;
 pub mod wait;
 pub mod watch;

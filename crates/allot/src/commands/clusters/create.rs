@@ -7,13 +7,13 @@ use std::time::Duration;
 use allotment_api::names::access_secret;
 use allotment_api::requests::{ClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
-use allotment_client::creation::{ensure_request, is_unfinished, wait_until_ready};
+use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_until_ready};
 use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::merge;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{access, kind_provider, local_nodes, request_status, requests, simulated_rollouts, typos};
+use allotment_client::{access, kind_provider, local_nodes, request_status, requests, simulated_rollouts};
 use allotment_core::lifetime;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
@@ -131,7 +131,7 @@ pub(super) async fn submit(
     annotations: &[(&str, &str)],
 ) -> Result<bool, Failure> {
     let spec = request_spec::spec(&flags.spec_args);
-    typos::check(scope, name, spec.clone()).await?;
+    check_prefix(&spec)?;
     kind_provider::ensure_provider(scope, &spec).await?;
     simulated_rollouts::ensure_profile(scope, &spec).await?;
     let mut extensions = RequestExtensions::default();
