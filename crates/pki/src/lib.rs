@@ -12,6 +12,8 @@ mod error;
 #[doc(hidden)]
 pub mod input;
 mod issuer;
+#[doc(hidden)]
+pub mod jwk;
 mod key;
 mod kubeconfig;
 #[doc(hidden)]

@@ -1,11 +1,10 @@
 //! Validates the ID tokens that the issuer returns (OpenID Connect Core, sections 3.1.3.7 and 12.2).
 
+use allotment_pki::jwk::decode_key;
 use anyhow::{Context as _, anyhow, ensure};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
+use jsonwebtoken::Validation;
 use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{DecodingKey, Validation};
 use serde_json::Value;
 
 /// A valid ID token.
@@ -43,7 +42,8 @@ fn verified_claims(text: &str, key_set: &Value, expected: &Expected<'_>) -> anyh
     validation.set_issuer(&[expected.issuer]);
     validation.set_audience(&[expected.client_id]);
     let keys = key_set["keys"].as_array().into_iter().flatten();
-    let keys = keys.filter(|jwk| header.kid.as_deref().is_none_or(|id| jwk["kid"] == id)).filter_map(public_key);
+    let keys = keys.filter(|jwk| header.kid.as_deref().is_none_or(|id| jwk["kid"] == id));
+    let keys = keys.filter_map(|jwk| decode_key(|name| jwk[name].as_str()));
     for key in keys.filter(|key| key.family() == header.alg.family()) {
         match jsonwebtoken::decode::<Value>(text, &key, &validation) {
             Err(error) if matches!(error.kind(), ErrorKind::InvalidSignature) => {}
@@ -51,19 +51,6 @@ fn verified_claims(text: &str, key_set: &Value, expected: &Expected<'_>) -> anyh
         }
     }
     Err(anyhow!("no key of the issuer matches the signature"))
-}
-
-/// Decodes a key of the types that Kubernetes accepts. None of them is symmetric.
-fn public_key(jwk: &Value) -> Option<DecodingKey> {
-    // Some issuers send a leading zero as a sign byte.
-    let integer = |name: &str| -> Option<Vec<u8>> {
-        Some(URL_SAFE_NO_PAD.decode(jwk[name].as_str()?).ok()?.into_iter().skip_while(|byte| *byte == 0).collect())
-    };
-    match (jwk["use"].as_str().unwrap_or("sig"), jwk["kty"].as_str()?) {
-        ("sig", "RSA") => Some(DecodingKey::from_rsa_raw_components(&integer("n")?, &integer("e")?)),
-        ("sig", "EC") => DecodingKey::from_ec_components(jwk["x"].as_str()?, jwk["y"].as_str()?).ok(),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

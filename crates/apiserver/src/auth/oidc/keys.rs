@@ -6,8 +6,7 @@ use std::time::Duration;
 use allotment_machinery::env::Clock;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison;
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use allotment_pki::jwk::decode_key;
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use jsonwebtoken::{Algorithm, DecodingKey};
@@ -120,19 +119,9 @@ fn decode(set: Value) -> Result<Vec<Key>, String> {
     Ok(keys.iter().filter_map(Key::decode).take(MAX_KEYS).collect())
 }
 
-/// Decodes a big-endian integer. RFC 7518 forbids leading zeros, but some issuers send one as a sign byte.
-fn integer(text: &str) -> Option<Vec<u8>> {
-    Some(URL_SAFE_NO_PAD.decode(text).ok()?.into_iter().skip_while(|byte| *byte == 0).collect())
-}
-
 impl Key {
     fn decode(jwk: &Value) -> Option<Key> {
-        let field = |name: &str| jwk.get(name).and_then(Value::as_str);
-        let decoded = match (field("use").unwrap_or("sig"), field("kty")?) {
-            ("sig", "RSA") => DecodingKey::from_rsa_raw_components(&integer(field("n")?)?, &integer(field("e")?)?),
-            ("sig", "EC") => DecodingKey::from_ec_components(field("x")?, field("y")?).ok()?,
-            _ => return None,
-        };
+        let decoded = decode_key(|name| jwk.get(name).and_then(Value::as_str))?;
         Some(Key { jwk: jwk.clone(), decoded })
     }
 
@@ -147,6 +136,8 @@ impl Key {
 #[cfg(test)]
 mod tests {
     use allotment_machinery::json;
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
     use super::*;
 
