@@ -326,10 +326,11 @@ pub fn health_rank(cluster: &ClusterSummary) -> i64 {
 #[derive(Default)]
 pub struct Usage {
     pub tenants: usize,
-    pub waiting: usize,
+    pub pending: usize,
+    pub denied: usize,
 }
 
-/// Counts the tenants and the waiting requests of each Purpose.
+/// Counts the tenants and the pending and denied requests of each Purpose.
 pub fn usage<'a>(
     clusters: impl Iterator<Item = &'a ClusterSummary>,
     not_granted: impl Iterator<Item = &'a RequestSummary>,
@@ -340,8 +341,14 @@ pub fn usage<'a>(
             uses.entry(purpose).or_default().tenants += cluster.tenants;
         }
     }
-    for purpose in not_granted.flat_map(|request| &request.purposes) {
-        uses.entry(purpose).or_default().waiting += 1;
+    for request in not_granted {
+        for purpose in &request.purposes {
+            let used = uses.entry(purpose).or_default();
+            match request.status == Verdict::Denied.as_str() {
+                true => used.denied += 1,
+                false => used.pending += 1,
+            }
+        }
     }
     uses
 }

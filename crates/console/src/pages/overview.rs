@@ -150,8 +150,7 @@ fn capacity(
         return ui::empty("No Purposes", "Teams can request clusters once an operator creates a Purpose.");
     }
     let not_granted = requests.iter().flat_map(|all| all.iter()).filter_map(|request| request.not_granted.as_deref());
-    let pending = not_granted.filter(|request| request.status == Verdict::Pending.as_str());
-    let uses = usage(clusters.iter().flat_map(|all| all.iter()).map(|cluster| &cluster.summary), pending);
+    let uses = usage(clusters.iter().flat_map(|all| all.iter()).map(|cluster| &cluster.summary), not_granted);
     let count = |count: Option<usize>| count.map_or_else(ui::none, |count| html! { (count) });
     let (page, pager) = ui::paged(cx, "purposes", purposes);
     let unused = Usage::default();
@@ -166,7 +165,7 @@ fn capacity(
             html! { @if purpose.warm > 0 { (count(purpose.spares)) " / " (purpose.warm) } @else { (ui::none()) } };
         // A count over some Clusters would understate the usage.
         let tenants = count(clusters.filter(|all| all.is_complete).map(|_| used.tenants));
-        cells![name, meter, spares, tenants, count(requests.map(|_| used.waiting))]
+        cells![name, meter, spares, tenants, count(requests.map(|_| used.pending))]
     });
     html! { (ui::table(&["Purpose", "Clusters", "Spares", "Tenants", "Pending"], rows)) (pager) }
 }

@@ -149,7 +149,9 @@ fn purposes(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
     let none = Usage::default();
     let used = |purpose: &PurposeSummary| uses.get(purpose.name.as_str()).unwrap_or(&none);
     let tenants = |purpose: &PurposeSummary| snapshot.clusters.is_some().then(|| used(purpose).tenants);
-    let waiting = |purpose: &PurposeSummary| snapshot.requests.is_some().then(|| used(purpose).waiting);
+    let pending = |purpose: &PurposeSummary| snapshot.requests.is_some().then(|| used(purpose).pending);
+    // The released field `waiting` includes denied requests.
+    let waiting = |purpose: &PurposeSummary| pending(purpose).map(|pending| pending + used(purpose).denied);
     let full = |purpose: &PurposeSummary| match (purpose.max_clusters, purpose.clusters) {
         (None, _) => Some(false),
         (Some(limit), clusters) => clusters.map(|clusters| clusters >= limit),
@@ -158,7 +160,7 @@ fn purposes(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
         let first = match options.sort {
             SortBy::Name => 0,
             SortBy::Health => {
-                let is_short = used(purpose).waiting > 0 || purpose.spares.is_some_and(|spares| spares < purpose.warm);
+                let is_short = used(purpose).pending > 0 || purpose.spares.is_some_and(|spares| spares < purpose.warm);
                 if is_short { 0 } else { 1 + i64::from(full(purpose) != Some(true)) }
             }
             SortBy::Age => seconds(purpose.created),
@@ -174,7 +176,7 @@ fn purposes(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
             format!("{}/{}", count_or_dash(purpose.clusters), count_or_dash(purpose.max_clusters)),
             format!("{}/{}", count_or_dash(purpose.spares), purpose.warm),
             count_or_dash(tenants(purpose)),
-            count_or_dash(waiting(purpose)),
+            count_or_dash(pending(purpose)),
             age(purpose.created, now),
             if purpose.dedicated { 1 } else { purpose.max_tenants.unwrap_or(MAX_TENANT_RECORDS) }.to_string(),
         ],
@@ -182,15 +184,15 @@ fn purposes(snapshot: &Overview, options: &Options, now: Timestamp) -> Table {
             "purpose": purpose.name, "dedicated": purpose.dedicated, "clusters": purpose.clusters,
             "maxClusters": purpose.max_clusters, "full": full(purpose), "spares": purpose.spares,
             "warm": purpose.warm, "tenants": tenants(purpose), "maxTenants": purpose.max_tenants,
-            "waiting": waiting(purpose), "created": purpose.created,
+            "pending": pending(purpose), "waiting": waiting(purpose), "created": purpose.created,
         }),
     });
-    let partial = if snapshot.partial { "; TENANTS and WAITING count only the objects shown" } else { "" };
+    let partial = if snapshot.partial { "; TENANTS and PENDING count only the objects shown" } else { "" };
     Table {
         field: "purposes",
         title: format!("{}{partial}", counted(items.len(), "Purpose")),
         visible: true,
-        heading: &["PURPOSE", "KIND", "CLUSTERS", "SPARES", "TENANTS", "WAITING", "AGE", "MAX-TENANTS"],
+        heading: &["PURPOSE", "KIND", "CLUSTERS", "SPARES", "TENANTS", "PENDING", "AGE", "MAX-TENANTS"],
         wide: 1,
         rows: rows.collect(),
         omitted,
@@ -404,7 +406,7 @@ n/a       w          5/5       2        Ready          2h    -      p0-,p1-,p2- 
 n/b       w          0/5       0        Ready, spare   2h    90s    -
 
 1 Purpose
-PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   WAITING   AGE
+PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   PENDING   AGE
 w         shared   3/3        1/2      6         1         4d
 
 ClusterRequests: 6 granted, 1 pending, 0 denied (1 MaxClustersReached)
@@ -431,8 +433,8 @@ p          Ready    AllGood   3          q          -";
         // The Cluster count then comes from the Purpose's status.
         (snapshot.clusters, snapshot.clusters_by_provider, snapshot.requests, snapshot.partial) =
             (None, None, None, true);
-        let purposes = "1 Purpose; TENANTS and WAITING count only the objects shown\n\
-            PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   WAITING   AGE\n\
+        let purposes = "1 Purpose; TENANTS and PENDING count only the objects shown\n\
+            PURPOSE   KIND     CLUSTERS   SPARES   TENANTS   PENDING   AGE\n\
             w         shared   3/3        1/2      -         -         4d";
         check(&snapshot, only(Section::Purposes), purposes);
         let providers = "1 ClusterProvider, 1 ready\n\
@@ -455,6 +457,14 @@ p          Ready    AllGood   3          q          -";
         snapshot = Overview::default();
         let nothing = ["Clusters", "Purposes", "ClusterRequests", "ClusterProviders"];
         check(&snapshot, ALL, &nothing.map(|resource| format!("- {resource}: no permission to list")).join("\n\n"));
+    }
+
+    #[test]
+    fn denied_requests_are_not_pending() {
+        let mut snapshot = snapshot();
+        snapshot.requests.as_mut().expect("requests").not_granted[0].status = "Denied";
+        let row = &purposes(&snapshot, &ALL, at(0)).rows[0];
+        assert_eq!((&*row.cells[5], &row.value["pending"], &row.value["waiting"]), ("0", &json!(0), &json!(1)));
     }
 
     #[test]
