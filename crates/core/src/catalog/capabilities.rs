@@ -72,16 +72,20 @@ impl<'a> Hardware<'a> {
         Hardware { architecture: machine_architecture(profile, machine), definitions, capabilities }
     }
 
-    /// Describes a pool. Its architecture defaults to that of its machine type.
     pub(super) fn of_pool(profile: &'a CloudProfileSpec, worker: &'a Worker) -> Self {
-        let hardware = match profile.machine_types.iter().find(|entry| entry.name == worker.machine.type_) {
+        Hardware::named(profile, &worker.machine.type_, worker.machine.architecture.as_deref())
+    }
+
+    /// Describes the machines of a pool. The architecture defaults to that of the machine type.
+    pub(super) fn named(profile: &'a CloudProfileSpec, machine_type: &str, architecture: Option<&'a str>) -> Self {
+        let hardware = match profile.machine_types.iter().find(|entry| entry.name == machine_type) {
             Some(machine) => Hardware::of_type(profile, machine),
             None => {
                 let definitions = profile.capability_definitions();
                 Hardware { architecture: DEFAULT_ARCHITECTURE, definitions, capabilities: None }
             }
         };
-        Hardware { architecture: worker.machine.architecture.as_deref().unwrap_or(hardware.architecture), ..hardware }
+        Hardware { architecture: architecture.unwrap_or(hardware.architecture), ..hardware }
     }
 
     pub(super) fn has_architecture_of(self, version: &ImageVersion) -> bool {

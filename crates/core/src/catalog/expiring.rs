@@ -7,7 +7,8 @@ use allotment_api::catalog::{CloudProfileSpec, Date};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
-use super::index::{Catalog, ProfileKey};
+use super::capabilities::Hardware;
+use super::index::{Catalog, PoolMachine, ProfileKey};
 use super::namespaced::merge_dates;
 use super::parent::Parent;
 use super::reference::ProfileKind;
@@ -79,7 +80,7 @@ fn versions(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Option<Ti
     let mut rows = Rows { parent: parent.name(), rows: BTreeMap::new(), now, until };
     let spec = parent.spec();
     let name = ProfileKey::Cloud(parent.name().to_owned());
-    let usage = resolve_versions(shoots_by_version(catalog, &name), spec);
+    let usage = resolve_versions(shoots_by_version(catalog, &name), Some(spec));
     for (key, date) in dedup_versions(versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images)) {
         rows.add(&key, date, &name, &usage);
     }
@@ -94,11 +95,8 @@ fn versions(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Option<Ti
         let requested = shoots_by_version(catalog, &name);
         // Render only if a Shoot has a partial version that must be resolved.
         let is_unresolved = |key: &VersionKey<'_>| !private_dates.contains_key(key) && parent.date(key).is_none();
-        let rendered = requested.keys().any(is_unresolved).then(|| render(parent, &private.spec).spec);
-        let usage = match &rendered {
-            Some(rendered) => resolve_versions(requested, rendered),
-            None => requested,
-        };
+        let rendered = requested.keys().any(|(key, _)| is_unresolved(key)).then(|| render(parent, &private.spec).spec);
+        let usage = resolve_versions(requested, rendered.as_ref());
         for (key, date) in &private_dates {
             rows.add(key, *date, &name, &usage);
         }
@@ -115,10 +113,13 @@ fn versions(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Option<Ti
 /// The live Shoots of a profile, grouped by the versions that they use.
 type ShootsByVersion<'a> = BTreeMap<VersionKey<'a>, BTreeSet<&'a ObjectKey>>;
 
-fn shoots_by_version<'a>(catalog: &'a Catalog, profile: &ProfileKey) -> ShootsByVersion<'a> {
-    let mut usage = ShootsByVersion::new();
+/// The same Shoots, grouped by the versions that they specify and the machines that run them.
+type Requested<'a> = BTreeMap<(VersionKey<'a>, Option<&'a PoolMachine>), BTreeSet<&'a ObjectKey>>;
+
+fn shoots_by_version<'a>(catalog: &'a Catalog, profile: &ProfileKey) -> Requested<'a> {
+    let mut usage = Requested::new();
     for (object_key, shoot) in catalog.shoots_on(profile).filter(|(_, shoot)| shoot.is_live()) {
-        for key in shoot.versions() {
+        for key in shoot.versions_by_machine() {
             usage.entry(key).or_default().insert(object_key);
         }
     }
@@ -126,12 +127,15 @@ fn shoots_by_version<'a>(catalog: &'a Catalog, profile: &ProfileKey) -> ShootsBy
 }
 
 /// Resolves partial versions (`1.30`, or an image without a version) to the match that expires last. The profile can
-/// drop the other matches without affecting those Shoots.
-fn resolve_versions<'a>(requested: ShootsByVersion<'a>, profile: &'a CloudProfileSpec) -> ShootsByVersion<'a> {
+/// drop the other matches without affecting those Shoots. Without a profile, all versions count as exact.
+fn resolve_versions<'a>(requested: Requested<'a>, profile: Option<&'a CloudProfileSpec>) -> ShootsByVersion<'a> {
     let mut usage = ShootsByVersion::new();
-    for (key, shoots) in requested {
-        let resolved = resolve_version(profile, &key).map_or(key, |(resolved, _)| resolved);
-        usage.entry(resolved).or_default().extend(shoots);
+    for ((key, machine), shoots) in requested {
+        let resolved = profile.and_then(|profile| {
+            let hardware = machine.map(|(name, architecture)| Hardware::named(profile, name, architecture.as_deref()));
+            resolve_version(profile, &key, hardware)
+        });
+        usage.entry(resolved.map_or(key, |(resolved, _)| resolved)).or_default().extend(shoots);
     }
     usage
 }

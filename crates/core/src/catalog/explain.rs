@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
+use super::capabilities::Hardware;
 use super::dates::has_passed;
 use super::image_request;
 use super::index::Catalog;
@@ -157,7 +158,8 @@ impl Explainer<'_> {
             Some(entry) => self.set_dates(Some(&VersionKey::Kubernetes(version)), entry.lifecycle().expires().cloned()),
             // For a partial version, report the match that expires last.
             None => {
-                if let Some((_, date)) = resolve_version(self.resolved.rendered, &VersionKey::Kubernetes(version)) {
+                if let Some((_, date)) = resolve_version(self.resolved.rendered, &VersionKey::Kubernetes(version), None)
+                {
                     self.set_dates(None, date.cloned());
                 }
             }
@@ -229,7 +231,9 @@ impl Explainer<'_> {
         self.add(&machine.child("image"), &value, |_| verdict);
         // For a prefix, report the match that expires last.
         let rendered = self.resolved.rendered;
-        let resolved = version.and_then(|version| resolve_version(rendered, &VersionKey::Image(&image.name, version)));
+        let hardware = Some(Hardware::of_pool(rendered, worker));
+        let resolved =
+            version.and_then(|version| resolve_version(rendered, &VersionKey::Image(&image.name, version), hardware));
         if let Some((key, date)) = resolved {
             self.set_dates(Some(&key), date.cloned());
         }

@@ -18,7 +18,7 @@ use super::parent::Parent;
 use super::parts::{Part, used_parts};
 use super::reference::{ProfileKind, Reference, used_profile};
 use super::undecodable::{DecodeFailure, UndecodableProfile, display_name, profile_of};
-use super::usage::{used_images, used_kubernetes};
+use super::usage::{image_of, used_kubernetes, workers};
 use super::versions::VersionKey;
 use crate::conditions;
 use crate::write::ObjectKey;
@@ -86,6 +86,12 @@ impl fmt::Display for ProfileKey {
     }
 }
 
+/// The machine type and the architecture that a worker pool specifies.
+pub(super) type PoolMachine = (String, Option<String>);
+
+/// The machines that use each image and version.
+type Images = BTreeMap<(String, String), Vec<PoolMachine>>;
+
 /// The cached form of a Shoot: its profile and the entries that it uses.
 #[derive(Clone, Debug)]
 pub struct CachedShoot {
@@ -96,7 +102,7 @@ pub struct CachedShoot {
     /// Set if the spec is undecodable.
     pub unclear: Option<DecodeFailure>,
     kubernetes: BTreeSet<String>,
-    images: BTreeSet<(String, String)>,
+    images: Images,
     parts: BTreeSet<(Part, String)>,
 }
 
@@ -116,7 +122,7 @@ impl CachedShoot {
         let metadata = trim_metadata(&shoot.metadata);
         let profile = profile_of(&shoot.spec, metadata.namespace.as_deref().unwrap_or_default());
         let unclear = Some(DecodeFailure { why: shoot.why.clone(), profile: profile.is_err() });
-        let (kubernetes, images) = (BTreeSet::new(), BTreeSet::new());
+        let (kubernetes, images) = (BTreeSet::new(), Images::new());
         let profile = profile.unwrap_or_default();
         CachedShoot { metadata, profile, unclear, kubernetes, images, parts: BTreeSet::new() }
     }
@@ -154,21 +160,30 @@ impl CachedShoot {
                 // `18.4` and `18.04` are the same prefix.
                 let prefix = Prefix::parse(version);
                 let is_same = |used: &str| used == *version || (prefix.is_some() && Prefix::parse(used) == prefix);
-                self.images.iter().any(|(name, used)| name == image && is_same(used))
+                self.images.keys().any(|(name, used)| name == image && is_same(used))
             }
         }
     }
 
     /// Returns whether two states of a Shoot are equivalent for the reconciliation of profiles.
     pub fn has_same_usage(&self, other: &Self) -> bool {
-        (&self.profile, &self.unclear, &self.kubernetes, &self.images, self.is_live(), &self.metadata.uid)
-            == (&other.profile, &other.unclear, &other.kubernetes, &other.images, other.is_live(), &other.metadata.uid)
+        (&self.profile, &self.unclear, &self.kubernetes, self.is_live(), &self.metadata.uid)
+            == (&other.profile, &other.unclear, &other.kubernetes, other.is_live(), &other.metadata.uid)
+            && self.images.keys().eq(other.images.keys())
     }
 
     /// Returns the versions that the Shoot is known to use.
     pub fn versions(&self) -> impl Iterator<Item = VersionKey<'_>> {
         let kubernetes = self.kubernetes.iter().map(|version| VersionKey::Kubernetes(version));
-        kubernetes.chain(self.images.iter().map(|(image, version)| VersionKey::Image(image, version)))
+        kubernetes.chain(self.images.keys().map(|(image, version)| VersionKey::Image(image, version)))
+    }
+
+    /// Returns the same versions, and repeats an image's for each pool that uses it.
+    pub(super) fn versions_by_machine(&self) -> impl Iterator<Item = (VersionKey<'_>, Option<&PoolMachine>)> {
+        let kubernetes = self.kubernetes.iter().map(|version| (VersionKey::Kubernetes(version), None));
+        kubernetes.chain(self.images.iter().flat_map(|((image, version), machines)| {
+            machines.iter().map(move |machine| (VersionKey::Image(image, version), Some(machine)))
+        }))
     }
 
     /// Returns the machine types, volume types and region that the Shoot is known to use.
@@ -205,9 +220,14 @@ fn trim_metadata(metadata: &ObjectMeta) -> ObjectMeta {
     }
 }
 
-fn versions_of(spec: &ShootSpec) -> (BTreeSet<String>, BTreeSet<(String, String)>) {
+fn versions_of(spec: &ShootSpec) -> (BTreeSet<String>, Images) {
     let kubernetes = used_kubernetes(spec).map(str::to_owned).collect();
-    let images = used_images(spec).map(|(image, version)| (image.to_owned(), version.to_owned())).collect();
+    let mut images = Images::new();
+    for worker in workers(spec) {
+        let Some((image, version)) = image_of(worker) else { continue };
+        let machine = (worker.machine.type_.clone(), worker.machine.architecture.clone());
+        images.entry((image.to_owned(), version.to_owned())).or_default().push(machine);
+    }
     (kubernetes, images)
 }
 

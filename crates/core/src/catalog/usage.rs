@@ -106,11 +106,6 @@ pub fn used_kubernetes(shoot: &ShootSpec) -> impl Iterator<Item = &str> {
     kubernetes(shoot).into_iter().chain(workers(shoot).iter().filter_map(kubernetes_of_worker))
 }
 
-/// Returns the name and version of each image that a Shoot uses. An empty version matches any version.
-pub(super) fn used_images(shoot: &ShootSpec) -> impl Iterator<Item = (&str, &str)> {
-    workers(shoot).iter().filter_map(image_of)
-}
-
 /// Returns whether any version in the profile matches `requested`, even an expired one. A version can be partial
 /// (`1.30`), and an empty image version matches any version.
 pub fn offers(profile: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
@@ -155,19 +150,25 @@ pub fn version_matches(requested: &VersionKey<'_>, key: &VersionKey<'_>) -> bool
     }
 }
 
-/// Resolves `requested` to a version in the profile and its date. Prefers an exact match, then the latest expiration,
-/// then the highest version.
+/// Resolves `requested` to a version in the profile and its date. Prefers an exact match, then an image that the
+/// `hardware` can run, then the latest expiration, then the highest version.
 pub(super) fn resolve_version<'p>(
     profile: &'p CloudProfileSpec,
     requested: &VersionKey<'_>,
+    hardware: Option<Hardware<'_>>,
 ) -> Option<(VersionKey<'p>, Option<&'p Date>)> {
+    let can_run = |key: &VersionKey<'_>| {
+        let (VersionKey::Image(name, version), Some(hardware)) = (*key, hardware) else { return true };
+        let images = profile.machine_images.iter().filter(|image| image.name == name);
+        images.flat_map(|image| image.versions.iter()).any(|entry| entry.version == version && hardware.can_run(entry))
+    };
     let matching = dedup_versions(versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images));
     let matching = matching.into_iter().filter(|(key, _)| version_matches(requested, key));
     matching.max_by_key(|(key, date)| {
         let expires_at = date.and_then(Date::at).unwrap_or(Timestamp::MAX);
         // Image versions can have any number of components.
         let parts: Vec<Option<u64>> = key.version().split('.').map(|part| part.parse().ok()).collect();
-        (key == requested, expires_at, parts)
+        (key == requested, can_run(key), expires_at, parts)
     })
 }
 
@@ -415,7 +416,8 @@ impl Validator<'_> {
 }
 
 /// Returns the name and version of a pool's image. The version is empty if the pool specifies none.
-fn image_of(worker: &Worker) -> Option<(&str, &str)> {
+/// Returns the name and version of a pool's image. An empty version matches any version.
+pub(super) fn image_of(worker: &Worker) -> Option<(&str, &str)> {
     worker.machine.image.as_ref().map(|image| (image.name.as_str(), image.version.as_deref().unwrap_or_default()))
 }
 

@@ -220,3 +220,28 @@ spec:
 ";
     check(many, &[shoot("open", "many", "", "many")], &["many 10.0 never [team/many] [team/open]"]);
 }
+
+#[test]
+fn resolves_partial_version_for_the_architecture_of_the_pool() {
+    let catalog = catalog(
+        "
+apiVersion: core.gardener.cloud/v1beta1
+kind: CloudProfile
+metadata: {name: central}
+spec:
+  type: aws
+  machineTypes: [{name: graviton, cpu: '2', gpu: '0', memory: 8Gi, architecture: arm64}]
+  machineImages: [{name: suse, versions: [
+    {version: '15.4', architectures: [arm64], expirationDate: '2026-06-10T00:00:00Z'}, {version: '15.5'}]}]
+---
+apiVersion: core.gardener.cloud/v1beta1
+kind: Shoot
+metadata: {name: arm, namespace: team}
+spec:
+  cloudProfileName: central
+  provider: {workers: [{name: w, machine: {type: graviton, image: {name: suse, version: '15'}}}]}
+",
+    );
+    let parent = &catalog.profile("central").expect("the object exists").parent;
+    assert_eq!(lines(&used_versions(&catalog, parent, at(NOW))), ["suse 15.4 2026-06-10 [/central] [team/arm]"]);
+}
