@@ -7,6 +7,7 @@ pub mod actions;
 mod cache;
 mod certificates;
 mod context;
+mod cpu;
 mod guard;
 mod layout;
 mod links;

@@ -102,16 +102,22 @@ fn watch(console: Rc<Console>, location: Location) -> Events {
                 sleep(MIN_RENDER_INTERVAL).await;
                 let _ = timeout(MAX_RENDER_INTERVAL, reads.changed()).await;
             }
-            let cx = console.context(location.clone());
-            let view = routes::render(&cx).await;
-            let reads = cx.into_reads();
-            let event = format!("data: {}\n\n", json!(layout::update(&console, &location, view, &reads)));
+            let (reads, event) = console.cpu.run(Box::pin(render(&console, &location))).await;
             let is_new = previous.is_none_or(|(_, last)| last != event);
             let bytes = Bytes::from(if is_new { event.clone() } else { ":\n\n".to_owned() });
             Some((Ok(Frame::data(bytes)), Some((reads, event))))
         }
     };
     stream::unfold(None, next).boxed_local()
+}
+
+/// Renders a view as a server-sent event.
+async fn render(console: &Console, location: &Location) -> (Reads, String) {
+    let cx = console.context(location.clone());
+    let view = routes::render(&cx).await;
+    let reads = cx.into_reads();
+    let event = format!("data: {}\n\n", json!(layout::update(console, location, view, &reads)));
+    (reads, event)
 }
 
 async fn perform(
@@ -124,7 +130,8 @@ async fn perform(
     // An action with several writes finishes even if the browser leaves.
     let task = spawn_local(async move {
         let _held = held;
-        let result = console.ended.run_until_cancelled(Box::pin(actions::perform(&console, &action, &form))).await;
+        let work = console.cpu.run(Box::pin(actions::perform(&console, &action, &form)));
+        let result = console.ended.run_until_cancelled(work).await;
         result.unwrap_or_else(|| Err(Problem::Unauthorized("Your session has ended. Sign in again.".to_owned())))
     });
     task.await.map_err(|error| Problem::Failed(error.to_string()))?

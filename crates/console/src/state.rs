@@ -1,5 +1,6 @@
 //! The state that all requests of one user share.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use allotment_client::connection::PlatformClient;
@@ -12,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cache::Cache;
 use crate::certificates::Certificates;
+use crate::cpu::CpuShare;
 use crate::navigation::Navigation;
 use crate::problem::Problem;
 use crate::shell::Shell;
@@ -25,6 +27,7 @@ pub(crate) struct Console {
     pub(crate) is_shared: bool,
     /// Cancelled when the session ends.
     pub(crate) ended: CancellationToken,
+    pub(crate) cpu: Rc<CpuShare>,
     pub(crate) cache: Arc<Cache>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) navigation: Arc<Navigation>,
@@ -45,6 +48,7 @@ impl Console {
             user,
             is_shared: false,
             ended: CancellationToken::new(),
+            cpu: Rc::new(CpuShare::unlimited()),
             cache: Arc::new(cache),
             certificates: Arc::default(),
             navigation: Arc::default(),

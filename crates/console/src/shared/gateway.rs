@@ -154,6 +154,7 @@ impl Gateway {
         let shell = Shell::new(&platform, false);
         let console = Rc::new(Console {
             is_shared: true,
+            cpu: account.cpu.clone(),
             clusters_url: self.clusters_url.clone(),
             ..Console::new(platform, Some(name), cache, shell)?
         });

@@ -9,6 +9,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use tokio_util::sync::CancellationToken;
 
 use crate::cache::CacheShares;
+use crate::cpu::CpuShare;
 use crate::guard::random_token;
 use crate::share::{Pool, Share};
 
@@ -28,6 +29,7 @@ const MAX_SESSIONS_PER_USER: usize = 5;
 pub(super) struct Account {
     pub(super) requests: Arc<Share>,
     pub(super) cache: CacheShares,
+    pub(super) cpu: Rc<CpuShare>,
 }
 
 /// The sessions, each with a state of type `T`.
@@ -68,7 +70,7 @@ impl<T: Clone> Sessions<T> {
             return account;
         }
         let cache = CacheShares { watches: self.watches.new_share(), bytes: self.bytes.new_share() };
-        let account = Rc::new(Account { requests: self.requests.new_share(), cache });
+        let account = Rc::new(Account { requests: self.requests.new_share(), cache, cpu: Rc::new(CpuShare::shared()) });
         accounts.retain(|_, account| account.strong_count() > 0);
         accounts.insert(user.to_owned(), Rc::downgrade(&account));
         account
