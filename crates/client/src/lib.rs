@@ -39,6 +39,7 @@ pub mod request_status;
 pub mod requests;
 pub mod role_access;
 pub mod roles;
+pub mod rules;
 pub mod scope;
 pub mod sharing;
 pub mod shoot;

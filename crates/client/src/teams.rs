@@ -9,14 +9,11 @@ use allotment_machinery::names::dns1123_subdomain;
 use allotment_views::team::TeamSummary;
 use anyhow::anyhow;
 use futures::{StreamExt as _, stream};
-use k8s_openapi::api::authorization::v1::{ResourceRule, SelfSubjectRulesReview};
-use kube::Api;
-use kube::api::PostParams;
 
 use crate::connection::PlatformClient;
-use crate::errors;
 use crate::listing::{ListError, PAGE_SIZE};
 use crate::reader::{Object, Reader};
+use crate::{errors, rules};
 
 /// Maximum number of concurrent reads. A user can create 100 Projects.
 const MAX_CONCURRENCY: usize = 16;
@@ -44,13 +41,9 @@ pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> a
 
 /// Returns the objects of a Gardener resource that the user's RBAC rules name.
 async fn readable_names(platform: &PlatformClient, resource: &str) -> kube::Result<BTreeSet<String>> {
-    let mut review = SelfSubjectRulesReview::default();
-    review.spec.namespace = Some(platform.namespace.clone());
-    let api = Api::<SelfSubjectRulesReview>::all(platform.client.clone());
-    let rules = api.create(&PostParams::default(), &review).await?.status.unwrap_or_default().resource_rules;
-    let has = |list: &Option<Vec<String>>, item: &str| list.iter().flatten().any(|it| it == item || it == "*");
-    let applies = |rule: &ResourceRule| has(&rule.api_groups, GROUP) && has(&rule.resources, resource);
-    let names = rules.into_iter().filter(applies).flat_map(|rule| rule.resource_names.unwrap_or_default());
+    let all = rules::review(&platform.client, &platform.namespace).await?.resource_rules;
+    let readable = all.into_iter().filter(|rule| rules::covers(rule, "get", GROUP, resource));
+    let names = readable.flat_map(|rule| rule.resource_names.unwrap_or_default());
     // A rule can name any text, which must not become part of a URL.
     Ok(names.filter(|name| dns1123_subdomain(name).into_iter().next().is_none()).collect())
 }

@@ -18,6 +18,7 @@ use crate::cache::{Cache, Cached, Kind, MAX_NAMESPACES, Objects};
 use crate::certificates::Certificates;
 use crate::location::{Location, url};
 use crate::navigation::Navigation;
+use crate::permissions::{Action, Permissions};
 use crate::problem::Problem;
 use crate::shell::Shell;
 use crate::state::Console;
@@ -34,6 +35,9 @@ pub(crate) struct Context {
     pub(crate) shell: Arc<Shell>,
     pub(crate) certificates: Arc<Certificates>,
     cache: Arc<Cache>,
+    permissions: Arc<Permissions>,
+    /// The refused actions in each namespace that the view has reviewed.
+    refused: Mutex<BTreeMap<String, Vec<Action>>>,
     reads: Mutex<Reads>,
 }
 
@@ -69,6 +73,8 @@ impl Context {
             shell: console.shell.clone(),
             certificates: console.certificates.clone(),
             cache: console.cache.clone(),
+            permissions: console.permissions.clone(),
+            refused: Mutex::default(),
             reads: Mutex::default(),
         }
     }
@@ -145,6 +151,29 @@ impl Context {
     /// Returns the namespaces that the user has named, or in which a view has found permissions.
     pub(crate) fn known_namespaces(&self) -> Vec<String> {
         self.cache.known_namespaces()
+    }
+
+    /// Finds out which actions the user has in these namespaces.
+    pub(crate) async fn review(&self, namespaces: BTreeSet<&str>) {
+        let reviews = namespaces.iter().map(|namespace| self.permissions.refused(&self.platform.client, namespace));
+        let refused = join_all(reviews).await;
+        self.refused.lock().ignore_poison().extend(namespaces.into_iter().map(str::to_owned).zip(refused));
+    }
+
+    /// Returns whether to offer an action, according to [`Context::review`].
+    pub(crate) fn may(&self, action: Action, namespace: &str) -> bool {
+        self.refused.lock().ignore_poison().get(namespace).is_none_or(|refused| !refused.contains(&action))
+    }
+
+    /// Returns whether the user may have a namespace in which to request a cluster.
+    pub(crate) async fn may_request(&self) -> bool {
+        self.review([self.platform.namespace.as_str()].into()).await;
+        if self.may(Action::REQUEST, &self.platform.namespace) {
+            return true;
+        }
+        let namespaces = self.namespaces().await;
+        self.review(namespaces.iter().take(MAX_NAMESPACES).map(String::as_str).collect()).await;
+        namespaces.iter().any(|namespace| self.may(Action::REQUEST, namespace))
     }
 
     /// Records that the view covers `namespace` for a kind that the user cannot list in all namespaces.

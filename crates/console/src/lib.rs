@@ -15,6 +15,7 @@ mod listener;
 mod location;
 mod navigation;
 mod pages;
+mod permissions;
 mod problem;
 mod response;
 mod routes;

@@ -15,6 +15,7 @@ use crate::cache::Cache;
 use crate::certificates::Certificates;
 use crate::cpu::CpuShare;
 use crate::navigation::Navigation;
+use crate::permissions::Permissions;
 use crate::problem::Problem;
 use crate::shell::Shell;
 
@@ -31,6 +32,7 @@ pub(crate) struct Console {
     pub(crate) cache: Arc<Cache>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) navigation: Arc<Navigation>,
+    pub(crate) permissions: Arc<Permissions>,
     /// The URL below which the platform serves clusters, if that is not the URL of its API server.
     pub(crate) clusters_url: Option<String>,
     pub(crate) shell: Arc<Shell>,
@@ -52,6 +54,7 @@ impl Console {
             cache: Arc::new(cache),
             certificates: Arc::default(),
             navigation: Arc::default(),
+            permissions: Arc::default(),
             clusters_url: None,
             shell: Arc::new(shell),
             dry_run: Mutex::new(DryRun::new(&platform)?),

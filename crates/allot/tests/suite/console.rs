@@ -236,6 +236,10 @@ async fn follows_the_permissions_of_a_tenant(env: &TestEnv, admin: &kube::Client
     let request = json!({"metadata": {"name": "own"}, "spec": {"purposes": ["unknown"]}});
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), request).await;
     assert!(!page.wait_for("/requests/team/own").await.contains("other/hidden"));
+    let shown = empty + &console.watch("/requests/team/own").await.wait_for("This request is denied").await;
+    for action in ["/requests/new", "/own/edit", "data-action"] {
+        assert!(!shown.contains(action), "a reader is offered {action} in {shown}");
+    }
     console.watch("/requests/other/hidden").await.wait_for("You do not have access").await;
     let fields = json!({"namespace": "team", "name": "second", "purpose": "mcp"});
     assert_eq!(console.act("request", fields).await.0, 403);

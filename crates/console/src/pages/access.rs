@@ -6,6 +6,7 @@ use maud::{Markup, html};
 
 use super::summaries::{self, AccessRow};
 use crate::context::Context;
+use crate::permissions::Action;
 use crate::ui::{self, Button, cells};
 
 /// A working day, which the default lifetime of a token covers.
@@ -17,6 +18,11 @@ const ROLES: [(&str, &str); 4] = [
     ("admin", "admin: also manage roles"),
     ("cluster-admin", "cluster-admin: full access"),
 ];
+
+/// Reviews the user's actions for the rows that [`table`] shows.
+pub(super) async fn review(cx: &Context, all: &[(&ObjectKey, &AccessRow)]) {
+    cx.review(ui::paged(cx, "access", all).0.iter().map(|(key, _)| key.namespace.as_str()).collect()).await;
+}
 
 /// Renders one page of AccessRequests.
 pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) -> Markup {
@@ -47,8 +53,12 @@ pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) 
             (None, None) => html! { "When revoked" },
             (ends, _) => ui::time(cx, ends),
         };
-        let actions =
-            html! { div.row { @if access.is_granted() { (download(cx, key, access)) } (revoke(cx, key, access)) } };
+        let actions = html! {
+            div.row {
+                @if access.is_granted() && cx.may(Action::DOWNLOAD, &key.namespace) { (download(cx, key, access)) }
+                @if cx.may(Action::REVOKE, &key.namespace) { (revoke(cx, key, access)) }
+            }
+        };
         cells![name, access.requested_by, role, state, until, actions]
     });
     html! { (ui::table(&["Access", "Requested by", "Role", "Status", "Ends", "Actions"], rows)) (pager) }

@@ -45,6 +45,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
     let named = access.iter().flat_map(Objects::entries).filter(|(_, access)| access.cluster.as_ref() == Some(&key));
     let rows: Vec<_> = named.filter(|(_, access)| is_current(access)).collect();
+    access::review(cx, &rows).await;
     let runs_pods = runs_pods(cx, &key, &summary).await;
     let pods = if summary.health == "Ready" {
         pods::card(cx, runs_pods, &rows).await

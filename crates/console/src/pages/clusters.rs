@@ -62,6 +62,7 @@ pub(crate) async fn list(cx: &Context) -> View {
     };
     let (page, pager) = ui::paged(cx, "page", &found);
     let headings = ["Cluster", "Health", "Purposes", "Tenants", "Access", "Profile", "Version", "Created"];
+    let button = new_button(cx).await;
     let body = html! {
         div.card {
             div.toolbar { (ui::tabs(cx, "show", &tabs)) (ui::filter(cx, "Filter clusters")) }
@@ -71,7 +72,7 @@ pub(crate) async fn list(cx: &Context) -> View {
                         "The platform creates clusters for requests."
                         @if !clusters.is_complete { " A shared cluster appears only on your request." }
                     }
-                    (new_button())
+                    (button)
                 }))
             } @else if page.is_empty() {
                 (ui::empty("No clusters match", "Change the filter or select another tab."))
@@ -81,7 +82,7 @@ pub(crate) async fn list(cx: &Context) -> View {
             }
         }
     };
-    Ok(Page::new("Clusters", body).subtitle("Health, tenants and access").actions(new_button()))
+    Ok(Page::new("Clusters", body).subtitle("Health, tenants and access").actions(button))
 }
 
 pub(super) fn matches(cx: &Context, cluster: &ClusterRow) -> bool {

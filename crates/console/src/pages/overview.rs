@@ -60,7 +60,7 @@ pub(crate) async fn show(cx: &Context) -> View {
         @if let Ok(providers) = &providers { (ui::card("Providers", providers::table(cx, providers))) }
         @if !hosts.is_empty() { (ui::card("Hosts", hosts::table(cx, &hosts))) }
     };
-    Ok(Page::new("Overview", body).subtitle("What is waiting, and why").actions(new_button()))
+    Ok(Page::new("Overview", body).subtitle("What is waiting, and why").actions(new_button(cx).await))
 }
 
 fn stats(requests: Option<&Objects<RequestRow>>, clusters: Option<&Objects<ClusterRow>>) -> Markup {

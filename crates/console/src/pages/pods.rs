@@ -15,7 +15,8 @@ use crate::ui::{self, Tone, cells};
 pub(super) async fn card(cx: &Context, runs_pods: Option<bool>, access: &[(&ObjectKey, &AccessRow)]) -> Markup {
     if runs_pods == Some(false) {
         let link = html! { a href=(url(&["requests", "new"], &[("pods", "true")])) { "Request a cluster with Pods" } };
-        let hint = html! { "It serves the Kubernetes API, and has no nodes. " (link) "." };
+        let may_request = cx.may_request().await;
+        let hint = html! { "It serves the Kubernetes API, and has no nodes. " @if may_request { (link) "." } };
         return ui::card("Pods", ui::empty("This cluster runs no Pods", hint));
     }
     // The other tabs discard this card.

@@ -14,6 +14,7 @@ use super::summaries::{self, AccessRow, ClusterRow, RequestRow, describe_trait};
 use super::{access, decision, pods, request_actions};
 use crate::cache::{Cached as _, Objects};
 use crate::context::Context;
+use crate::permissions::Action;
 use crate::problem::Problem;
 use crate::ui::{self, Page, Tone, View};
 
@@ -38,6 +39,13 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let own_access = own_access.ok().filter(|own| is_for_request(own));
     let rows: Vec<_> = access.iter().flat_map(Objects::entries).filter(|(_, access)| is_for_request(access)).collect();
 
+    cx.review([namespace].into()).await;
+    access::review(cx, &rows).await;
+    let may = |action| cx.may(action, namespace);
+    let offers_access = is_granted && may(Action::ACCESS);
+    let hint =
+        if offers_access { "Request access to get a kubeconfig." } else { "Your roles do not let you request access." };
+
     let notices = notices(cx, &request.clone().fold(), &row.state).await;
     let pods = if row.state == "Ready" {
         pods::card(cx, row.runs_pods, &rows).await
@@ -50,8 +58,8 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if is_granted || !rows.is_empty() {
             (ui::card_with(
                 "Access",
-                html! { @if is_granted { (access::request(cx, &key, &row.uid, own_access.as_deref())) } },
-                ui::or_problem(&access, |_| access::table(cx, &rows, "Request access to get a kubeconfig.")),
+                html! { @if offers_access { (access::request(cx, &key, &row.uid, own_access.as_deref())) } },
+                ui::or_problem(&access, |_| access::table(cx, &rows, hint)),
             ))
         }
         (pods)
@@ -60,12 +68,13 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
     let has_local_nodes = status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == LOCAL_NODES);
+    let is_dedicated = grant.is_some_and(|grant| grant.spec.resolved.dedicated);
     let actions = html! {
-        @if is_granted { (request_actions::share(cx, &key, &row.uid, has_local_nodes)) }
-        @else { (request_actions::edit(cx, &key)) }
-        @if grant.is_some_and(|grant| grant.spec.resolved.dedicated) { (request_actions::copy(cx, &key, &row.uid)) }
-        @if row.deadline.is_some() { (request_actions::extend(cx, &key, &row.uid)) }
-        (request_actions::delete(cx, &key, &row.uid))
+        @if offers_access { (request_actions::share(cx, &key, &row.uid, has_local_nodes)) }
+        @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
+        @if is_dedicated && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
+        @if row.deadline.is_some() && may(Action::EXTEND) { (request_actions::extend(cx, &key, &row.uid)) }
+        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row.uid)) }
     };
     Ok(Page::new(name, body)
         .subtitle(format!("ClusterRequest in namespace {namespace}"))

@@ -8,6 +8,7 @@ use super::request_actions;
 use super::summaries::RequestRow;
 use crate::context::Context;
 use crate::links;
+use crate::permissions::Action;
 use crate::ui::{self, Page, View, cells};
 
 pub(crate) async fn list(cx: &Context) -> View {
@@ -20,6 +21,8 @@ pub(crate) async fn list(cx: &Context) -> View {
     found.sort_by_key(|(_, request)| request.not_granted.is_none());
 
     let (page, pager) = ui::paged(cx, "page", &found);
+    let expiring = page.iter().filter(|(_, request)| request.deadline.is_some());
+    cx.review(expiring.map(|(key, _)| key.namespace.as_str()).collect()).await;
     let rows = page.iter().map(|(key, request)| {
         let state = html! {
             (request.badges())
@@ -28,7 +31,9 @@ pub(crate) async fn list(cx: &Context) -> View {
         let expiry = html! {
             div.row.unbroken {
                 (request.expiry(cx))
-                @if request.deadline.is_some() { (request_actions::extend(cx, key, &request.uid)) }
+                @if request.deadline.is_some() && cx.may(Action::EXTEND, &key.namespace) {
+                    (request_actions::extend(cx, key, &request.uid))
+                }
             }
         };
         let (name, version) = (links::request(&key.namespace, &key.name), ui::text(&request.version));
@@ -38,13 +43,14 @@ pub(crate) async fn list(cx: &Context) -> View {
         true => ("Requests", "The clusters that teams have asked for", "requests"),
         false => ("My clusters", "Open a cluster to get its kubeconfig, or to share, copy or delete it", "clusters"),
     };
+    let button = new_button(cx).await;
     let body = html! {
         div.card {
             div.toolbar { (ui::tabs(cx, "status", &tabs)) (ui::filter(cx, &format!("Filter {noun}"))) }
             @if requests.iter().next().is_none() {
                 (ui::empty(&format!("No {noun} yet"), html! {
                     p { "A request gets your team a shared or dedicated cluster." }
-                    (new_button())
+                    (button)
                 }))
             } @else if page.is_empty() {
                 (ui::empty(&format!("No {noun} match"), "Change the filter or select another status."))
@@ -54,7 +60,7 @@ pub(crate) async fn list(cx: &Context) -> View {
             }
         }
     };
-    Ok(Page::new(title, body).subtitle(subtitle).actions(new_button()))
+    Ok(Page::new(title, body).subtitle(subtitle).actions(button))
 }
 
 pub(super) fn matches(cx: &Context, key: &ObjectKey, request: &RequestRow) -> bool {
@@ -62,6 +68,7 @@ pub(super) fn matches(cx: &Context, key: &ObjectKey, request: &RequestRow) -> bo
         || ui::matches(cx, &[&key.to_string(), &request.state, request.reason(), &request.purposes.join(" ")])
 }
 
-pub(super) fn new_button() -> Markup {
-    html! { a.button.primary href="/requests/new" { "Request a cluster" } }
+pub(super) async fn new_button(cx: &Context) -> Markup {
+    let is_allowed = cx.may_request().await;
+    html! { @if is_allowed { a.button.primary href="/requests/new" { "Request a cluster" } } }
 }

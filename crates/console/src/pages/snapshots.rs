@@ -10,6 +10,7 @@ use super::{access, lists, summaries};
 use crate::context::Context;
 use crate::links;
 use crate::location::url;
+use crate::permissions::Action;
 use crate::ui::{self, Button, Page, Tone, View, cells};
 
 pub(crate) async fn list(cx: &Context) -> View {
@@ -18,6 +19,8 @@ pub(crate) async fn list(cx: &Context) -> View {
         .entries()
         .filter(|(key, it)| ui::matches(cx, &[&key.to_string(), &it.spec.cluster_request_ref.name]))
         .collect();
+    cx.review(ui::paged(cx, "page", &found).0.iter().map(|(key, _)| key.namespace.as_str()).collect()).await;
+    let may_request = cx.may_request().await;
     let row = |(key, snapshot): &(&ObjectKey, &ClusterSnapshot)| {
         let summary = SnapshotSummary::of(snapshot);
         cells![
@@ -26,7 +29,7 @@ pub(crate) async fn list(cx: &Context) -> View {
             summary.source,
             ui::sentence(&summary.content.as_ref().map_or_else(|| summary.message.clone(), describe)),
             ui::time(cx, summary.created),
-            html! { div.row { (actions(cx, snapshot)) } },
+            html! { div.row { (actions(cx, snapshot, may_request)) } },
         ]
     };
     let hint = html! { "To take one, " a href="/requests" { "open a cluster" } " and select Copy cluster." };
@@ -53,11 +56,12 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if !notes.is_empty() { (ui::notice(Tone::Info, "About its copies", notes.join(" "))) }
         (ui::card("Details", ui::facts(facts)))
     };
+    cx.review([namespace].into()).await;
     let page = Page::new(name, body).subtitle(format!("ClusterSnapshot in namespace {namespace}"));
-    Ok(page.badges(summaries::state(&summary.status)).actions(actions(cx, &snapshot)))
+    Ok(page.badges(summaries::state(&summary.status)).actions(actions(cx, &snapshot, cx.may_request().await)))
 }
 
-fn actions(cx: &Context, snapshot: &ClusterSnapshot) -> Markup {
+fn actions(cx: &Context, snapshot: &ClusterSnapshot, may_request: bool) -> Markup {
     let (key, uid) = (ObjectKey::of(&snapshot.metadata), snapshot.uid().unwrap_or_default());
     let fields = access::identify(&key, &uid);
     let button = Button { label: "Delete snapshot", action: "delete-snapshot", fields: &fields, is_destructive: true };
@@ -67,7 +71,9 @@ fn actions(cx: &Context, snapshot: &ClusterSnapshot) -> Markup {
     };
     let form = url(&["requests", "new"], &[("namespace", &key.namespace), ("from", &key.to_string())]);
     html! {
-        @if snapshot.usable_content().is_some() { a.button href=(form) { "Create a copy" } }
-        (ui::dialog(&format!("delete-{uid}"), &button, &format!("Delete snapshot {key}?"), body))
+        @if may_request && snapshot.usable_content().is_some() { a.button href=(form) { "Create a copy" } }
+        @if cx.may(Action::DELETE_SNAPSHOT, &key.namespace) {
+            (ui::dialog(&format!("delete-{uid}"), &button, &format!("Delete snapshot {key}?"), body))
+        }
     }
 }
