@@ -176,6 +176,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn target_with_a_configuration_file_keeps_the_url() {
+        let temp = tempfile::tempdir().unwrap();
+        let [from, to] = ["from", "to"].map(|name| temp.path().join(name));
+        let [source, target] = [&from, &to].map(|root| DataDir::inspect(root).unwrap());
+        write(&from, "first").await;
+        source.new_identity(&RandomKeys, 1_800_000_000).unwrap();
+        source.set_address(([127, 0, 0, 1], 7443).into()).unwrap();
+        source.set_url(Some("https://new.example")).unwrap();
+        target.create().unwrap();
+        target
+            .set_flags(&["--config=/a.yaml", "--etcd-prefix=/a", "--url=https://old.example"].map(str::to_owned))
+            .unwrap();
+        assert_eq!(attempt(&from, &to, "").await, Ok(()));
+        assert_eq!(target.flags().unwrap(), ["--config=/a.yaml", "--url=https://new.example"]);
+    }
+
+    #[tokio::test]
     async fn resumes_after_each_step_and_never_serves_both_sides() {
         for (last, servable) in [("import", [true, false]), ("retire", [false, false]), ("activate", [false, true])] {
             let temp = tempfile::tempdir().unwrap();

@@ -5,13 +5,15 @@ use std::path::PathBuf;
 use allotment_api::controlplanes::names;
 use allotment_testkit::payload;
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
+use kube::Api;
 use kube::config::Kubeconfig;
 use serde_json::{Value, json};
 
 use super::{Console, Events};
 use crate::garden::Verb::{Create, List, Merge, MergeStatus};
 use crate::garden::{Garden, binding, builtin, items, manifest, shoot};
-use crate::harness::{Server, TestEnv, allot, embedded_only};
+use crate::harness::{Server, TestEnv, allot, client_from, create, embedded_only};
 
 const HOSTILE: &str = "<script>alert(\"&\")";
 
@@ -371,5 +373,23 @@ async fn hosts_and_quotas_appear_where_the_user_can_read_them() {
         .has("Network isolated: failed")
         .has("repair NetworkIsolated");
     admin.page(&format!("/clusters/default/{cluster}"), "No Pods yet").await.has("3/50").has("30m/8");
+    limits_the_list_of_pods(&admin).await;
     Session::tenant(&fixture.env, "alice", "default").await.page("/overview", "Capacity").await.lacks("Hosts");
+}
+
+async fn limits_the_list_of_pods(admin: &Session<'_>) {
+    let client = client_from(&admin.text("get kubeconfig dev --static")).await;
+    create(&Api::<ServiceAccount>::namespaced(client.clone(), "default"), json!({"metadata": {"name": "app"}})).await;
+    let pods = Api::<Pod>::namespaced(client, "default");
+    let add = async |name: String, bytes: usize| {
+        let metadata = json!({"name": name, "annotations": {"padding": "x".repeat(bytes)}});
+        let spec = json!({"serviceAccountName": "app", "containers": [{"name": "app", "image": "app"}]});
+        create(&pods, json!({"metadata": metadata, "spec": spec})).await;
+    };
+    futures::future::join_all((0..=50).map(|index| add(format!("small-{index:02}"), 0))).await;
+    admin.page("/requests/default/dev", "There are more Pods").await.has("small-49").lacks("small-50");
+    for index in 0..9 {
+        add(format!("large-{index}"), 250_000).await;
+    }
+    admin.page("/requests/default/dev", "The Pods are not listed here").await.has("kubectl get pods -A");
 }
