@@ -39,9 +39,17 @@ impl Issuer {
     /// # Errors
     /// Fails if binding a port or generating a key fails.
     pub async fn start(client_id: &'static str) -> Result<Issuer> {
+        Issuer::start_at(Ipv4Addr::LOCALHOST, client_id).await
+    }
+
+    /// Starts serving at another address, such as the one at which the Pods of a test node reach its sandbox.
+    ///
+    /// # Errors
+    /// Fails if binding a port or generating a key fails.
+    pub async fn start_at(address: Ipv4Addr, client_id: &'static str) -> Result<Issuer> {
         let keys = ServiceAccountKeys::new(RandomKeys.generate()?, &[])?;
-        let (tls, ca_pem) = certificates()?;
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.context("cannot bind a loopback port")?;
+        let (tls, ca_pem) = certificates(address)?;
+        let listener = TcpListener::bind((address, 0)).await.context("cannot bind a port")?;
         let endpoints = Arc::new(Endpoints { url: format!("https://{}", listener.local_addr()?), client_id, keys });
         let served = endpoints.clone();
         let mut serving = JoinSet::new();
@@ -60,6 +68,11 @@ impl Issuer {
     /// Returns the issuer URL.
     pub fn url(&self) -> String {
         self.endpoints.url.clone()
+    }
+
+    /// Returns the CA certificate as PEM.
+    pub fn ca_pem(&self) -> &str {
+        &self.ca_pem
     }
 
     /// Writes the CA certificate to `file` and returns the flags that make kube-apiserver trust this issuer.
@@ -140,21 +153,25 @@ impl Endpoints {
 
 /// Returns a serving certificate for 127.0.0.1 and its CA certificate as PEM.
 pub(crate) fn loopback_certificate() -> Result<(CertificatePair, String)> {
+    serving_certificate(Ipv4Addr::LOCALHOST)
+}
+
+fn serving_certificate(address: Ipv4Addr) -> Result<(CertificatePair, String)> {
     let (now, keys) = (jiff::Timestamp::now().as_second(), RandomKeys);
     let ca = CertificateAuthority::new("issuer", keys.generate()?, now, LIFETIME)?;
     let leaf = Leaf {
         common_name: "issuer".to_owned(),
         organization: None,
         usage: LeafUsage::Server,
-        names: vec![SubjectName::from("127.0.0.1")],
+        names: vec![SubjectName::Ip(address.into())],
         lifetime_secs: LIFETIME,
     };
     Ok((ca.issue(&leaf, keys.generate()?, now)?, ca.certificate().to_pem()))
 }
 
 /// Returns a TLS acceptor and its CA certificate as PEM.
-fn certificates() -> Result<(TlsAcceptor, String)> {
-    let (pair, ca_pem) = loopback_certificate()?;
+fn certificates(address: Ipv4Addr) -> Result<(TlsAcceptor, String)> {
+    let (pair, ca_pem) = serving_certificate(address)?;
     let chain = pair.chain().iter().map(|certificate| CertificateDer::from(certificate.der().to_vec())).collect();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pair.key().pkcs8().to_vec()));
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))

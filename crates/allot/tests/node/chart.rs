@@ -1,10 +1,16 @@
 //! The life of a Helm release. The harness checks the first installation, and each test leaves a release behind.
 
+use std::net::Ipv4Addr;
+
+use allotment_testkit::issuer::Issuer;
+
 use crate::harness::{IMAGE, Kubectl, ctr};
 use crate::helm;
 
 const REQUEST: &str = include_str!("../../../../examples/request.yaml");
 const ACCESS: &str = include_str!("../../../../examples/access.yaml");
+/// The address at which Pods reach the sandbox.
+const NODE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
 const LEADER: &str = "get lease allot-controllers -o jsonpath={.spec.holderIdentity}";
 const ROLLOUT: &str = "rollout status deployment/allot-controllers --timeout=5m --request-timeout=0";
 
@@ -48,7 +54,7 @@ fn clusters_survive_a_killed_leader_and_an_upgrade() {
     before.assert_intact();
     let after = Team::grant("after-kill");
 
-    helm::install(&["--set=leaseSeconds=20"]);
+    upgrade_with_console(&system, "--set=leaseSeconds=20");
     system.wait_for("get lease allot-controllers -o jsonpath={.spec.leaseDurationSeconds}", "20");
     before.assert_intact();
     after.assert_intact();
@@ -88,6 +94,23 @@ fn uninstall_keeps_objects_and_admits_only_an_administrators_cleanup() {
     platform.wait_until(&as_alice(label), "", |_| true);
     let logs = system.run("logs --selector=app=allot-controllers --tail=-1");
     assert!(logs.contains("acquired the leader Lease") && !logs.contains("bypassed admission"), "{logs}");
+}
+
+/// Upgrades the release with the console enabled, and checks that its Service serves the sign-in page.
+fn upgrade_with_console(system: &Kubectl, flag: &str) {
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let issuer = runtime.block_on(Issuer::start_at(NODE_ADDRESS, "console")).expect("an issuer");
+    system.try_run("create configmap issuer --from-file=ca.crt=/dev/stdin", issuer.ca_pem()).expect("a ConfigMap");
+    helm::install(&[
+        flag,
+        "--set=console.enabled=true,console.url=https://console.example,console.resources.requests.cpu=0",
+        "--set=console.oidc.clientID=console,console.oidc.ca.configMapName=issuer",
+        &format!("--set=console.oidc.issuerURL={}", issuer.url()),
+    ]);
+    let page = "get --raw /api/v1/namespaces/allot-system/services/allot-console:http/proxy/requests";
+    system.wait_until(page, "", |html| html.contains("https://console.example/auth/login"));
+    // Without the issuer, the Pod could not restart. Other tests must not wait for it.
+    system.run("delete deployment/allot-console configmap/issuer");
 }
 
 #[track_caller]

@@ -20,6 +20,8 @@ pub(crate) fn is_on_etcd() -> bool {
 pub(crate) fn install(flags: &[&str]) {
     let mut command = helm();
     command.args(["upgrade", "--install", "allotment", "deploy/chart", "--create-namespace", "--wait"]).args(flags);
+    // Without flags, an upgrade would reuse the values of another test.
+    command.arg("--reset-values");
     // Helm 4 applies server-side, and kubectl owns the fields of adopted objects and those that other tests patch.
     command.args((major() == "4").then_some("--force-conflicts"));
     if is_on_etcd() {
