@@ -22,6 +22,7 @@ use crate::person;
 use crate::role_access::refers_to;
 use crate::roles;
 use crate::scope::Object;
+use crate::teams::suggest_namespaces;
 
 /// Objects by `NAMESPACE/NAME`.
 type Index<K> = BTreeMap<String, K>;
@@ -35,7 +36,10 @@ struct Related {
 
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
 pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Option<&str>) -> anyhow::Result<Vec<Row>> {
-    let requests = listing::all::<ExtendedClusterRequest>(platform, namespace).await?;
+    let requests = match listing::all::<ExtendedClusterRequest>(platform, namespace).await {
+        Err(error @ ListError::Forbidden(_)) => return Err(suggest_namespaces(platform, namespace, error.into()).await),
+        listed => listed?,
+    };
     let mut requests: Vec<ClusterRequest> = requests.into_iter().map(ExtendedClusterRequest::fold).collect();
     let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
     if let Some(name) = name {

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::errors;
 use crate::request_spec::DEFAULT_PURPOSE;
 use crate::scope::{Scope, post_params};
+use crate::teams::suggest_namespaces;
 use crate::{request_status, requests, snapshots};
 
 /// The label on the requests that `allot create cluster` creates.
@@ -57,7 +58,11 @@ pub async fn ensure_request(
     }
     let nodes = extensions.nodes;
     let nodes_of = |request: &ClusterRequest| RequestExtensions::of(request).nodes;
-    match requests::get(scope, name).await? {
+    let stored = match requests::get(scope, name).await {
+        Ok(stored) => stored,
+        Err(error) => return Err(suggest_namespaces(&scope.platform, Some(&scope.namespace), error).await),
+    };
+    match stored {
         None => ensure_namespace(scope).await,
         Some(existing)
             if existing.metadata.deletion_timestamp.is_some() || lifetime::has_expired(&existing.metadata) =>

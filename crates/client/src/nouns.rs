@@ -34,7 +34,7 @@ pub struct Noun {
 
 static NOUNS: [Noun; 16] = [
     Noun::CLUSTER,
-    Noun::namespaced::<ClusterSnapshot>("snapshot", "snapshots"),
+    Noun::SNAPSHOT,
     Noun::namespaced::<AccessRequest>("access", "access").or(&["accessrequest", "accessrequests"]),
     Noun::namespaced::<NestedControlPlane>("controlplane", "controlplanes").or(&["ncp", "cp"]),
     Noun::namespaced::<NodePool>("nodepool", "nodepools"),
@@ -69,6 +69,7 @@ struct Metadata {
 impl Noun {
     /// Users know a cluster by the name of its request.
     pub const CLUSTER: Noun = Noun::namespaced::<ClusterRequest>("cluster", "clusters");
+    pub(crate) const SNAPSHOT: Noun = Noun::namespaced::<ClusterSnapshot>("snapshot", "snapshots");
 
     const fn namespaced<K>(singular: &'static str, plural: &'static str) -> Self
     where

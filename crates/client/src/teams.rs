@@ -5,18 +5,23 @@
 use std::collections::BTreeSet;
 
 use allotment_api::catalog::GROUP;
+use allotment_api::tenancy::Project;
 use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::text::join_truncated;
 use allotment_views::team::TeamSummary;
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 use futures::{StreamExt as _, stream};
 
 use crate::connection::PlatformClient;
-use crate::listing::{ListError, PAGE_SIZE};
+use crate::listing::{ListError, NotServed, PAGE_SIZE};
+use crate::nouns::Noun;
 use crate::reader::{Object, Reader};
 use crate::{errors, rules};
 
 /// Maximum number of concurrent reads. A user can create 100 Projects.
 const MAX_CONCURRENCY: usize = 16;
+/// Maximum number of namespaces in a hint.
+const MAX_NAMES: usize = 5;
 
 /// Lists all objects if the user may, and otherwise those of which the user is a member.
 pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> anyhow::Result<Vec<TeamSummary>> {
@@ -37,6 +42,49 @@ pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> a
         }
     }
     Ok(teams)
+}
+
+/// Adds the namespaces of the user's Projects to an error, unless the command has `selected` one of them.
+pub async fn suggest_namespaces(
+    platform: &PlatformClient,
+    selected: Option<&str>,
+    error: anyhow::Error,
+) -> anyhow::Error {
+    let projects = list::<Project>(platform).await.unwrap_or_default();
+    if projects.is_empty() || projects.iter().any(|project| Some(project.namespace.as_str()) == selected) {
+        return error;
+    }
+    let flags: Vec<String> = projects.iter().map(|project| format!("`-n {}`", project.namespace)).collect();
+    anyhow!(
+        "{}\nhint: Select the namespace of your Project: {}.",
+        errors::describe(&error),
+        join_truncated(&flags, MAX_NAMES)
+    )
+}
+
+/// Fails if the deletion of a Project or ProjectGroup would take clusters or snapshots with it.
+pub async fn check_empty<K: Object + Into<TeamSummary>>(platform: &PlatformClient, name: &str) -> anyhow::Result<()> {
+    let (kind, mut commands) = (K::kind(&()), String::new());
+    let TeamSummary { namespace, .. } = match platform.get::<K>(None, name).await {
+        Ok(team) => team.into(),
+        // The deletion reports these.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(()),
+        Err(error) => return Err(errors::about(&format!("{kind} {name}"), &error)),
+    };
+    for noun in [Noun::CLUSTER, Noun::SNAPSHOT] {
+        match noun.names(platform, Some(&namespace)).await {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => {
+                let names: Vec<String> = found.into_iter().map(|(_, name)| name).collect();
+                commands += &format!("\n  allot delete {} {} -n {namespace}", noun.singular, names.join(" "));
+            }
+            Err(ListError::Failed(error)) if !error.is::<NotServed>() => return Err(error),
+            // The members of a group cannot request clusters, and so cannot list them.
+            Err(_) => {}
+        }
+    }
+    ensure!(commands.is_empty(), "{kind} {name} still has clusters or snapshots; delete them first:{commands}");
+    Ok(())
 }
 
 /// Returns the objects of a Gardener resource that the user's RBAC rules name.

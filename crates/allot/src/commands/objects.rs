@@ -1,6 +1,8 @@
 //! `allot get`, `explain` and `delete` for the kinds that have no command of their own.
 
+use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_client::connection::{self, Target};
+use allotment_client::teams;
 use allotment_system::exit::Outcome;
 
 use crate::cli::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
@@ -37,6 +39,11 @@ pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> O
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let flag = namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
     for name in &arguments.names {
+        match noun.singular {
+            "project" => teams::check_empty::<Project>(&platform, name).await?,
+            "projectgroup" => teams::check_empty::<ProjectGroup>(&platform, name).await?,
+            _ => {}
+        }
         let object = format!("{} {name}", noun.singular);
         if noun.delete(&platform, namespace.as_ref().unwrap_or(&platform.namespace), name).await? {
             note(&format!("Deleted {object}."));

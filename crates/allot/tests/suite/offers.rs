@@ -37,6 +37,9 @@ async fn project_member_discovers_and_requests_clusters() {
     assert_eq!(check(&env, "get projects -o name", 0, ""), "blog\n");
     check(&env, "get projectgroups", 0, "gardenprojectgroup-club");
     check(&env, "create cluster dev -n gardenprojectgroup-club", 1, "forbidden");
+    for line in ["create cluster dev -n blog", "get clusters -A"] {
+        check(&env, line, 1, "your Project: `-n garden-blog`.");
+    }
     check_offers(&env, &garden).await;
 
     check(&env, "create cluster dev -p workloads", 2, "Did you mean \"workload\"?");
@@ -44,6 +47,7 @@ async fn project_member_discovers_and_requests_clusters() {
     check(&env, "create cluster dev -p workload --prefix ab", 1, "--prefix abc-");
     assert_eq!(requests.list(&all).await.expect("a list").items, []);
     check_unreadable_clusters(&env, &garden).await;
+    check(&env, "delete project blog", 1, "allot delete cluster edge shop -n garden-blog");
 
     // An upgraded platform lacks the key.
     let markers = Api::<ConfigMap>::namespaced(garden.admin.0.clone(), "allot-system");
