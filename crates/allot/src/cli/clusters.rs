@@ -236,7 +236,8 @@ Examples:
   allot share cluster dev --with alice --revoke
 
 The kubeconfig renews its token with a credential that can fetch only that token. Your colleague needs allot in \
-$PATH, and network access to the platform and the cluster. You need the `admin` role in the namespace.")]
+$PATH, and network access to the platform and the cluster. Without --static, you need the ClusterRole `admin` in the \
+namespace. Sharing again keeps the role and the TTL that you do not pass.")]
 pub(crate) struct ShareCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
@@ -252,6 +253,9 @@ pub(crate) struct ShareCluster {
     /// File to write the kubeconfig to, or `-` for stdout [default: NAME.PERSON.kubeconfig]
     #[arg(long, value_name = "FILE")]
     pub(crate) write_kubeconfig: Option<PathBuf>,
+    /// Embed the current token instead of renewing it. The kubeconfig expires with that token
+    #[arg(long = "static", conflicts_with = "revoke")]
+    pub(crate) static_token: bool,
     /// Revoke the access now
     #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig"])]
     pub(crate) revoke: bool,

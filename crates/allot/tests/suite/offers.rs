@@ -9,7 +9,9 @@ use serde_json::json;
 
 use crate::create_cluster::check_command;
 use crate::garden::{Garden, Verb};
-use crate::harness::{Server, TestEnv, allot, client_from, code, create, eventually, retry_forbidden, wait_for};
+use crate::harness::{
+    Server, TestEnv, allot, client, client_from, code, create, eventually, retry_forbidden, wait_for,
+};
 
 /// Runs a command as the owner of project `blog`.
 #[track_caller]
@@ -79,6 +81,14 @@ async fn check_unreadable_clusters(env: &TestEnv, garden: &Garden) {
     let shop = check(env, "create cluster shop --role edit --write-kubeconfig -", 0, "role edit in namespaces");
     create(&Api::<ConfigMap>::namespaced(client_from(&shop).await, "shop-web"), json!({"metadata": {"name": "a"}}))
         .await;
+    check(env, "share cluster shop --with carl", 1, "Pass --static");
+    let file = env.path().join("shared");
+    for (person, expect) in [("carl", "When its token expires"), ("dora", "replaced the kubeconfig of other access")] {
+        let line = format!("share cluster shop --with {person} --static --write-kubeconfig {}", file.display());
+        check(env, &line, 0, expect);
+    }
+    let (shared, all) = (Api::<ConfigMap>::default_namespaced(client(&file).await), ListParams::default());
+    retry_forbidden(|| shared.list(&all)).await;
 
     let hidden = json!({"metadata": {"name": "hidden"}, "spec": {"dedicated": true, "namespace": "allot-clusters"}});
     create(&Api::<Purpose>::all(garden.admin.0.clone()), hidden).await;

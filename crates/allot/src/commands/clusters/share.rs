@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::kubeconfig_file::{self, is_stdout};
@@ -14,8 +15,9 @@ use allotment_client::scope::Scope;
 use allotment_client::sharing::{
     ClusterType, REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
-use allotment_client::{person, request_status};
+use allotment_client::{access, person, request_status};
 use allotment_core::requests::has_local_nodes;
+use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Outcome;
 use allotment_system::net;
 use allotment_system::shell::{quote, quote_path};
@@ -49,10 +51,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
 
     let path =
         arguments.write_kubeconfig.clone().unwrap_or_else(|| PathBuf::from(format!("{cluster}.{person}.kubeconfig")));
-    kubeconfig_file::check(&path)?;
-    // Fail before granting anything if the user cannot manage Roles.
-    let needs_admin = || format!("sharing needs the `admin` role in namespace {}", scope.namespace);
-    scope.get::<rbac::Role>(&name).await.with_context(needs_admin)?;
+    let is_of_other = |text: String| !text.trim().is_empty() && !text.contains(&scope.context_name(&name));
+    let replaces_other = kubeconfig_file::check(&path)?.is_some_and(is_of_other);
+    if !arguments.static_token {
+        check_can_renew(&scope, &name).await?;
+    }
     let desired = RoleAccess {
         name: &name,
         request: &request,
@@ -61,8 +64,17 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         ttl: arguments.ttl,
     };
     let granted = desired.ensure(&scope).await?;
-    let token = ensure_account(&scope, &granted).await?;
-    kubeconfig_file::write(&path, &kubeconfig(&scope, &granted, &token).await?)?;
+    let (text, validity) = if arguments.static_token {
+        let user = KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into());
+        (granted.kubeconfig(&scope, user)?.to_yaml(), "When its token expires, run this command again.")
+    } else {
+        let token = ensure_account(&scope, &granted).await?;
+        (kubeconfig(&scope, &granted, &token).await?, "It works wherever allot is in $PATH.")
+    };
+    kubeconfig_file::write(&path, &text)?;
+    if replaces_other {
+        note(&format!("warning: replaced the kubeconfig of other access in {}", quote_path(&path)));
+    }
 
     note(&format!("Shared cluster {cluster} with {person} ({}).", granted.describe()));
     if request_status::cluster(&scope.platform, &request).await.as_ref().is_some_and(has_local_nodes) {
@@ -89,13 +101,27 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         note(&format!("The kubeconfig that {person} received earlier no longer works."));
     }
     if !is_stdout(&path) {
-        note(&format!("Send {} privately. It works wherever allot is in $PATH.", quote_path(&path)));
+        note(&format!("Send {} privately. {validity}", quote_path(&path)));
     }
     if scope.platform.server.parse().is_ok_and(|url| net::is_loopback(&url)) {
         note(&format!("warning: only this machine can reach {}; see `allot up --listen`", scope.platform.server));
     }
     note(&format!("To end the access, run `{revoke_command}`."));
     Ok(())
+}
+
+/// Fails unless the user can manage the Role through which a kubeconfig renews its token.
+async fn check_can_renew(scope: &Scope, name: &str) -> anyhow::Result<()> {
+    let namespace = &scope.namespace;
+    match scope.api::<rbac::Role>().get_opt(name).await {
+        Ok(_) => Ok(()),
+        Err(kube::Error::Api(status)) if status.code == 403 => Err(anyhow!(
+            "a kubeconfig that renews its token needs the `admin` role of Kubernetes in namespace {namespace}\n\
+             hint: Pass --static for one that expires with its token, or ask an administrator to run \
+             `kubectl create rolebinding NAME -n {namespace} --clusterrole admin --user YOU`."
+        )),
+        Err(error) => Err(scope.error::<rbac::Role>(name, &error)),
+    }
 }
 
 fn warn_of_remaining(person: &str, remaining: &[&str]) {
