@@ -362,7 +362,7 @@ Examples:
   allot help all
   allot help exit-codes")]
 pub(crate) struct Help {
-    /// Command name, `all` or `exit-codes`
+    /// Command name, `all`, `teams` or `exit-codes`
     pub(crate) topic: Vec<String>,
 }
 

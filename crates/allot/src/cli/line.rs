@@ -89,6 +89,10 @@ fn with_noun_tip(mut error: clap::Error, line: &Line) -> clap::Error {
         (["create"], "access" | "kubeconfig") => {
             "run `allot get kubeconfig NAME`, or `allot share cluster NAME --with PERSON`"
         }
+        (["create"], "user" | "team" | "tenant" | "project" | "namespace") => "run `allot help teams` for the steps",
+        ([], "copy" | "clone") | (["controlplane"], "cluster") => {
+            "to copy a cluster, run `allot create snapshot NAME --cluster SOURCE`, then `allot create cluster COPY --from NAME`"
+        }
         (["create"], noun) if Noun::find(noun).is_some() => {
             "this kind needs a manifest; run `kubectl apply -f FILE` on the platform"
         }
@@ -134,6 +138,11 @@ mod tests {
             for line in [format!("get {noun} -w"), format!("describe {noun} a"), format!("delete {noun} a")] {
                 Line(root.try_get_matches_from_mut(format!("allot {line}").split(' ')).unwrap()).cli().unwrap();
             }
+        }
+        for (line, tip) in
+            [("create user a", "help teams"), ("copy cluster a b", "--from"), ("cp cluster a b", "--from")]
+        {
+            assert!(parse(line).err().unwrap().contains(tip), "{line}");
         }
         assert!(parse("create dev").err().unwrap().contains("put a noun"));
         assert!(parse("create shoot a").err().unwrap().contains("kubectl apply"));

@@ -41,7 +41,7 @@ pub(crate) fn root(is_complete: bool) -> Command {
     lines.push(if is_complete {
         format!("{header}Options:{header:#}\n{{options}}")
     } else {
-        "\nTo get started, run `allot create cluster dev`.\n\
+        "\nStart with `allot create cluster dev`. To add users, see `allot help teams`.\n\
          For more, run `allot help COMMAND`, `allot help all` or `allot help exit-codes`."
             .to_owned()
     });

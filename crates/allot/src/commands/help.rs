@@ -10,10 +10,13 @@ use crate::output;
 /// The longest time for which a platform or a credential plugin can block the shell.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Prints a command's help, or the exit codes.
+/// Prints a command's help, or a topic.
 pub(crate) fn run(arguments: &Help) -> Outcome {
     if arguments.topic.first().is_some_and(|topic| topic == "exit-codes") {
         return output::data(exit::TABLE);
+    }
+    if arguments.topic == ["teams"] {
+        return output::data(include_str!("../../embedded/teams.txt").trim_end());
     }
     if arguments.topic == ["all"] {
         return output::data(&cli::root(true).render_help().to_string());

@@ -73,6 +73,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
         assert_eq!(copy.0.apiserver_version().await.expect("a version").minor, "35");
     };
     run("create cluster first --from golden", 2, "SnapshotNotFound");
+    run("explain cluster first", 0, "take one with `allot create snapshot`");
     run("explain request first", 0, "ClusterSnapshot team/golden does not exist");
     run("create snapshot golden --cluster typo", 1, "ClusterRequest team/typo does not exist");
     run("create snapshot golden --cluster base", 0, "contains 1 Secret,");

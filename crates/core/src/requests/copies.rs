@@ -173,7 +173,10 @@ impl Snapshot {
         }
         let Some(snapshot) = self.copies.snapshots.get(&key) else {
             let list = format!("`allot get snapshots -n {}`", key.namespace);
-            let message = format!("ClusterSnapshot {key} does not exist; run {list} for the names");
+            let message = format!(
+                "ClusterSnapshot {key} does not exist; run {list} for the names, or take one with \
+                 `allot create snapshot`"
+            );
             return Err(refusal(CopyReason::SnapshotNotFound, message));
         };
         let Some(content) = snapshot.usable_content() else {
