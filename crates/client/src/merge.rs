@@ -57,6 +57,11 @@ pub fn run(entry: &Entry<'_>, confirmed: bool) -> Outcome {
     terminal::data(entry.name)
 }
 
+/// Fails if no file can receive a context with this name.
+pub fn check(name: &str) -> anyhow::Result<()> {
+    Destination::find(name, &candidates()?).map(drop)
+}
+
 /// Removes the entries that [`apply`] wrote for this name and platform.
 pub fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
     let is_merged = |entry: &Value| owner(entry) == Some((name, platform));
@@ -191,16 +196,23 @@ enum ExistingEntry {
     Foreign,
 }
 
-impl Plan {
-    fn new(entry: &Entry<'_>, files: &[PathBuf]) -> anyhow::Result<Plan> {
-        let merged = entries(entry)?;
+/// The file that receives an entry.
+struct Destination<'a> {
+    path: &'a PathBuf,
+    before: Option<String>,
+    content: Map,
+    is_current: bool,
+}
+
+impl<'a> Destination<'a> {
+    fn find(name: &str, files: &'a [PathBuf]) -> anyhow::Result<Self> {
         let mut read = Vec::new();
         for path in files {
             let text = read_optional(path)?;
             let content = text.as_deref().map(|text| parse_kubeconfig(path, text)).transpose()?;
             read.push((path, text, content.unwrap_or_default()));
         }
-        let has_entry = |content: &Map| LISTS.iter().any(|(list, _)| find(content, list, entry.name).is_some());
+        let has_entry = |content: &Map| LISTS.iter().any(|(list, _)| find(content, list, name).is_some());
         let with_entry: Vec<usize> = (0..read.len()).filter(|index| has_entry(&read[*index].2)).collect();
         // Prefer the file that has the entry. Otherwise follow kubectl: the first existing file, or else the last one.
         let first = read.iter().position(|(_, text, _)| text.is_some());
@@ -211,21 +223,29 @@ impl Plan {
                 "both {} and {} have an entry named {:?}, and kubectl would combine them; rename or delete one",
                 read[*left].0.display(),
                 read[*right].0.display(),
-                entry.name
+                name
             ),
         };
         let is_current = read
             .iter()
             .all(|(_, _, content)| content.get("current-context").and_then(Value::as_str).is_none_or(str::is_empty));
-        let Some((path, before, mut after)) = read.into_iter().nth(chosen) else { bail!("KUBECONFIG names no file") };
+        let Some((path, before, content)) = read.into_iter().nth(chosen) else { bail!("KUBECONFIG names no file") };
         if before.as_deref().is_some_and(is_written_by_up) {
             bail!(
                 "{} is the platform's kubeconfig, which `allot up` overwrites; merge into another file: \
-                 KUBECONFIG=$HOME/.kube/config allot … --merge --kubeconfig {}",
+                 KUBECONFIG=OTHER_FILE allot … --merge --kubeconfig {}",
                 path.display(),
                 path.display()
             );
         }
+        Ok(Destination { path, before, content, is_current })
+    }
+}
+
+impl Plan {
+    fn new(entry: &Entry<'_>, files: &[PathBuf]) -> anyhow::Result<Plan> {
+        let merged = entries(entry)?;
+        let Destination { path, before, content: mut after, is_current } = Destination::find(entry.name, files)?;
         let mut found = [ExistingEntry::Absent; 3];
         for (((list, _), new), found) in LISTS.iter().zip(merged).zip(&mut found) {
             *found =
@@ -416,7 +436,9 @@ pub fn confirm(lines: &[String]) -> anyhow::Result<bool> {
 fn is_written_by_up(text: &str) -> bool {
     Kubeconfig::parse(text.as_bytes()).is_ok_and(|existing| {
         let clusters = existing.names(Section::Clusters);
-        !clusters.is_empty() && clusters.iter().all(|name| *name == CLUSTER_NAME)
+        // A tenant's file can have the same cluster, but only the administrator's has a certificate.
+        let has_login = existing.context(None).is_ok_and(|it| it.user.value("client-certificate-data").is_null());
+        !has_login && !clusters.is_empty() && clusters.iter().all(|name| *name == CLUSTER_NAME)
     })
 }
 
@@ -532,6 +554,9 @@ mod tests {
         check(&[("a", Some("a: 1\na: 2\n"))], Err("duplicate key"));
         check(&[("a", Some("a: ["))], Err("cannot be read"));
         check(&[("a", Some("clusters: [{name: allotment, cluster: {server: x}}]"))], Err("overwrites"));
+        let tenant = "{clusters: [{name: allotment, cluster: {server: x}}], users: [{name: u, user: {token: t}}], \
+                      contexts: [{name: c, context: {cluster: allotment, user: u}}], current-context: c}";
+        check(&[("a", Some(tenant))], Ok(("a", false)));
         check(&[("a", Some("clusters: [{name: allotment, cluster: {server: x}}, {name: o}]"))], Ok(("a", true)));
     }
 }

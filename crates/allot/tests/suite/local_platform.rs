@@ -138,6 +138,10 @@ fn unrelated_clusters_and_files_are_left_alone() {
     home.check_with(".kube/config", "create cluster b", 0, "Using the local platform");
     assert_eq!(home.read(".kube/config"), production);
 
+    std::fs::write(home.0.path().join("diary"), "my diary").expect("a file");
+    let line = "create cluster c --merge --kubeconfig .local/share/allot/kubeconfig";
+    home.check_with("diary", line, 1, "not a kubeconfig");
+    assert_eq!(home.check("get clusters -o name", 0, ""), "b\n");
     home.check("create cluster b --merge", 0, "use-context allot:default/b");
     assert!(home.read(".kube/config").contains("name: allot:default/b"));
     home.check("delete cluster b", 0, "Deleted");

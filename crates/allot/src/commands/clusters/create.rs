@@ -20,7 +20,7 @@ use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
 use allotment_views::lifetime::describe;
-use anyhow::{anyhow, bail};
+use anyhow::bail;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::json;
@@ -44,6 +44,9 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let name = arguments.object.name.as_str();
     let flags = &arguments.flags;
     let (scope, installation) = prepare(target, arguments.object.namespace.as_deref(), flags).await?;
+    if arguments.merge {
+        merge::check(&scope.context_name(name))?;
+    }
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
     let request = wait_until_ready(&scope, name).await?;
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
