@@ -27,6 +27,9 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
         (None, None) if name == local_host::NAME && arguments.host_context.is_none() => {
             ("a cluster with a local node".to_owned(), None)
         }
+        (None, None) if arguments.host_context.is_none() && exists(target, &name).await.unwrap_or(false) => {
+            ("its cluster".to_owned(), Some(Source::Unchanged))
+        }
         (None, None) => {
             let message = "pass --host-kubeconfig or --cluster, or run `allot host add local` to use this machine";
             return Err(Failure::new(Code::Usage, message));
@@ -59,6 +62,11 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     }
     note(&format!("Host {name} is ready.\n\n  allot create cluster dev --pods"));
     Ok(())
+}
+
+async fn exists(target: &Target, name: &str) -> anyhow::Result<bool> {
+    let platform = connection::discover(target).await?.connect().await?;
+    Ok(hosts::list(&platform).await?.iter().any(|host| host.name == name))
 }
 
 /// Starts the Cluster of the host `local`. A new host gets an image for its checks, unless the settings name one.

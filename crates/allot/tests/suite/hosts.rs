@@ -171,7 +171,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     let failed = "Check PlatformReachable failed: repair PlatformReachable";
     fixture.check("host add lab --host-kubeconfig one --dns-image dns:1 --timeout 6s", 1, failed);
     fixture.report(3, &["NetworkIsolated"]).await;
-    fixture.check("host add lab --host-kubeconfig one --allow-unisolated", 0, "Host lab is ready");
+    fixture.check("host add lab --allow-unisolated", 0, "Host lab is ready");
 
     fixture.check("create cluster plain", 0, "runs no Pods");
     fixture.check("create cluster dev -p workload", 0, "role cluster-admin");

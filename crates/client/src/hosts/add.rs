@@ -40,6 +40,8 @@ pub enum Source {
     Kubeconfig(Box<HostTarget>),
     /// A Cluster of the platform. Its namespace defaults to the scope's.
     Cluster(ObjectRef),
+    /// The cluster that an existing host already uses.
+    Unchanged,
 }
 
 /// Changes to a host's spec. An unset field keeps its value, and an empty string restores the default.
@@ -96,6 +98,7 @@ impl Addition<'_> {
             bail!("ClusterProvider {provider} has the package {other} instead of {PACKAGE}; give it another name");
         }
         match &self.source {
+            Source::Unchanged => host_uid = existing.and_then(|host| host.annotations().get(CLUSTER_UID).cloned()),
             Source::Kubeconfig(target) => {
                 let client = target.client()?;
                 let uid = target.identify(&client).await?;
@@ -159,6 +162,7 @@ impl Addition<'_> {
     fn spec_patch(&self, default_namespace: &str) -> Value {
         let mut spec = json!({"host": {"kubeconfigRef": null, "clusterRef": null, "inCluster": null}});
         match &self.source {
+            Source::Unchanged => spec = json!({}),
             Source::Kubeconfig(_) => {
                 spec["host"]["kubeconfigRef"] = json!({"name": secret_name(self.name), "key": null})
             }
