@@ -83,14 +83,20 @@ pub async fn ensure_request(
                     .as_ref()
                     .is_some_and(|wanted| !snapshots::is_named_by(&existing, wanted)) =>
         {
-            bail!(request_status::conflict(&scope.namespace, name))
+            bail!(request_status::conflict(
+                &scope.namespace,
+                name,
+                &existing.spec,
+                if has_flags { &desired.spec } else { &existing.spec }
+            ))
         }
         Some(existing) => {
             if let Some(nodes) = nodes.filter(|_| nodes != nodes_of(&existing)) {
                 requests::scale(scope, &existing, nodes).await?;
             }
-            let is_ready = existing.status.is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
-            if is_ready && extensions.snapshot_ref.is_some() {
+            let is_ready =
+                existing.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
+            if is_ready && extensions.snapshot_ref.is_some() && !is_unfinished(scope, &existing).await? {
                 note(&format!(
                     "warning: an existing cluster is not copied again, even if its snapshot was replaced; for a new \
                      copy, first run `allot delete cluster {}`",
@@ -141,7 +147,15 @@ async fn ensure_namespace(scope: &Scope) {
 
 pub async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
     let cancel = format!("`allot delete cluster {}` to cancel", scope.arguments(name));
-    wait_with_hint(scope, name, &format!("run this command again to keep waiting, or {cancel}")).await
+    let result = wait_with_hint(scope, name, &format!("run this command again to keep waiting, or {cancel}")).await;
+    if let Err(Failure { code: Code::Denied, error }) = &result
+        && let Ok(Some(request)) = scope.get::<ClusterRequest>(name).await
+        && request.status.as_ref().and_then(Denial::of).is_some()
+    {
+        let message = format!("{error}\nThe request stays, and can be granted later. Run {cancel}.");
+        return Err(Failure::new(Code::Denied, message));
+    }
+    result
 }
 
 /// Waits until the request is ready. The error for a timeout ends with `hint`. A request with a typo is deleted.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus};
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::has_local_nodes;
@@ -82,10 +82,14 @@ fn check(request: &ClusterRequest, advice: &[String]) -> Outcome {
 }
 
 /// Returns the error message for a request that exists with another spec.
-pub fn conflict(namespace: &str, name: &str) -> String {
+pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desired: &ClusterRequestSpec) -> String {
+    let (stored, desired) = (serde_json::json!(stored), serde_json::json!(desired));
+    let mut fields = [&desired, &stored].into_iter().filter_map(|spec| spec.as_object()).flat_map(|spec| spec.keys());
+    let field = fields.find(|field| stored[field.as_str()] != desired[field.as_str()]);
+    let field = field.map(|field| format!(".{field}")).unwrap_or_default();
     format!(
-        "ClusterRequest {namespace}/{name} already exists with a different spec; choose another name, or delete it \
-         with `allot delete cluster {name} -n {namespace}`"
+        "ClusterRequest {namespace}/{name} already exists with a different spec{field}; choose another name, or \
+         delete it with `allot delete cluster {name} -n {namespace}`"
     )
 }
 

@@ -38,7 +38,7 @@ pub async fn create(scope: &Scope, request: &ClusterRequest, extensions: &Reques
         Err(error) if is_conflict(&error) => {
             let stored = api.get(&name).await.map_err(failed)?.spec;
             let is_same = stored.base == request.spec && first_difference(extensions, &stored.extensions).is_none();
-            ensure!(is_same, request_status::conflict(&scope.namespace, &name));
+            ensure!(is_same, request_status::conflict(&scope.namespace, &name, &stored.base, &request.spec));
         }
         Err(error) => return Err(failed(error)),
     }

@@ -3,12 +3,14 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use allotment_api::reasons::LifetimeReason;
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_controllers::framework::is_conflict;
 use allotment_system::progress::Progress;
 use anyhow::{Context as _, bail};
 use futures::future::LocalBoxFuture;
-use kube::api::{DeleteParams, PostParams, Preconditions};
+use k8s_openapi::api::core::v1::Event;
+use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
@@ -88,6 +90,12 @@ impl Scope {
     /// Says that a cluster does not exist, and names the namespaces that have one with its name.
     pub async fn describe_missing(&self, name: &str) -> String {
         let missing = format!("cluster {name} does not exist in namespace {}", self.namespace);
+        let selector = format!("involvedObject.name={name},reason={}", LifetimeReason::LifetimeEnded.as_str());
+        let expiries = self.api::<Event>().list(&ListParams::default().fields(&selector)).await;
+        let missing = match expiries.ok().and_then(|list| list.iter().filter_map(|it| it.creation_timestamp()).max()) {
+            Some(time) => format!("{missing} (one with this name expired at {})", time.0),
+            None => missing,
+        };
         let Ok(all) = Noun::CLUSTER.names(&self.platform, None).await else {
             return format!("{missing}; if it is in another namespace, pass -n");
         };

@@ -133,14 +133,17 @@ impl Screen {
     }
 
     fn on_frame(&mut self, frame: Frame) -> Update {
-        self.error = None;
+        let has_recovered = self.error.take().is_some();
         let is_new = self.last.as_ref().is_none_or(|last| last.ageless != frame.ageless);
         let if_new = |text: &String| (is_new && !text.is_empty()).then(|| text.clone());
         let update = if self.redraw {
             let text = format!("{}\n{}", frame.text, frame.notes);
             Update { data: Some(format!("{REDRAW}{}", text.trim_matches('\n'))), note: None }
         } else {
-            Update { data: if_new(&frame.text), note: if_new(&frame.notes) }
+            Update {
+                data: if_new(&frame.text),
+                note: if_new(&frame.notes).or_else(|| has_recovered.then(|| "up to date again".to_owned())),
+            }
         };
         self.last = Some(frame);
         update
@@ -181,9 +184,9 @@ mod tests {
         let error = "as of 2027-01-15T08:00:01Z: gone; retrying";
         assert_eq!(screen.on_error("gone"), update(None, Some(error)));
         assert_eq!(screen.on_error("gone"), update(None, None));
-        assert_eq!(screen.on_frame(frame(2, "r  2m3s")), update(None, None));
+        assert_eq!(screen.on_frame(frame(2, "r  2m3s")), update(None, Some("up to date again")));
         assert_eq!(screen.on_error("gone").note.as_deref(), Some("as of 2027-01-15T08:00:02Z: gone; retrying"));
-        assert_eq!(screen.on_frame(frame(3, "q 0s")), update(Some("q 0s"), None));
+        assert_eq!(screen.on_frame(frame(3, "q 0s")), update(Some("q 0s"), Some("up to date again")));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
             let existing =
                 read.map_err(|error| errors::about(&format!("ClusterRequest {namespace}/{name}"), &error))?;
             if existing.spec != desired.spec {
-                return Err(anyhow!(request_status::conflict(&namespace, name)).into());
+                return Err(anyhow!(request_status::conflict(&namespace, name, &existing.spec, &desired.spec)).into());
             }
             existing
         }

@@ -125,6 +125,7 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     wait_for_deletion(&secrets, "argo-kubeconfig").await;
     assert_ne!(list_status(&argo_kubeconfig(&renewed)).await, 200);
     check("extend cluster pr", 1, "may have expired");
+    check("explain cluster pr", 1, "one with this name expired at");
     let events =
         Api::<Event>::namespaced(admin.0.clone(), "default").list(&ListParams::default()).await.expect("a list");
     for reason in ["SecretNameTaken", "ExpiringSoon", "LifetimeEnded"] {

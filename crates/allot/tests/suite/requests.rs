@@ -127,7 +127,11 @@ async fn commands_use_documented_exit_codes() {
     };
     check(&["request", "a", "-n", "default", "--purpose", "mcp", "--wait"], 0, "Granted");
     check(&["request", "a", "-n", "default", "--purpose", "mcp", "--wait"], 0, "Granted");
-    check(&["request", "a", "-n", "default", "--purpose", "workload"], 1, "already exists with a different spec");
+    check(
+        &["request", "a", "-n", "default", "--purpose", "workload"],
+        1,
+        "already exists with a different spec.purposes",
+    );
     check(&["request", "b", "-n", "default", "--purpose", "nope", "--wait"], 2, "UnknownPurpose");
     check(
         &["request", "c", "-n", "default", "--purpose", "mcp", "--version", "1.12", "--wait"],
