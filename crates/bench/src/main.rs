@@ -4,6 +4,8 @@
 
 mod components;
 mod end_to_end;
+mod procfs;
+mod scale;
 
 use std::path::Path;
 

@@ -14,7 +14,8 @@ use base64::engine::general_purpose::STANDARD;
 use kube::config::Kubeconfig;
 use tempfile::tempdir;
 
-use super::{ROUNDS, Server};
+use super::ROUNDS;
+use super::server::Server;
 
 const WORKLOADS: [&str; 5] = [
     "get",

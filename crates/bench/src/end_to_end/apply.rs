@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use tempfile::tempdir;
 
-use super::start_platform;
+use super::platform::start_platform;
 
 const DOCUMENTS: usize = 1200;
 

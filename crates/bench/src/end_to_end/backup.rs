@@ -10,7 +10,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, PostParams};
 use serde_json::{from_value, json};
 
-use super::{NAMESPACE, scaled, start_platform, status_field};
+use super::platform::{NAMESPACE, start_platform};
+use crate::procfs::status_field;
+use crate::scale::scaled;
 
 const OBJECTS: usize = 10_000;
 const OBJECT_BYTES: usize = 100_000;

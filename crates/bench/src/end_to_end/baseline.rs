@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use super::{Server, scaled};
+use super::server::Server;
+use crate::scale::scaled;
 
 /// Rounds differ by more than the 5% that the comparison must show, so it needs many.
 const ROUNDS: usize = 9;

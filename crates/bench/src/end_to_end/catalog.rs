@@ -15,7 +15,7 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use super::Server;
+use super::server::Server;
 
 const CHILDREN: usize = 5_000;
 const NAMESPACES: usize = 100;

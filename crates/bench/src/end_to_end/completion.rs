@@ -8,9 +8,11 @@ use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::process::Command;
 
-use super::{
-    MAX_CONCURRENCY, NAMESPACE, SAMPLES, create_request_and_access, report, scaled, start_platform, wait_for_clusters,
+use super::platform::{
+    MAX_CONCURRENCY, NAMESPACE, SAMPLES, create_request_and_access, start_platform, wait_for_clusters,
 };
+use super::report;
+use crate::scale::scaled;
 
 const CLUSTERS: usize = 10_000;
 

@@ -15,10 +15,9 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{
-    MAX_CONCURRENCY, NAMESPACE, SAMPLES, api, api_in, object, report, resident, start_platform, status_field,
-    wait_for_clusters,
-};
+use super::platform::{MAX_CONCURRENCY, NAMESPACE, SAMPLES, api, api_in, object, start_platform, wait_for_clusters};
+use super::report;
+use crate::procfs::{resident, status_field};
 
 const CLUSTERS: usize = 10_000;
 const TIMEOUT: Duration = Duration::from_secs(120);

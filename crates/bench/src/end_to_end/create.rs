@@ -9,7 +9,9 @@ use anyhow::{Result, ensure};
 use kube::config::Kubeconfig;
 use tempfile::{TempDir, tempdir};
 
-use super::{STARTS, client, http_get, report};
+use super::rest::http_get;
+use super::server::client;
+use super::{STARTS, report};
 
 const CLUSTERS_PER_START: usize = 5;
 

@@ -12,7 +12,9 @@ use anyhow::{Context as _, Result, ensure};
 use kube::{Client, Config};
 use tempfile::tempdir;
 
-use super::{client, http_get, report};
+use super::report;
+use super::rest::http_get;
+use super::server::client;
 
 const STARTS: usize = 10;
 const START_TIMEOUT: Duration = Duration::from_secs(120);

@@ -14,8 +14,11 @@ use tempfile::tempdir;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::ROUNDS;
 use super::api::start_etcd;
-use super::{ROUNDS, Server, http_get, request_kubeconfig, start_platform_with, watch_secrets};
+use super::platform::{request_kubeconfig, start_platform_with, watch_secrets};
+use super::rest::http_get;
+use super::server::Server;
 
 /// The time that the clients run before the kill.
 const WARM_UP: Duration = Duration::from_secs(2);

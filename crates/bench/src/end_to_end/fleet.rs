@@ -14,7 +14,7 @@ use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Client, ResourceExt};
 use serde_json::json;
 
-use super::{api, object, start_platform};
+use super::platform::{api, object, start_platform};
 
 /// The size of each payload. Every cluster stores its own copy of the objects.
 const DOCUMENTS: usize = 120;

@@ -16,7 +16,8 @@ use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{from_value, json};
 
-use super::{MAX_CONCURRENCY, ROUNDS, report, start_platform};
+use super::platform::{MAX_CONCURRENCY, start_platform};
+use super::{ROUNDS, report};
 
 const PROJECTS: usize = 1000;
 const NAME: &str = "figures";

@@ -14,10 +14,12 @@ use serde_json::{Value, from_value, json};
 use tempfile::tempdir;
 
 use super::baseline::{Throughput, compare};
-use super::{
-    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, Server, report, request_once, sample_latency, scaled, start_platform,
-    watch_secrets,
+use super::platform::{
+    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, request_once, sample_latency, start_platform, watch_secrets,
 };
+use super::report;
+use super::server::Server;
+use crate::scale::scaled;
 
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 const WRITES: usize = 30_000;

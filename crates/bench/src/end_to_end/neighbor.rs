@@ -7,7 +7,10 @@ use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario, Size};
 use anyhow::{Context as _, Result};
 use tempfile::tempdir;
 
-use super::{Server, report, scaled, status_field};
+use super::report;
+use super::server::Server;
+use crate::procfs::status_field;
+use crate::scale::scaled;
 
 const SEED: u64 = 1;
 

@@ -10,8 +10,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kube::config::Kubeconfig;
 
+use super::platform::start_platform_with;
+use super::report;
 use super::rest::get;
-use super::{Server, client, report, scaled, start_platform_with};
+use super::server::{Server, client};
+use crate::scale::scaled;
 
 const ROUNDS: usize = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

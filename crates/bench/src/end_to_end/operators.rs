@@ -17,7 +17,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use super::{client, http_get, resident, start_platform};
+use super::platform::start_platform;
+use super::rest::http_get;
+use super::server::client;
+use crate::procfs::resident;
 
 const CONCURRENCY: usize = 16;
 const ROUTES: usize = 5000;

@@ -21,7 +21,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use super::{MAX_CONCURRENCY, Server, http_get, start_platform};
+use super::platform::{MAX_CONCURRENCY, start_platform};
+use super::rest::http_get;
+use super::server::Server;
 
 /// The default number of units. Each has one region, and the following numbers of objects.
 const SCALE: usize = 50;

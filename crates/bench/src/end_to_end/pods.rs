@@ -21,8 +21,10 @@ use kube::config::Kubeconfig;
 use serde_json::{Value, json};
 
 use super::pod_usage::report_usage;
+use super::report;
 use super::rest::{get, wait_until};
-use super::{Server, client, report, scaled};
+use super::server::{Server, client};
+use crate::scale::scaled;
 
 const ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

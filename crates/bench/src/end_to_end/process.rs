@@ -16,7 +16,9 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, from_value, json};
 use tokio::time::{sleep, timeout};
 
-use super::{NAMESPACE, http_get, report, start_platform};
+use super::platform::{NAMESPACE, start_platform};
+use super::report;
+use super::rest::http_get;
 
 const ROUNDS: usize = 5;
 const READY_TIMEOUT: Duration = Duration::from_secs(120);

@@ -16,7 +16,10 @@ use kube::{Client, ResourceExt as _};
 use serde_json::json;
 use tempfile::tempdir;
 
-use super::{MAX_CONCURRENCY, NAMESPACE, Server, api, http_get, object, report, start_platform};
+use super::platform::{MAX_CONCURRENCY, NAMESPACE, api, object, start_platform, wait_for_clusters};
+use super::report;
+use super::rest::http_get;
+use super::server::Server;
 
 /// The number of existing Clusters in `grants` and `arrivals`.
 const CLUSTERS: usize = 100;
@@ -112,7 +115,7 @@ pub(super) async fn landscape(binary: &Path) -> Result<()> {
         "{REQUESTS} requests, {TENANTS_PER_CLUSTER} to a Cluster: granted in {seconds:.0} s, {:.0}/s",
         REQUESTS as f64 / seconds
     );
-    super::wait_for_clusters(&client, "allot-clusters", REQUESTS / TENANTS_PER_CLUSTER).await?;
+    wait_for_clusters(&client, "allot-clusters", REQUESTS / TENANTS_PER_CLUSTER).await?;
     println!("all Clusters are up after {:.0} s, resident {} MB", started.elapsed().as_secs_f64(), megabytes(&server)?);
     measure_explain(binary, &server, "grown")?;
     drop((granted, client, server));
@@ -183,7 +186,7 @@ async fn start_shared(binary: &Path, dir: &Path, clusters: usize, capacity: usiz
             .create(&PostParams::default(), &object("v1alpha1", "Cluster", &format!("c{number}"), spec)?)
             .await?;
     }
-    super::wait_for_clusters(&client, "allot-clusters", clusters).await?;
+    wait_for_clusters(&client, "allot-clusters", clusters).await?;
     Ok((server, client))
 }
 

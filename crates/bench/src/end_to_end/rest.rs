@@ -9,6 +9,10 @@ use serde_json::Value;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 
+pub(super) fn http_get(path: &str) -> Result<http::Request<Vec<u8>>> {
+    Ok(http::Request::get(path).body(Vec::new())?)
+}
+
 pub(super) async fn get(client: &Client, path: &str) -> Result<Value> {
     Ok(client.request(http::Request::get(path).body(Vec::new())?).await?)
 }

@@ -18,7 +18,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::Command;
 
 use super::console::{Events, create, get};
-use super::{MAX_CONCURRENCY, report, resident, scaled, start_platform_with, status_field, wait_for_clusters};
+use super::platform::{MAX_CONCURRENCY, start_platform_with, wait_for_clusters};
+use super::report;
+use crate::procfs::{resident, status_field};
+use crate::scale::scaled;
 
 const TENANTS: usize = 100;
 const CLUSTERS_PER_TENANT: usize = 100;

@@ -21,10 +21,11 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::api::start_etcd;
-use super::{
-    MAX_CONCURRENCY, OBJECT_BYTES, Secrets, Server, create_request_and_access, request_once, resident,
-    start_platform_with, watch_secrets,
+use super::platform::{
+    MAX_CONCURRENCY, OBJECT_BYTES, Secrets, create_request_and_access, request_once, start_platform_with, watch_secrets,
 };
+use super::server::Server;
+use crate::procfs::resident;
 
 const STEPS: usize = 2;
 const CLUSTERS_PER_STEP: usize = 1000;

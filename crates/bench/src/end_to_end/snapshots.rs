@@ -14,10 +14,14 @@ use tempfile::tempdir;
 use tokio::time::{sleep, timeout};
 
 use super::operators::{Manifest, apply, create_route, load, stages, start_kubernetes};
-use super::{
-    SAMPLES, Secrets, api, client, create_request_with, http_get, object, remove, report, request_once, scaled,
-    start_platform, wait_for_kubeconfig, watch_secrets,
+use super::platform::{
+    SAMPLES, Secrets, api, create_request_with, object, remove, request_once, start_platform, wait_for_kubeconfig,
+    watch_secrets,
 };
+use super::report;
+use super::rest::http_get;
+use super::server::client;
+use crate::scale::scaled;
 
 const COPIES: [usize; 2] = [100, 1000];
 const TIMEOUT: Duration = Duration::from_secs(60);

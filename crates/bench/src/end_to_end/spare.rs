@@ -14,7 +14,8 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::{report, request_once, start_platform, watch_secrets};
+use super::platform::{request_once, start_platform, watch_secrets};
+use super::report;
 
 /// With the first cluster and the last spare, this stays below the profile's `maxClusters`.
 const ROUNDS: usize = 5;

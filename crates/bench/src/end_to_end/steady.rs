@@ -10,8 +10,9 @@ use kube::Client;
 use kube::api::{Api, ListParams};
 use tokio::time::{sleep, timeout};
 
+use super::platform::start_platform;
 use super::process::request;
-use super::{Server, start_platform};
+use super::server::Server;
 
 const LOGICAL: usize = 100;
 const SETTLE_TIME: Duration = Duration::from_secs(2);

@@ -11,7 +11,10 @@ use serde_json::json;
 use tempfile::tempdir;
 
 use super::baseline::{Throughput, compare_sides};
-use super::{MAX_CONCURRENCY, client, rest, scaled, start_platform};
+use super::platform::{MAX_CONCURRENCY, start_platform};
+use super::rest::{get, send};
+use super::server::client;
+use crate::scale::scaled;
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const COUNT: usize = 5000;
@@ -36,10 +39,10 @@ async fn measure(binary: &Path, version: &str) -> Result<[Throughput; 2]> {
     let creates = numbers().try_for_each_concurrent(MAX_CONCURRENCY, async |number| {
         let container = json!({"name": "web", "image": "web", "env": [{"name": "PORT", "value": "80"}]});
         let pod = json!({"metadata": {"name": format!("p{number}")}, "spec": {"containers": [container]}});
-        rest::send(&client, Method::POST, PODS, &pod).await.map(drop)
+        send(&client, Method::POST, PODS, &pod).await.map(drop)
     });
     let gets = numbers().try_for_each_concurrent(MAX_CONCURRENCY, async |number| {
-        rest::get(&client, &format!("{PODS}/p{number}")).await.map(drop)
+        get(&client, &format!("{PODS}/p{number}")).await.map(drop)
     });
     Ok([Throughput::of(&server, count, creates).await?, Throughput::of(&server, count, gets).await?])
 }

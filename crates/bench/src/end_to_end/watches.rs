@@ -11,7 +11,8 @@ use serde_json::json;
 use tempfile::tempdir;
 
 use super::baseline::{Throughput, compare};
-use super::{OBJECT_BYTES, request_once, scaled, start_platform, watch_secrets};
+use super::platform::{OBJECT_BYTES, request_once, start_platform, watch_secrets};
+use crate::scale::scaled;
 
 const WATCHES: usize = 100;
 const WRITES: usize = 3000;

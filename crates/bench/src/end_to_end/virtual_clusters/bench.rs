@@ -11,9 +11,10 @@ use kube::config::Kubeconfig;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::end_to_end::platform::{NAMESPACE, start_platform};
 use crate::end_to_end::pods::{import_image, output};
 use crate::end_to_end::rest::{get, send, wait_until};
-use crate::end_to_end::{NAMESPACE, Server, client, start_platform};
+use crate::end_to_end::server::{Server, client};
 
 pub(super) const HOST: &str = "lab";
 pub(super) const IMAGE: &str = "busybox:1.37.0";

@@ -10,8 +10,9 @@ use kube::Client;
 use serde_json::json;
 
 use super::bench::{Bench, DEPLOYMENTS, IMAGE, run_deployment};
-use crate::end_to_end::rest::{get, send};
-use crate::end_to_end::{http_get, report, scaled};
+use crate::end_to_end::report;
+use crate::end_to_end::rest::{get, http_get, send};
+use crate::scale::scaled;
 
 const ROUNDS: usize = 32;
 /// Deleting a host namespace takes seconds and loads the host, so this many rounds run before the host is emptied.

@@ -7,11 +7,11 @@ use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::bench::{Bench, HOST, POLL_INTERVAL, run_deployment};
+use crate::end_to_end::platform::{MAX_CONCURRENCY, NAMESPACE, create_request_and_access, wait_for_clusters};
 use crate::end_to_end::pod_usage::report_usage;
-use crate::end_to_end::rest::{get, items};
-use crate::end_to_end::{
-    MAX_CONCURRENCY, NAMESPACE, create_request_and_access, http_get, report, scaled, wait_for_clusters,
-};
+use crate::end_to_end::report;
+use crate::end_to_end::rest::{get, http_get, items};
+use crate::scale::scaled;
 
 const CREATIONS: usize = 30;
 const QUIET_PERIOD: Duration = Duration::from_secs(30);

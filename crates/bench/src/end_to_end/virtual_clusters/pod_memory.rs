@@ -9,8 +9,10 @@ use kube::config::Kubeconfig;
 
 use super::bench::{Bench, POLL_INTERVAL, run_deployment};
 use super::kwok::simulate_nodes;
+use crate::end_to_end::platform::{request_kubeconfig, watch_secrets};
 use crate::end_to_end::rest::{get, wait_until};
-use crate::end_to_end::{client, request_kubeconfig, scaled, watch_secrets};
+use crate::end_to_end::server::client;
+use crate::scale::scaled;
 
 const DNS: &str = "/apis/apps/v1/namespaces/kube-system/deployments/coredns";
 const MAX_CONCURRENCY: usize = 32;

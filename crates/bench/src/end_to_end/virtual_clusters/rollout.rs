@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::bench::{Bench, POLL_INTERVAL, run_deployment};
 use super::kwok::simulate_nodes;
-use crate::end_to_end::scaled;
+use crate::scale::scaled;
 
 const PODS: usize = 1000;
 /// Makes the test node keep the default rate limits of kube-controller-manager.
