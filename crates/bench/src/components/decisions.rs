@@ -1,34 +1,36 @@
 //! Benchmarks request decisions against a large snapshot.
 //!
-//! Usage: `cargo run --release -p allotment-bench -- decisions [CLUSTERS [REQUESTS [SCENARIO]]]`
-//!
 //! Each decision is for a different request and follows an update of one Cluster. The update changes a condition
-//! message and, in the last scenario, the tenants. Plans are not applied. Pass a SCENARIO number to profile only that
-//! scenario.
+//! message and, in the last scenario, the tenants. Plans are not applied.
 
+use std::hint::black_box;
 use std::sync::Arc;
-
 use std::time::Instant;
 
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_core::requests::{Object, Plan, Snapshot, decide_request};
 use allotment_core::write::{ObjectKey, Write};
+use anyhow::{Context as _, Result};
 use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::figure::{per_second, rate};
+use crate::row::Row;
+use crate::scale::scaled;
+
+const CLUSTERS: usize = 10_000;
+const REQUESTS: usize = 100_000;
 /// Number of shared Purposes that the Clusters are spread over.
 const PURPOSES: usize = 50;
 /// Number of decisions per scenario.
 const DECISIONS: usize = 100_000;
 
-type Failure = Box<dyn std::error::Error>;
-
-fn read<T: DeserializeOwned>(object: Value) -> Result<Arc<T>, Failure> {
+fn read<T: DeserializeOwned>(object: Value) -> Result<Arc<T>> {
     Ok(Arc::new(serde_json::from_value(object)?))
 }
 
-fn cluster(index: usize, tenants: &[usize], iteration: usize) -> Result<Object, Failure> {
+fn cluster(index: usize, tenants: &[usize], iteration: usize) -> Result<Object> {
     let tenants: Vec<Value> = tenants
         .iter()
         .map(|request| {
@@ -48,7 +50,7 @@ fn cluster(index: usize, tenants: &[usize], iteration: usize) -> Result<Object, 
     }))?))
 }
 
-fn request(index: usize, clusters: usize, spec: Value) -> Result<Object, Failure> {
+fn request(index: usize, clusters: usize, spec: Value) -> Result<Object> {
     Ok(Object::Request(read::<ClusterRequest>(json!({
         "metadata": {"name": format!("r{index}"), "namespace": format!("team-{}", index % 997),
             "uid": format!("request-{index}"), "generation": 1, "finalizers": ["cluster.openmcp.cloud/request"],
@@ -62,7 +64,7 @@ fn key(index: usize) -> ObjectKey {
 }
 
 /// Builds a snapshot with the given numbers of Clusters and bound requests.
-fn landscape(clusters: usize, requests: usize) -> Result<Snapshot, Failure> {
+fn landscape(clusters: usize, requests: usize) -> Result<Snapshot> {
     let mut snapshot = Snapshot::new();
     snapshot.apply(Object::Provider(read::<ClusterProvider>(json!({"metadata": {"name": "local"},
         "spec": {"package": "builtin:local"}, "status": {"ready": true, "profiles": [{"name": "local",
@@ -93,31 +95,23 @@ fn landscape(clusters: usize, requests: usize) -> Result<Snapshot, Failure> {
 }
 
 /// Applies a request's status writes to the snapshot until none remain.
-fn converge(snapshot: &mut Snapshot, key: &ObjectKey, now: Timestamp) -> Result<(), Failure> {
+fn converge(snapshot: &mut Snapshot, key: &ObjectKey, now: Timestamp) -> Result<()> {
     loop {
         let mut names = std::iter::empty();
         match decide_request(snapshot, key, now, &mut names) {
             Plan::WriteStatus(Write::ApplyStatus { object, .. }) => {
-                let mut request = snapshot.request(key).cloned().ok_or("request not found")?;
+                let mut request = snapshot.request(key).cloned().context("request not found")?;
                 request.status = Some(serde_json::from_value(object.to_value()["status"].take())?);
                 snapshot.apply(Object::Request(Arc::new(request)));
             }
             Plan::WriteGrantStatus(Write::ApplyStatus { object, .. }) => {
-                let mut grant = snapshot.grant(key).cloned().ok_or("Grant not found")?;
+                let mut grant = snapshot.grant(key).cloned().context("Grant not found")?;
                 grant.status = Some(serde_json::from_value(object.to_value()["status"].take())?);
                 snapshot.apply(Object::Grant(Arc::new(grant)));
             }
             _ => return Ok(()),
         }
     }
-}
-
-/// The benchmark size and an optional scenario filter.
-#[derive(Clone, Copy)]
-struct Options {
-    clusters: usize,
-    requests: usize,
-    only: Option<usize>,
 }
 
 /// The Cluster update that precedes each decision.
@@ -129,21 +123,18 @@ enum Changes {
     Tenants,
 }
 
-/// Runs one scenario and prints its throughput.
+/// Runs one scenario and reports its throughput.
 fn measure(
-    (number, name): (usize, &str),
+    name: &str,
     snapshot: &mut Snapshot,
-    Options { clusters, requests, only }: Options,
     kind_of_change: Changes,
     request_index: impl Fn(usize) -> usize,
-) -> Result<(), Failure> {
-    if only.is_some_and(|only| only != number) {
-        return Ok(());
-    }
+) -> Result<()> {
+    let (clusters, requests, decisions) = (scaled(CLUSTERS), scaled(REQUESTS), scaled(DECISIONS));
     let now: Timestamp = "2027-01-02T00:00:00Z".parse()?;
     // Decode the updates in advance to keep parsing out of the measurement.
-    let mut changes = Vec::with_capacity(DECISIONS);
-    for iteration in 0..DECISIONS {
+    let mut changes = Vec::with_capacity(decisions);
+    for iteration in 0..decisions {
         let index = iteration * 7919 % clusters;
         let mut tenants: Vec<usize> = (index..requests).step_by(clusters).collect();
         // Each Cluster changes once every `clusters` iterations.
@@ -153,55 +144,36 @@ fn measure(
         changes.push(cluster(index, &tenants, iteration + 1)?);
     }
     let mut names = (0u64..).map(|number| format!("b{number:09}"));
-    let mut plans = std::collections::BTreeMap::<&str, usize>::new();
-    let mut enqueued = 0;
     let start = Instant::now();
     for (iteration, change) in changes.into_iter().enumerate() {
         snapshot.apply(change);
-        enqueued += snapshot.take_dirty().requests.len();
-        let plan = decide_request(snapshot, &key(request_index(iteration)), now, &mut names);
-        *plans.entry(kind(&plan)).or_default() += 1;
+        black_box(snapshot.take_dirty());
+        black_box(&decide_request(snapshot, &key(request_index(iteration)), now, &mut names));
     }
-    let rate = DECISIONS as f64 / start.elapsed().as_secs_f64();
-    println!("{name}: {rate:.0} per second; {plans:?}; {} requests enqueued per change", enqueued / DECISIONS);
-    Ok(())
-}
-
-fn kind(plan: &Plan) -> &'static str {
-    match plan {
-        Plan::Done { .. } => "nothing",
-        Plan::TakeRoom { .. } => "reserve capacity",
-        Plan::WriteStatus(_) => "status",
-        Plan::WriteGrantStatus(_) => "Grant status",
-        Plan::RecordBinding(_) => "record binding",
-        _ => "other",
+    let row = Row::new(format!("Decisions: {name}"), rate(decisions, start.elapsed()));
+    match kind_of_change {
+        Changes::Message => row.at_least(per_second(100_000.0)).report(),
+        Changes::Tenants => row.report(),
     }
 }
 
-pub(crate) fn run() -> Result<(), Failure> {
-    let mut arguments = std::env::args().skip(2).map(|text| text.parse::<usize>());
-    let clusters = arguments.next().transpose()?.unwrap_or(10_000);
-    let requests = arguments.next().transpose()?.unwrap_or(100_000);
-    let start = Instant::now();
-    let options = Options { clusters, requests, only: arguments.next().transpose()? };
+pub(crate) fn run() -> Result<()> {
+    let (clusters, requests, decisions) = (scaled(CLUSTERS), scaled(REQUESTS), scaled(DECISIONS));
     let mut snapshot = landscape(clusters, requests)?;
-    println!("{clusters} Clusters and {requests} requests read and indexed in {:.1} s", start.elapsed().as_secs_f64());
-    measure((1, "granted, status written"), &mut snapshot, options, Changes::Message, |iteration| {
-        iteration % requests
-    })?;
+    measure("granted, status written", &mut snapshot, Changes::Message, |iteration| iteration % requests)?;
     let now: Timestamp = "2027-01-02T00:00:00Z".parse()?;
-    for index in 0..requests.min(DECISIONS) {
+    for index in 0..requests.min(decisions) {
         converge(&mut snapshot, &key(index), now)?;
     }
     snapshot.take_dirty();
-    measure((2, "granted, no change"), &mut snapshot, options, Changes::Message, |iteration| iteration % requests)?;
+    measure("granted, no change", &mut snapshot, Changes::Message, |iteration| iteration % requests)?;
     let new = requests;
-    for index in 0..DECISIONS {
+    for index in 0..decisions {
         snapshot.apply(request(new + index, clusters, json!({"purposes": [format!("purpose-{}", index % PURPOSES)]}))?);
     }
     snapshot.take_dirty();
-    measure((3, "new, capacity reserved"), &mut snapshot, options, Changes::Message, |iteration| new + iteration)?;
-    for index in 0..DECISIONS {
+    measure("new, capacity reserved", &mut snapshot, Changes::Message, |iteration| new + iteration)?;
+    for index in 0..decisions {
         snapshot.delete(allotment_core::requests::ObjectKind::Request, &key(new + index));
     }
     let denied = 1000;
@@ -214,14 +186,12 @@ pub(crate) fn run() -> Result<(), Failure> {
         )?);
     }
     snapshot.take_dirty();
-    measure((4, "denied, findings written"), &mut snapshot, options, Changes::Message, |iteration| {
-        new + iteration % denied
-    })?;
+    measure("denied, findings written", &mut snapshot, Changes::Message, |iteration| new + iteration % denied)?;
     for index in 0..denied {
         converge(&mut snapshot, &key(new + index), now)?;
     }
     snapshot.take_dirty();
-    measure((5, "denied, no change"), &mut snapshot, options, Changes::Message, |iteration| new + iteration % denied)?;
+    measure("denied, no change", &mut snapshot, Changes::Message, |iteration| new + iteration % denied)?;
     let name = "granted, with tenant churn";
-    measure((6, name), &mut snapshot, options, Changes::Tenants, |iteration| iteration % requests)
+    measure(name, &mut snapshot, Changes::Tenants, |iteration| iteration % requests)
 }

@@ -1,7 +1,4 @@
 //! Measures the creation latency and memory cost of empty logical clusters, without the platform's controllers.
-//!
-//! Run it with `cargo run --release -p allotment-bench -- empty-tenants 1000`. It writes to a temporary
-//! directory and syncs once per cluster. A further argument, such as `1.30.14`, sets the clusters' Kubernetes version.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,6 +9,16 @@ use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_store::{Embedded, Options, Resource, Store, Tenant};
+use anyhow::Result;
+
+use crate::figure::{grouped, kibibytes, millis, p50};
+use crate::procfs::resident;
+use crate::row::Row;
+use crate::scale::scaled;
+
+const CLUSTERS: usize = 3000;
+const NEWEST: &str = "1.36.0";
+const OLDEST: &str = "1.30.14";
 
 #[derive(Debug)]
 struct WallClock;
@@ -33,16 +40,8 @@ impl Entropy for Random {
     }
 }
 
-/// Returns the resident set size in KiB.
-fn resident_kib() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    status.lines().find(|line| line.starts_with("VmRSS:"))?.split_whitespace().nth(1)?.parse().ok()
-}
-
 #[tokio::main]
-pub(crate) async fn run() -> Result<(), Box<dyn std::error::Error>> {
-    let count: usize = std::env::args().nth(2).map_or(Ok(1000), |count| count.parse())?;
-    let version = std::env::args().nth(3).unwrap_or_else(|| "1.36.0".to_owned());
+pub(crate) async fn run() -> Result<()> {
     let dir = tempfile::Builder::new().prefix("allot-tenants-").tempdir()?;
     let store: Arc<dyn Store> = Arc::new(Embedded::open(&dir.path().join("store"), Options::default()).await?);
     let server = ApiServer::start(ServerConfig {
@@ -54,38 +53,39 @@ pub(crate) async fn run() -> Result<(), Box<dyn std::error::Error>> {
         readiness: Vec::new(),
     });
     let template = Arc::new(bootstrap_template(WallClock.now()));
-    let before = resident_kib().unwrap_or_default();
-    let mut times: Vec<Duration> = Vec::new();
-    for number in 0..count {
-        let config = TenantConfig {
-            tenant: Tenant::logical(&format!("t{number}")),
-            version: version.clone(),
-            server_url: format!("https://127.0.0.1:1/clusters/t{number}"),
-            root_ca_pem: "-----BEGIN CERTIFICATE-----".into(),
-            access: AccessConfig::default(),
-            template: Arc::clone(&template),
+    let (count, mut times, mut growth) = (scaled(CLUSTERS), Vec::new(), Vec::new());
+    // The first batch pays for what all clusters share, such as the event history.
+    for (batch, version) in [OLDEST, NEWEST, OLDEST].into_iter().enumerate() {
+        let before = resident(std::process::id())?;
+        for number in batch * count..(batch + 1) * count {
+            let config = TenantConfig {
+                tenant: Tenant::logical(&format!("t{number}")),
+                version: version.to_owned(),
+                server_url: format!("https://127.0.0.1:1/clusters/t{number}"),
+                root_ca_pem: "-----BEGIN CERTIFICATE-----".into(),
+                access: AccessConfig::default(),
+                template: Arc::clone(&template),
+            };
+            let start = Instant::now();
+            server.ensure_tenant(config).await.map_err(|error| anyhow::anyhow!("{}", error.message))?;
+            times.push(start.elapsed());
+        }
+        // Wait for the built-in controllers to create the default ServiceAccounts and root CA ConfigMaps.
+        let last = Tenant::logical(&format!("t{}", times.len() - 1));
+        let accounts = |counts: Vec<(Resource, usize)>| {
+            counts.iter().any(|(resource, count)| resource.as_str() == "serviceaccounts" && *count == 4)
         };
-        let start = Instant::now();
-        server.ensure_tenant(config).await.map_err(|error| error.message)?;
-        times.push(start.elapsed());
+        while !accounts(store.resources(&last).await?) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        growth.push(resident(std::process::id())?.saturating_sub(before));
     }
-    // Wait for the built-in controllers to create the default ServiceAccounts and root CA ConfigMaps.
-    let last = Tenant::logical(&format!("t{}", count.saturating_sub(1)));
-    let accounts = |counts: Vec<(Resource, usize)>| {
-        counts.iter().any(|(resource, count)| resource.as_str() == "serviceaccounts" && *count == 4)
-    };
-    while !accounts(store.resources(&last).await?) {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    for (label, part) in
-        [("first", &mut times.clone()[..count.min(100)]), ("last", &mut times[count.saturating_sub(100)..])]
-    {
-        part.sort();
-        println!("the {label} {}: p50 {:.2?}, max {:.2?}", part.len(), part[part.len() / 2], part[part.len() - 1]);
-    }
-    let per_cluster = resident_kib().unwrap_or_default().saturating_sub(before) / count.max(1) as u64;
-    println!("{per_cluster} KiB per cluster, including its event history");
     server.stop().await;
-    dir.close()?;
-    Ok(())
+    Row::new(format!("Creating an empty logical cluster, p50 of {}", grouped(times.len())), p50(&times))
+        .under(millis(5))
+        .report()?;
+    let extra = kibibytes(growth[2].saturating_sub(growth[1])).per(count);
+    Row::new(format!("Extra RSS of a cluster of version {OLDEST} over one of {NEWEST}"), extra)
+        .under(kibibytes(10))
+        .report()
 }

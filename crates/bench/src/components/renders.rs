@@ -1,7 +1,5 @@
 //! Benchmarks rendering all private profiles after a parent change.
 //!
-//! Usage: `cargo run --release -p allotment-bench -- renders [PRIVATE [TYPES [VERSIONS]]]`
-//!
 //! Each private profile extends a date, adds an image version, a machine type and a region, and has one conflict. All
 //! results stay in memory, and nothing is stored.
 
@@ -9,17 +7,23 @@ use std::time::Instant;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec};
 use allotment_core::catalog::{Parent, PrivateWrite, Rendered, render, validate_private_profile, without_expired};
+use anyhow::{Result, bail, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::figure::{Figure, grouped, millis, seconds};
+use crate::row::Row;
+use crate::scale::scaled;
+
+const PROFILES: usize = 5000;
+const TYPES: usize = 500;
+const VERSIONS: usize = 40;
 /// Number of images in the parent. Each has `VERSIONS` versions.
 const IMAGES: usize = 10;
 /// Number of private profiles validated to measure the cost of admission.
 const VALIDATION_SAMPLES: usize = 500;
 
-type Failure = Box<dyn std::error::Error>;
-
-fn parent(types: usize, versions: usize) -> Result<CloudProfileSpec, Failure> {
+fn parent(types: usize, versions: usize) -> Result<CloudProfileSpec> {
     let date = |number: usize| format!("20{}-06-01T00:00:00Z", 30 + number % 10);
     let kubernetes: Vec<Value> = (0..versions)
         .map(|number| json!({"version": format!("1.{}.{}", 20 + number / 5, number % 5), "expirationDate": date(number)}))
@@ -45,7 +49,7 @@ fn parent(types: usize, versions: usize) -> Result<CloudProfileSpec, Failure> {
         "volumeTypes": [{"name": "gp3", "class": "standard", "usable": true}], "providerConfig": {"some": ["thing"]}}))?)
 }
 
-fn private(index: usize, types: usize, versions: usize) -> Result<PrivateCloudProfileSpec, Failure> {
+fn private(index: usize, types: usize, versions: usize) -> Result<PrivateCloudProfileSpec> {
     let (version, machine) = (index % versions, index % types);
     Ok(serde_json::from_value(json!({"parent": "central",
         "kubernetes": {"versions": [{"version": format!("1.{}.{}", 20 + version / 5, version % 5),
@@ -58,46 +62,19 @@ fn private(index: usize, types: usize, versions: usize) -> Result<PrivateCloudPr
         "regions": [{"name": format!("own-{index}"), "zones": [{"name": "a"}]}]}))?)
 }
 
-pub(crate) fn run() -> Result<(), Failure> {
-    let mut arguments = std::env::args().skip(2).map(|text| text.parse::<usize>());
-    let count = arguments.next().transpose()?.unwrap_or(5_000);
-    let types = arguments.next().transpose()?.unwrap_or(500).max(1);
-    let versions = arguments.next().transpose()?.unwrap_or(40).max(1);
-    let spec = parent(types, versions)?;
-    let size = serde_json::to_vec(&spec)?.len();
-    println!(
-        "parent: {types} machine types, {IMAGES} images with {versions} versions each, {size} bytes; {count} \
-         private profiles"
-    );
+pub(crate) fn run() -> Result<()> {
+    let (count, spec) = (scaled(PROFILES), parent(TYPES, VERSIONS)?);
     let profiles: Vec<PrivateCloudProfileSpec> =
-        (0..count).map(|index| private(index, types, versions)).collect::<Result<_, _>>()?;
+        (0..count).map(|index| private(index, TYPES, VERSIONS)).collect::<Result<_, _>>()?;
 
     let start = Instant::now();
     let parent = Parent::new("central", spec);
-    let prepared = start.elapsed();
     let rendered: Vec<Rendered> = profiles.iter().map(|profile| render(&parent, profile)).collect();
     let elapsed = start.elapsed();
     let conflicts: usize = rendered.iter().map(|profile| profile.conflicts.len()).sum();
     let errors: usize = rendered.iter().map(|profile| profile.faults.len()).sum();
-    if conflicts != count || errors != 0 {
-        return Err(format!(
-            "expected one conflict per profile and no errors, got {conflicts} conflicts and {errors} errors"
-        )
-        .into());
-    }
-    println!(
-        "rendered in {:.0} ms by one thread: {:.1} ms for the parent, {:.1} µs for each private profile",
-        elapsed.as_secs_f64() * 1e3,
-        prepared.as_secs_f64() * 1e3,
-        (elapsed - prepared).as_secs_f64() * 1e6 / count.max(1) as f64
-    );
-
-    let start = Instant::now();
-    let bytes = rendered
-        .iter()
-        .map(|profile| serde_json::to_vec(&profile.spec).map(|text| text.len()))
-        .sum::<Result<usize, _>>()?;
-    println!("serialized {} MB of JSON in {:.0} ms", bytes / 1_000_000, start.elapsed().as_secs_f64() * 1e3);
+    ensure!(conflicts == count && errors == 0, "{count} profiles have {conflicts} conflicts and {errors} errors");
+    Row::new(format!("Rendering {} private profiles", grouped(count)), elapsed).under(seconds(2.0)).report()?;
 
     let now: Timestamp = "2027-01-01T00:00:00Z".parse()?;
     let write = PrivateWrite { parent: &parent, old: None, removed: &[], in_use: &|_, _| false, now };
@@ -106,13 +83,11 @@ pub(crate) fn run() -> Result<(), Failure> {
         let remaining = without_expired(profile, &write);
         let report = validate_private_profile(remaining.as_ref().unwrap_or(profile), &write);
         if let Some(error) = report.errors.first() {
-            return Err(error.to_string().into());
+            bail!("{error}");
         }
     }
     let samples = count.clamp(1, VALIDATION_SAMPLES);
-    println!(
-        "validated, including conflict warnings: {:.1} µs each",
-        start.elapsed().as_secs_f64() * 1e6 / samples as f64
-    );
-    Ok(())
+    Row::new("The admission rules for one of them", Figure::from(start.elapsed()).per(samples))
+        .under(millis(2))
+        .report()
 }

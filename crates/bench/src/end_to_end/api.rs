@@ -4,83 +4,165 @@
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
-use allotment_testkit::kubernetes::{Kubernetes, Options};
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kube::config::Kubeconfig;
+use serde_json::Value;
 use tempfile::tempdir;
 
-use super::ROUNDS;
+use super::baseline::{BASELINE, baseline_binary, in_turns};
+use super::kubernetes::{KUBE_APISERVER, start_etcd, start_kubernetes};
 use super::server::Server;
+use crate::figure::{Figure, grouped, per_second, seconds};
+use crate::row::{Ratio, Row};
+use crate::scale::{scaled, shortened};
 
-const WORKLOADS: [&str; 5] = [
-    "get",
-    "update",
-    "list --objects 5000 --concurrency 4",
-    "watch --watchers 50 --concurrency 4 --count 20000",
-    "create",
-];
+const ROUNDS: usize = 3;
+const PERIOD: Duration = Duration::from_millis(1500);
+/// The shortest period in which the CPU time in `/proc` has enough ticks.
+const MIN_PERIOD: Duration = Duration::from_millis(200);
+const LISTED_OBJECTS: usize = 5000;
+
+struct Workload {
+    name: String,
+    arguments: String,
+    /// The location of the rate in kubeload's report.
+    pointer: &'static str,
+    /// The embedded store's target, as a multiple of kube-apiserver's rate.
+    target: f64,
+}
+
+fn workloads() -> [Workload; 5] {
+    let new = |name: &str, arguments: &str| Workload {
+        name: name.to_owned(),
+        arguments: arguments.to_owned(),
+        pointer: "/ops_per_sec",
+        target: 10.0,
+    };
+    let objects = scaled(LISTED_OBJECTS);
+    let watch = new("Events to 50 watchers", "watch --watchers 50 --concurrency 4 --count 20000");
+    [
+        new("GETs", "get"),
+        new("Updates", "update"),
+        new(&format!("Lists of {}", grouped(objects)), &format!("list --objects {objects} --concurrency 4")),
+        Workload { pointer: "/extra/events delivered per sec", target: 5.0, ..watch },
+        new("Creates", "create"),
+    ]
+}
+
+#[derive(Clone, Copy)]
+enum Side<'a> {
+    Embedded(&'a Path),
+    OnEtcd(&'a Path),
+    Upstream,
+    NoOp,
+}
 
 /// Compares the embedded store with kube-apiserver and with a no-op server.
+#[tokio::main]
 pub(crate) async fn embedded(binary: &Path) -> Result<()> {
-    let results = Results::new()?;
-    for _ in 0..ROUNDS {
-        let dir = tempdir()?;
-        let server = Server::start(binary, dir.path()).await?;
-        results.measure("allotment", &admin_flags(&server, dir.path())?, &[server.child.id()])?;
-        drop(server);
-        measure_kubernetes(&results).await?;
-        let (ceiling, flags) = Ceiling::start(&results.kubeload, dir.path())?;
-        results.measure("ceiling", &flags, &[ceiling.0.id()])?;
+    let baseline = baseline_binary();
+    let mut sides = vec![Side::Embedded(binary), Side::Upstream, Side::NoOp];
+    sides.extend(baseline.as_deref().map(Side::Embedded));
+    let results = in_turns(&sides, ROUNDS, measure).await?;
+    for (index, Workload { name, arguments, target, .. }) in workloads().into_iter().enumerate() {
+        let [rates, cpu] = columns(&results, index);
+        let row = Row::new(format!("{name}, embedded store"), rates[0])
+            .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(target))
+            .versus("a no-op server", rates[2], Ratio::AtLeast(0.6))
+            .beside(BASELINE, rates.get(3).copied());
+        let row = if arguments == "create" { row.headline() } else { row };
+        row.report()?;
+        Row::new("CPU time for each request", cpu[0])
+            .beside(KUBE_APISERVER, cpu[1])
+            .beside(BASELINE, cpu.get(3).copied())
+            .report()?;
     }
-    results.print(&["kube-apiserver", "allotment", "--ceiling", "ceiling"])
+    Ok(())
 }
 
 /// Compares the etcd engine with kube-apiserver, both on an etcd with the same flags.
+#[tokio::main]
 pub(crate) async fn on_etcd(binary: &Path) -> Result<()> {
-    let results = Results::new()?;
-    for _ in 0..ROUNDS {
-        let dir = tempdir()?;
-        let kubernetes = start_etcd(dir.path()).await?;
-        let server = Server::start_with(binary, dir.path(), &["--etcd-servers", &kubernetes.etcd_url()]).await?;
-        results.measure("allotment", &admin_flags(&server, dir.path())?, &[server.child.id(), kubernetes.etcd_id()])?;
-        drop((server, kubernetes));
-        measure_kubernetes(&results).await?;
+    let baseline = baseline_binary();
+    let mut sides = vec![Side::OnEtcd(binary), Side::Upstream];
+    sides.extend(baseline.as_deref().map(Side::OnEtcd));
+    let results = in_turns(&sides, ROUNDS, measure).await?;
+    for (index, workload) in workloads().into_iter().enumerate() {
+        let [rates, cpu] = columns(&results, index);
+        Row::new(format!("{}, on etcd", workload.name), rates[0])
+            .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(2.0))
+            .beside(BASELINE, rates.get(2).copied())
+            .report()?;
+        Row::new("CPU time for each request", cpu[0])
+            .beside(KUBE_APISERVER, cpu[1])
+            .beside(BASELINE, cpu.get(2).copied())
+            .report()?;
     }
-    results.print(&["kube-apiserver", "allotment"])
+    Ok(())
 }
 
-/// Starts an etcd member with the flags that kube-apiserver's has in these benchmarks.
-pub(crate) async fn start_etcd(dir: &Path) -> Result<Kubernetes> {
-    let mut kubernetes = start_kubernetes(dir).await?;
-    kubernetes.kill_apiserver();
-    Ok(kubernetes)
+/// Returns the rates and the CPU times of all sides for one workload.
+fn columns(results: &[Vec<Figure>], workload: usize) -> [Vec<Figure>; 2] {
+    [2 * workload, 2 * workload + 1].map(|index| results.iter().map(|side| side[index]).collect())
 }
 
-async fn start_kubernetes(dir: &Path) -> Result<Kubernetes> {
-    let programs = std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?.into();
-    let dir = dir.join("kubernetes");
-    Kubernetes::start(&Options { programs, dir, controllers: false, quotas: false, durable: true, flags: Vec::new() })
-        .await
-}
-
-async fn measure_kubernetes(results: &Results) -> Result<()> {
+async fn measure(side: Side<'_>) -> Result<Vec<Figure>> {
     let dir = tempdir()?;
-    let kubernetes = start_kubernetes(dir.path()).await?;
-    let flags = [
-        "--server".into(),
-        format!("https://{}", kubernetes.target().address).into(),
-        "--ca".into(),
-        kubernetes.dir().join("ca.crt").into(),
-        "--token-file".into(),
-        kubernetes.dir().join("token").into(),
-    ];
-    let pids = [kubernetes.api_server_id().context("kube-apiserver is not running")?, kubernetes.etcd_id()];
-    results.measure("kube-apiserver", &flags, &pids)
+    match side {
+        Side::Embedded(binary) => {
+            let server = Server::start(binary, dir.path()).await?;
+            run_workloads(&admin_flags(&server, dir.path())?, &[server.child.id()])
+        }
+        Side::OnEtcd(binary) => {
+            let etcd = start_etcd(dir.path()).await?;
+            let server = Server::start_with(binary, dir.path(), &["--etcd-servers", &etcd.etcd_url()]).await?;
+            run_workloads(&admin_flags(&server, dir.path())?, &[server.child.id(), etcd.etcd_id()])
+        }
+        Side::Upstream => {
+            let kubernetes = start_kubernetes(dir.path()).await?;
+            let flags = [
+                "--server".into(),
+                format!("https://{}", kubernetes.target().address).into(),
+                "--ca".into(),
+                kubernetes.dir().join("ca.crt").into(),
+                "--token-file".into(),
+                kubernetes.dir().join("token").into(),
+            ];
+            let pid = kubernetes.api_server_id().context("kube-apiserver is not running")?;
+            run_workloads(&flags, &[pid, kubernetes.etcd_id()])
+        }
+        Side::NoOp => {
+            let (ceiling, flags) = Ceiling::start(dir.path())?;
+            run_workloads(&flags, &[ceiling.0.id()])
+        }
+    }
+}
+
+/// Returns two figures for each workload: its rate, and the CPU time of `pids` for each request.
+fn run_workloads(flags: &[OsString], pids: &[u32]) -> Result<Vec<Figure>> {
+    let (period, mut figures) = (shortened(PERIOD).max(MIN_PERIOD).as_secs_f64().to_string(), Vec::new());
+    for Workload { arguments, pointer, .. } in workloads() {
+        let mut command = kubeload()?;
+        command.args(arguments.split(' ')).args(flags).args(["--seconds", &period, "--keep", "--json"]);
+        let output = command.args(pids.iter().map(|pid| format!("--pid={pid}"))).output()?;
+        ensure!(output.status.success(), "kubeload {arguments}: {}", String::from_utf8_lossy(&output.stderr));
+        let report: Value = serde_json::from_slice(&output.stdout)?;
+        let measured = report.pointer(pointer).and_then(Value::as_f64).context("kubeload reported no rate")?;
+        let processes = report["processes"].as_array().into_iter().flatten();
+        let cpu: Option<f64> = processes.map(|process| process["cpu_secs_per_1000_ops"].as_f64()).sum();
+        figures.extend([per_second(measured), seconds(cpu.context("kubeload reported no CPU time")?).per(1000)]);
+    }
+    Ok(figures)
+}
+
+fn kubeload() -> Result<Command> {
+    Ok(Command::new(std::env::var_os("KUBELOAD").context("KUBELOAD is not set")?))
 }
 
 /// Writes the administrator's credentials to `dir`, and returns the flags that make kubeload use them.
@@ -102,48 +184,13 @@ fn admin_flags(server: &Server, dir: &Path) -> Result<Vec<OsString>> {
     Ok(flags)
 }
 
-/// A directory with one file of kubeload reports per server.
-struct Results {
-    kubeload: PathBuf,
-    dir: tempfile::TempDir,
-}
-
-impl Results {
-    fn new() -> Result<Results> {
-        let kubeload = std::path::absolute(std::env::var_os("KUBELOAD").context("KUBELOAD is not set")?)?;
-        Ok(Results { kubeload, dir: tempdir()? })
-    }
-
-    fn measure(&self, server: &str, flags: &[OsString], pids: &[u32]) -> Result<()> {
-        for workload in WORKLOADS {
-            let mut command = Command::new(&self.kubeload);
-            command.args(workload.split(' ')).args(flags).args(["--seconds", "4", "--keep", "--out", server]);
-            self.run(command.args(pids.iter().map(|pid| format!("--pid={pid}"))))?;
-        }
-        Ok(())
-    }
-
-    fn print(&self, servers: &[&str]) -> Result<()> {
-        println!("A is {}, and B is {}.", servers[0], servers[1]);
-        print!("{}", self.run(Command::new(&self.kubeload).arg("compare").args(servers))?);
-        Ok(())
-    }
-
-    fn run(&self, command: &mut Command) -> Result<String> {
-        let output = command.current_dir(&self.dir).stderr(Stdio::inherit()).output()?;
-        let stdout = String::from_utf8(output.stdout)?;
-        ensure!(output.status.success(), "kubeload exited with {}:\n{stdout}", output.status);
-        Ok(stdout)
-    }
-}
-
 /// kubeload's no-op server. Dropping it stops the process.
 struct Ceiling(Child);
 
 impl Ceiling {
-    fn start(kubeload: &Path, dir: &Path) -> Result<(Ceiling, Vec<OsString>)> {
+    fn start(dir: &Path) -> Result<(Ceiling, Vec<OsString>)> {
         let ca = dir.join("ceiling.crt");
-        let mut command = Command::new(kubeload);
+        let mut command = kubeload()?;
         let mut ceiling = Ceiling(command.args(["ceiling", "--ca-out"]).arg(&ca).stdout(Stdio::piped()).spawn()?);
         let mut line = String::new();
         BufReader::new(ceiling.0.stdout.as_mut().context("kubeload has no stdout")?).read_line(&mut line)?;

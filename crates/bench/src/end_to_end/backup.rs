@@ -11,7 +11,9 @@ use kube::api::{Api, PostParams};
 use serde_json::{from_value, json};
 
 use super::platform::{NAMESPACE, start_platform};
-use crate::procfs::status_field;
+use crate::figure::{kibibytes, kilobytes, megabytes};
+use crate::procfs::peak_resident;
+use crate::row::Row;
 use crate::scale::scaled;
 
 const OBJECTS: usize = 10_000;
@@ -19,7 +21,8 @@ const OBJECT_BYTES: usize = 100_000;
 const MAX_CONCURRENCY: usize = 16;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
     let config_maps = Api::<ConfigMap>::namespaced(client, NAMESPACE);
@@ -31,9 +34,9 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
     let count = scaled(OBJECTS);
     stream::iter(0..count as u64).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<()>().await?;
     for (name, arguments) in [
-        ("backup through the server", "backup served --kubeconfig kubeconfig"),
-        ("backup of the data directory", "backup direct --data-dir data"),
-        ("restore", "restore served --data-dir restored"),
+        ("Backup through the server", "backup served --kubeconfig kubeconfig"),
+        ("Backup of the data directory", "backup direct --data-dir data"),
+        ("Restore", "restore served --data-dir restored"),
     ] {
         let (started, before) = (Instant::now(), server.anonymous()?);
         let mut command = Command::new(binary);
@@ -41,14 +44,16 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         let (mut command_peak, mut server_peak) = (0, before);
         while child.try_wait()?.is_none() {
             // The command may have just exited.
-            command_peak = command_peak.max(status_field(child.id(), "VmHWM:").unwrap_or_default());
+            command_peak = command_peak.max(peak_resident(child.id()).unwrap_or_default());
             server_peak = server_peak.max(server.anonymous()?);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        ensure!(child.wait()?.success(), "the {name} failed");
+        ensure!(child.wait()?.success(), "{name} failed");
         let (elapsed, extra) = (started.elapsed(), server_peak - before);
-        let size = count * OBJECT_BYTES / 1_000_000;
-        println!("{name}, {size} MB: {elapsed:.1?}, {command_peak} KiB in the command, {extra} KiB more in the server");
+        Row::new(format!("{name}, {}", kilobytes((count * OBJECT_BYTES / 1000) as u64)), elapsed).report()?;
+        Row::new("The command's peak RSS plus the server's growth", kibibytes(command_peak + extra))
+            .under(megabytes(200))
+            .report()?;
     }
     Ok(())
 }

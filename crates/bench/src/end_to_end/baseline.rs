@@ -1,77 +1,47 @@
-//! Compares throughput with that of the `allot` binary in `ALLOT_BASELINE`, if that is set.
+//! Measures several sides in turns, such as this build and the last release.
 
-use std::path::Path;
-use std::time::Instant;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::server::Server;
+use crate::figure::{Figure, p50};
 use crate::scale::scaled;
 
-/// Rounds differ by more than the 5% that the comparison must show, so it needs many.
-const ROUNDS: usize = 9;
+/// The name of the `allot` binary in `ALLOT_BASELINE`.
+pub(super) const BASELINE: &str = "the last release";
 
-#[derive(Clone, Copy)]
-pub(super) struct Throughput {
-    per_second: f64,
-    /// The server's CPU time for each operation, in microseconds.
-    cpu: f64,
+pub(super) fn baseline_binary() -> Option<PathBuf> {
+    std::env::var_os("ALLOT_BASELINE").map(PathBuf::from)
 }
 
-impl Throughput {
-    /// Runs `work`, which consists of `count` operations.
-    pub(super) async fn of(server: &Server, count: usize, work: impl Future<Output = Result<()>>) -> Result<Self> {
-        let (started, cpu_before, count) = (Instant::now(), server.cpu_time()?, count as f64);
-        work.await?;
-        let per_second = count / started.elapsed().as_secs_f64();
-        Ok(Throughput { per_second, cpu: (server.cpu_time()? - cpu_before) * 1e6 / count })
-    }
-}
-
-/// Compares a binary with the baseline.
-pub(super) async fn compare<const N: usize>(
+/// Returns the median of each figure for `binary`, and for the baseline if there is one.
+pub(super) async fn with_baseline<const N: usize>(
     binary: &Path,
-    operations: [&str; N],
-    measure: impl AsyncFn(&Path) -> Result<[Throughput; N]>,
-) -> Result<()> {
-    let (binary, baseline) = (binary.to_string_lossy(), std::env::var("ALLOT_BASELINE").ok());
-    let binaries: Vec<&str> = std::iter::once(&*binary).chain(baseline.as_deref()).collect();
-    compare_sides(&binaries, operations, async |binary| measure(Path::new(binary)).await).await
+    rounds: usize,
+    measure: impl AsyncFn(&Path) -> Result<[Figure; N]>,
+) -> Result<[(Figure, Option<Figure>); N]> {
+    let baseline = baseline_binary();
+    let binaries: Vec<&Path> = std::iter::once(binary).chain(baseline.as_deref()).collect();
+    let sides = in_turns(&binaries, rounds, async |binary| Ok(measure(binary).await?.to_vec())).await?;
+    Ok(std::array::from_fn(|index| (sides[0][index], sides.get(1).map(|theirs| theirs[index]))))
 }
 
-/// Measures each side in each round, in alternating order. Prints the medians, and the first side's ratio to the second.
-pub(super) async fn compare_sides<const N: usize>(
-    sides: &[&str],
-    operations: [&str; N],
-    measure: impl AsyncFn(&str) -> Result<[Throughput; N]>,
-) -> Result<()> {
-    let mut sides: Vec<_> = sides.iter().map(|side| (*side, Vec::new())).collect();
-    for round in 0..scaled(ROUNDS) {
+/// Measures each side in each round, in rotating order. Returns the medians of each side's figures.
+pub(super) async fn in_turns<S: Copy>(
+    sides: &[S],
+    rounds: usize,
+    measure: impl AsyncFn(S) -> Result<Vec<Figure>>,
+) -> Result<Vec<Vec<Figure>>> {
+    let mut results: Vec<Vec<Vec<Figure>>> = vec![Vec::new(); sides.len()];
+    for round in 0..scaled(rounds) {
         for turn in 0..sides.len() {
-            let index = (round + turn) % sides.len();
-            let (side, results) = &mut sides[index];
-            results.push(measure(side).await?);
+            let side = (round + turn) % sides.len();
+            results[side].push(measure(sides[side]).await?);
         }
     }
-    for (index, operation) in operations.into_iter().enumerate() {
-        for (side, results) in &sides {
-            let [_, rate, _] = spread(results.iter().map(|it| it[index].per_second));
-            let [_, cpu, _] = spread(results.iter().map(|it| it[index].cpu));
-            println!("{operation}, {side}: {rate:.0}/s, {cpu:.1} µs of server CPU each");
-        }
-        if let [(_, ours), (_, theirs)] = &sides[..] {
-            let ratios =
-                ours.iter().zip(theirs).map(|(ours, theirs)| ours[index].per_second / theirs[index].per_second);
-            let [lowest, median, highest] = spread(ratios);
-            println!("{operation}: {median:.3} of the baseline's rate; rounds from {lowest:.3} to {highest:.3}");
-        }
-    }
-    Ok(())
+    Ok(results.iter().map(|rounds| medians(rounds)).collect())
 }
 
-/// Returns the minimum, the median and the maximum.
-fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    [0, values.len() / 2, values.len() - 1].map(|index| values[index])
+fn medians(rounds: &[Vec<Figure>]) -> Vec<Figure> {
+    (0..rounds[0].len()).map(|index| p50(&rounds.iter().map(|round| round[index]).collect::<Vec<_>>())).collect()
 }

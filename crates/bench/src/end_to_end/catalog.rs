@@ -1,4 +1,4 @@
-//! The `catalog` benchmark: the time, CPU and memory needed to re-render thousands of private profiles after their
+//! The `catalog` benchmark: the time and memory needed to re-render thousands of private profiles after their
 //! parent changes.
 
 use std::collections::HashSet;
@@ -16,6 +16,10 @@ use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use super::server::Server;
+use crate::figure::{grouped, kibibytes, megabytes, seconds};
+use crate::procfs::peak_resident;
+use crate::row::Row;
+use crate::scale::scaled;
 
 const CHILDREN: usize = 5_000;
 const NAMESPACES: usize = 100;
@@ -24,8 +28,6 @@ const IMAGES: usize = 10;
 const VERSIONS: usize = 40;
 const MAX_CONCURRENCY: usize = 16;
 const PAGE_SIZE: u32 = 250;
-/// The idle time before measuring steady-state memory.
-const IDLE_TIME: Duration = Duration::from_secs(20);
 const TIMEOUT: Duration = Duration::from_secs(300);
 const PARENT: &str = "central";
 
@@ -62,20 +64,19 @@ fn child(index: usize) -> Result<PrivateCloudProfile> {
         "spec": {"parent": PARENT, "machineTypes": [machine_type]}}))?)
 }
 
-/// Runs the benchmark.
-pub(crate) async fn catalog(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let server = Server::start(binary, dir.path()).await?;
     let client = server.client().await?;
     let profiles = Api::<CloudProfile>::all(client.clone());
-    let empty = megabytes(server.resident()?);
     profiles.create(&PostParams::default(), &parent()?).await?;
     let namespaces = Api::<Namespace>::all(client.clone());
     for number in 0..NAMESPACES {
         let namespace: Namespace = serde_json::from_value(json!({"metadata": {"name": format!("n{number}")}}))?;
         namespaces.create(&PostParams::default(), &namespace).await?;
     }
-    let (started, before) = (Instant::now(), server.cpu_time()?);
+    let started = Instant::now();
     let create = async |index: usize| {
         let api = Api::<PrivateCloudProfile>::namespaced(client.clone(), &format!("n{}", index % NAMESPACES));
         let body = serde_json::to_vec(&child(index)?)?;
@@ -84,65 +85,28 @@ pub(crate) async fn catalog(binary: &Path) -> Result<()> {
         client.request_text(request).await?;
         Ok::<_, anyhow::Error>(())
     };
-    futures::stream::iter(0..CHILDREN).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<Vec<()>>().await?;
+    futures::stream::iter(0..scaled(CHILDREN))
+        .map(create)
+        .buffer_unordered(MAX_CONCURRENCY)
+        .try_collect::<Vec<()>>()
+        .await?;
     wait_for_rendering(&client, TYPES + 1).await?;
-    println!(
-        "{CHILDREN} private profiles created and rendered in {:.1} s, {:.1} s of CPU time; resident {empty} MB before, {} MB now, on disk {} MB",
-        started.elapsed().as_secs_f64(),
-        server.cpu_time()? - before,
-        megabytes(server.resident()?),
-        disk_megabytes(dir.path())?
-    );
-    tokio::time::sleep(IDLE_TIME).await;
-    println!("{} s later: resident {} MB", IDLE_TIME.as_secs(), megabytes(server.resident()?));
+    Row::new(
+        format!("Creating, rendering and reading {} private profiles", grouped(scaled(CHILDREN))),
+        started.elapsed(),
+    )
+    .report()?;
 
     let mut updates = Updates::watch(&client).await?;
     let mut machines: Vec<Value> = (0..TYPES).map(machine).collect();
     machines.push(machine(TYPES));
     let patch = json!({"spec": {"machineTypes": machines}});
-    let (started, before) = (Instant::now(), server.cpu_time()?);
+    let started = Instant::now();
     profiles.patch(PARENT, &PatchParams::default(), &Patch::Merge(patch)).await?;
-    println!("the parent update took {:.2} s", started.elapsed().as_secs_f64());
-    let peak = updates.wait(&server).await?;
-    let (elapsed, spent) = (started.elapsed(), server.cpu_time()? - before);
-    println!(
-        "all statuses updated after {:.1} s, {spent:.1} s of CPU time ({:.2} ms each); resident {} MB at peak, {} MB now, on disk {} MB",
-        elapsed.as_secs_f64(),
-        spent * 1e3 / CHILDREN as f64,
-        megabytes(peak),
-        megabytes(server.resident()?),
-        disk_megabytes(dir.path())?
-    );
-    wait_for_rendering(&client, TYPES + 2).await?;
-    tokio::time::sleep(IDLE_TIME).await;
-    println!(
-        "{} s later: resident {} MB, on disk {} MB",
-        IDLE_TIME.as_secs(),
-        megabytes(server.resident()?),
-        disk_megabytes(dir.path())?
-    );
-    Ok(())
-}
-
-fn megabytes(kib: u64) -> u64 {
-    kib * 1024 / 1_000_000
-}
-
-fn disk_megabytes(dir: &Path) -> Result<u64> {
-    let mut bytes = 0;
-    let mut pending = vec![dir.to_owned()];
-    while let Some(current) = pending.pop() {
-        for entry in std::fs::read_dir(current)? {
-            let entry = entry?;
-            match entry.metadata() {
-                Ok(metadata) if metadata.is_dir() => pending.push(entry.path()),
-                Ok(metadata) => bytes += metadata.len(),
-                // Log segments can be deleted during the scan.
-                Err(_) => {}
-            }
-        }
-    }
-    Ok(bytes / 1_000_000)
+    updates.wait().await?;
+    Row::new("Updating them after a change of their parent", started.elapsed()).under(seconds(20.0)).report()?;
+    Row::new("Peak RSS", kibibytes(peak_resident(server.child.id())?)).under(megabytes(1000)).report()?;
+    check_rendered(&client, TYPES + 2).await
 }
 
 /// Polls until every rendered profile has `types` machine types.
@@ -170,7 +134,7 @@ async fn check_rendered(client: &Client, types: usize) -> Result<()> {
         }
         token = page["metadata"]["continue"].as_str().filter(|token| !token.is_empty()).map(str::to_owned);
         if token.is_none() {
-            ensure!(seen == CHILDREN, "found only {seen} profiles");
+            ensure!(seen == scaled(CHILDREN), "found only {seen} profiles");
             return Ok(());
         }
     }
@@ -192,17 +156,14 @@ impl Updates {
         Ok(Updates { events })
     }
 
-    /// Waits until every profile is updated. Returns the server's peak resident memory in KiB.
-    async fn wait(&mut self, server: &Server) -> Result<u64> {
-        let (mut seen, mut peak) = (HashSet::new(), 0);
-        while seen.len() < CHILDREN {
+    /// Waits until every profile is updated.
+    async fn wait(&mut self) -> Result<()> {
+        let (mut seen, count) = (HashSet::new(), scaled(CHILDREN));
+        while seen.len() < count {
             if let watcher::Event::Apply(profile) = self.events.try_next().await?.context("the watch ended")? {
                 seen.insert((profile.namespace(), profile.name_any()));
             }
-            if seen.len() % 50 == 0 {
-                peak = peak.max(server.resident()?);
-            }
         }
-        Ok(peak)
+        Ok(())
     }
 }

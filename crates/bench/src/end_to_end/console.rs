@@ -3,40 +3,56 @@
 
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _};
-use kube::Client;
+use allotment_testkit::issuer::Issuer;
+use anyhow::{Context as _, Result};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::PostParams;
-use serde_json::json;
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
-use tokio::net::TcpStream;
+use kube::{Api, Client};
+use serde_json::{from_value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
-use tokio::time::timeout;
 
-use super::platform::{MAX_CONCURRENCY, NAMESPACE, SAMPLES, api, api_in, object, start_platform, wait_for_clusters};
-use super::report;
-use crate::procfs::{resident, status_field};
+use super::console_client::Events;
+use super::load::concurrently;
+use super::platform::{DEDICATED, SAMPLES, api, api_in, object, start_platform_with, wait_for_clusters};
+use super::server::Server;
+use super::shared_console::{ISSUER_CA, measure_shared};
+use crate::figure::{grouped, kibibytes, maximum, megabytes, p50, seconds};
+use crate::procfs::peak_resident;
+use crate::row::Row;
+use crate::scale::scaled;
 
-const CLUSTERS: usize = 10_000;
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TENANTS: usize = 100;
+const CLUSTERS_PER_TENANT: usize = 100;
 /// Each view, and a text that only its complete rendering contains.
 const VIEWS: [(&str, &str); 5] = [
     ("/", "Capacity per Purpose"),
-    ("/clusters", "of 10000"),
-    ("/requests", "of 10000"),
-    ("/requests/figures/r0", "Conditions"),
-    ("/search?q=r99", "/requests/figures/r99"),
+    ("/clusters", "of COUNT"),
+    ("/requests", "of COUNT"),
+    ("/requests/team-0/r0", "Conditions"),
+    ("/search?q=r99", "/requests/team-0/r99"),
 ];
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let (server, client) = start_platform(binary, dir.path()).await?;
-    let creates = futures::stream::iter(0..CLUSTERS).map(|number| create(&client, NAMESPACE, number));
-    creates.buffer_unordered(MAX_CONCURRENCY).try_collect::<Vec<()>>().await?;
-    wait_for_clusters(&client, NAMESPACE, CLUSTERS).await?;
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let (dir, issuer) = (tempfile::tempdir()?, Issuer::start("allot").await?);
+    let issuer_ca = dir.path().join(ISSUER_CA);
+    let flags = issuer.apiserver_flags(&issuer_ca, "oidc:")?;
+    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+    let (server, client) = start_platform_with(binary, dir.path(), &flags).await?;
+    let tenants: Vec<String> = (0..scaled(TENANTS)).map(|number| format!("team-{number}")).collect();
+    for tenant in &tenants {
+        create_tenant(&client, tenant).await?;
+    }
+    measure_personal(binary, &server, &client, tenants.len() * CLUSTERS_PER_TENANT).await?;
+    measure_shared(binary, &server, dir.path(), &issuer, &tenants).await
+}
 
+/// Measures the console of an administrator, who sees all clusters.
+async fn measure_personal(binary: &Path, server: &Server, client: &Client, count: usize) -> Result<()> {
     let mut command = Command::new(binary);
     command.args(["console", "--kubeconfig"]).arg(&server.kubeconfig).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut console = command.kill_on_drop(true).spawn()?;
@@ -44,15 +60,22 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
     let url = BufReader::new(stdout).lines().next_line().await?.context("allot console printed no URL")?;
     let (host, token) = url.trim_start_matches("http://").split_once("/#token=").context("no token")?;
     let header = format!("authorization: Bearer {token}");
+    let (mut cold, mut warm) = (Vec::new(), Vec::new());
     for (path, text) in VIEWS {
+        let text = text.replace("COUNT", &count.to_string());
         let mut times = Vec::new();
         for _ in 0..=SAMPLES {
             let started = Instant::now();
-            Events::open(host, path, &header).await?.wait_for(text).await?;
+            Events::open(host, path, &header).await?.wait_for(&text).await?;
             times.push(started.elapsed());
         }
-        report(&format!("view {path} (first time: {:.2?})", times.remove(0)), &mut times);
+        cold.push(times[0]);
+        warm.push(p50(&times[1..]));
     }
+    Row::new(format!("The slowest view with {} clusters, p50 of {SAMPLES}", grouped(count)), maximum(&warm))
+        .under(seconds(1.0))
+        .beside("with a cold cache", maximum(&cold))
+        .report()?;
 
     let mut events = Events::open(host, "/requests", &header).await?;
     events.wait_for("Requests").await?;
@@ -62,19 +85,32 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         let name = format!("denied-{number:02}");
         let request = object("v1alpha1", "ClusterRequest", &name, json!({"purposes": ["unknown"]}))?;
         let started = Instant::now();
-        api(&client, "v1alpha1", "ClusterRequest").create(&PostParams::default(), &request).await?;
+        api(client, "v1alpha1", "ClusterRequest").create(&PostParams::default(), &request).await?;
         events.wait_for(&name).await?;
         times.push(started.elapsed());
     }
-    report("change to updated view", &mut times);
+    Row::new(format!("A change reaches an open view, p50 of {SAMPLES}"), p50(&times)).under(seconds(1.0)).report()?;
     let pid = console.id().context("the console has exited")?;
-    println!("console: resident {} MiB, peak {} MiB", resident(pid)? / 1024, status_field(pid, "VmHWM:")? / 1024);
-    Ok(())
+    Row::new("Peak RSS", kibibytes(peak_resident(pid)?)).under(megabytes(200)).report()
 }
 
-pub(super) async fn create(client: &Client, namespace: &str, number: usize) -> Result<()> {
+/// Creates a namespace with clusters, which the user of the same name can edit.
+async fn create_tenant(client: &Client, name: &str) -> Result<()> {
+    let namespace: Namespace = from_value(json!({"metadata": {"name": name}}))?;
+    Api::all(client.clone()).create(&PostParams::default(), &namespace).await?;
+    let binding: RoleBinding = from_value(json!({
+        "metadata": {"name": "edit"},
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "edit"},
+        "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": format!("oidc:{name}")}],
+    }))?;
+    Api::namespaced(client.clone(), name).create(&PostParams::default(), &binding).await?;
+    concurrently(0..CLUSTERS_PER_TENANT, async |number| create(client, name, number).await).await?;
+    wait_for_clusters(client, name, CLUSTERS_PER_TENANT).await
+}
+
+async fn create(client: &Client, namespace: &str, number: usize) -> Result<()> {
     let (name, params) = (format!("r{number}"), PostParams::default());
-    let request = object("v1alpha1", "ClusterRequest", &name, json!({"purposes": ["figures"]}))?;
+    let request = object("v1alpha1", "ClusterRequest", &name, json!({"purposes": [DEDICATED]}))?;
     api_in(client, namespace, "v1alpha1", "ClusterRequest").create(&params, &request).await?;
     let rules = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]);
     let spec = json!({"requestRef": {"name": name}, "ttl": "8h", "permissions": [{"rules": rules}]});
@@ -82,28 +118,4 @@ pub(super) async fn create(client: &Client, namespace: &str, number: usize) -> R
         .create(&params, &object("v1", "AccessRequest", &name, spec)?)
         .await?;
     Ok(())
-}
-
-/// Sends a request with one further header. It uses HTTP/1.0, whose responses are not chunked.
-pub(super) async fn get(host: &str, path: &str, header: &str) -> Result<TcpStream> {
-    let mut socket = TcpStream::connect(host).await?;
-    socket.write_all(format!("GET {path} HTTP/1.0\r\nhost: {host}\r\n{header}\r\n\r\n").as_bytes()).await?;
-    Ok(socket)
-}
-
-/// The event stream of one view.
-pub(super) struct Events(Lines<BufReader<TcpStream>>);
-
-impl Events {
-    pub(super) async fn open(host: &str, path: &str, header: &str) -> Result<Self> {
-        Ok(Events(BufReader::new(get(host, &format!("/api/views{path}"), header).await?).lines()))
-    }
-
-    pub(super) async fn wait_for(&mut self, text: &str) -> Result<()> {
-        let started = Instant::now();
-        while !timeout(TIMEOUT, self.0.next_line()).await??.context("the stream ended")?.contains(text) {
-            ensure!(started.elapsed() < TIMEOUT, "the view never contained {text:?}");
-        }
-        Ok(())
-    }
 }

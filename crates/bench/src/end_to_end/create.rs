@@ -11,22 +11,27 @@ use tempfile::{TempDir, tempdir};
 
 use super::rest::http_get;
 use super::server::client;
-use super::{STARTS, report};
+use crate::figure::{millis, p50};
+use crate::row::Row;
+use crate::scale::scaled;
 
+const STARTS: usize = 10;
 const CLUSTERS_PER_START: usize = 5;
 
-pub(super) async fn create(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let (mut cold, mut warm) = (Vec::new(), Vec::new());
-    for _ in 0..STARTS {
+    for _ in 0..scaled(STARTS) {
         let home = Home { binary, dir: tempdir()? };
         cold.push(home.first_call("first").await?);
         for number in 0..CLUSTERS_PER_START {
             warm.push(home.first_call(&format!("next-{number}")).await?);
         }
     }
-    report("create cluster to first call, nothing running", &mut cold);
-    report("create cluster to first call, platform running", &mut warm);
-    Ok(())
+    Row::new(format!("`allot create cluster` to first call, nothing running, p50 of {}", cold.len()), p50(&cold))
+        .under(millis(500))
+        .report()?;
+    Row::new(format!("The same on a running platform, p50 of {}", warm.len()), p50(&warm)).under(millis(100)).report()
 }
 
 /// An empty home directory. Dropping it stops its platform.

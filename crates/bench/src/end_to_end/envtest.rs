@@ -12,29 +12,32 @@ use anyhow::{Context as _, Result, ensure};
 use kube::{Client, Config};
 use tempfile::tempdir;
 
-use super::report;
+use super::kubernetes::{KUBE_APISERVER, upstream_programs};
 use super::rest::http_get;
 use super::server::client;
+use crate::figure::p50;
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
 
-const STARTS: usize = 10;
+const STARTS: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The certificates' lifetime in seconds.
 const LIFETIME: i64 = 3600;
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
-    let reference = PathBuf::from(std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?);
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let reference = upstream_programs()?;
     let assets = tempdir()?;
     let written = Command::new(binary).arg("envtest").arg(assets.path()).output()?;
     ensure!(written.status.success(), "{}", String::from_utf8_lossy(&written.stderr));
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    for _ in 0..STARTS {
+    for _ in 0..scaled(STARTS) {
         ours.push(start(assets.path()).await?);
         theirs.push(start(&reference).await?);
     }
-    report("allot envtest", &mut ours);
-    report("kube-apiserver with etcd", &mut theirs);
-    println!("{:.0} times as fast", theirs[STARTS / 2].div_duration_f64(ours[STARTS / 2]));
-    Ok(())
+    Row::new(format!("Starting as envtest does, p50 of {}", ours.len()), p50(&ours))
+        .versus(KUBE_APISERVER, p50(&theirs), Ratio::Faster(20.0))
+        .report()
 }
 
 /// Returns the time until the programs in `assets` are healthy and serve the `default` namespace.

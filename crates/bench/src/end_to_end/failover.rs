@@ -1,6 +1,7 @@
-//! Kills the leader of three replicas on etcd while clients use the other two. It needs `ALLOTMENT_KUBERNETES`.
+//! Kills or stops the leader of three replicas on etcd. It needs `ALLOTMENT_KUBERNETES`.
 
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -10,51 +11,84 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde_json::json;
-use tempfile::tempdir;
+use tempfile::{TempDir, tempdir};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::ROUNDS;
-use super::api::start_etcd;
-use super::platform::{request_kubeconfig, start_platform_with, watch_secrets};
+use super::baseline::{BASELINE, with_baseline};
+use super::kubernetes::start_etcd;
+use super::load::grant_all;
+use super::platform::{DEDICATED, request_kubeconfig, start_platform_with, watch_secrets};
 use super::rest::http_get;
 use super::server::Server;
+use crate::figure::{Figure, grouped, maximum, plain, seconds};
+use crate::row::Row;
+use crate::scale::scaled;
 
 /// The time that the clients run before the kill.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// The pause between a client's requests, which leaves CPU time for the failover.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
-const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
+const HANDOVERS: usize = 3;
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
+/// Kills the leader while clients use the other two replicas.
+#[tokio::main]
+pub(crate) async fn crash(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let etcd = start_etcd(dir.path()).await?;
     let url = etcd.etcd_url();
-    for round in 1..=ROUNDS {
-        let flags = ["--etcd-servers", &url, "--etcd-prefix", &format!("/round-{round}")];
-        let (granted, traffic) = timeout(ROUND_TIMEOUT, kill_leader(binary, &flags)).await.context("no failover")??;
-        println!(
-            "round {round}: new cluster usable after {granted:.1?}; {} of {} requests failed, longest gap {:.0?}",
-            traffic.iter().map(|client| client.errors.len()).sum::<usize>(),
-            traffic.iter().map(|client| client.requests).sum::<usize>(),
-            traffic.iter().map(|client| client.longest_gap).max().unwrap_or_default(),
-        );
-        for error in traffic.iter().filter_map(|client| client.errors.first()) {
-            println!("  a client's first error: {error}");
-        }
-    }
-    Ok(())
+    let (granted, traffic) =
+        timeout(TIMEOUT, kill_leader(binary, &["--etcd-servers", &url])).await.context("no failover")??;
+    let requests = grouped(traffic.iter().map(|client| client.requests).sum());
+    let failures: usize = traffic.iter().map(|client| client.failures).sum();
+    let gaps: Vec<_> = traffic.iter().map(|client| client.longest_gap).collect();
+    Row::new(format!("Failures among {requests} requests to the other replicas"), plain(failures as f64))
+        .exactly(0)
+        .report()?;
+    Row::new("Longest gap between a client's responses", maximum(&gaps)).report()?;
+    Row::new("From the kill to the first response of a newly requested cluster", granted).under(seconds(20.0)).report()
+}
+
+/// Stops the leader cleanly.
+#[tokio::main]
+pub(crate) async fn handover(binary: &Path) -> Result<()> {
+    let dir = tempdir()?;
+    let etcd = start_etcd(dir.path()).await?;
+    let url = etcd.etcd_url();
+    let [(ours, theirs)] = with_baseline(binary, HANDOVERS, async |binary| stop_leader(binary, &url).await).await?;
+    Row::new(format!("From the leader's SIGTERM to a grant by the next leader, p50 of {}", scaled(HANDOVERS)), ours)
+        .under(seconds(1.0))
+        .beside(BASELINE, theirs)
+        .report()
+}
+
+async fn stop_leader(binary: &Path, etcd_url: &str) -> Result<[Figure; 1]> {
+    let (dirs, prefix) = ([tempdir()?, tempdir()?, tempdir()?], format!("/{}", uuid::Uuid::new_v4()));
+    let flags = ["--etcd-servers", etcd_url, "--etcd-prefix", &prefix];
+    let (mut leader, survivors) = start_replicas(binary, &dirs, &flags).await?;
+    let admin = survivors[0].ready_client().await?;
+    grant_all(&admin, DEDICATED, 0..1, 1).await?;
+    let stopped = Instant::now();
+    let signal = format!("kill -TERM {}", leader.child.id());
+    ensure!(Command::new("sh").args(["-c", &signal]).status()?.success(), "cannot stop the leader");
+    // The old leader could still grant a request that arrives before its exit.
+    ensure!(leader.child.wait()?.success(), "the leader did not stop cleanly");
+    grant_all(&admin, DEDICATED, 1..2, 0).await?;
+    Ok([stopped.elapsed().into()])
+}
+
+/// Returns the leader and the other replicas. The leader acquires the Lease before they start.
+async fn start_replicas(binary: &Path, dirs: &[TempDir; 3], flags: &[&str]) -> Result<(Server, [Server; 2])> {
+    let (leader, _) = start_platform_with(binary, dirs[0].path(), flags).await?;
+    let second = Server::start_with(binary, dirs[1].path(), flags).await?;
+    Ok((leader, [second, Server::start_with(binary, dirs[2].path(), flags).await?]))
 }
 
 /// Returns the time from the kill to the first response of a newly requested cluster, and each client's traffic.
 async fn kill_leader(binary: &Path, flags: &[&str]) -> Result<(Duration, Vec<Traffic>)> {
     let dirs = [tempdir()?, tempdir()?, tempdir()?];
-    // The first replica acquires the Lease before the others start.
-    let (leader, _) = start_platform_with(binary, dirs[0].path(), flags).await?;
-    let survivors = [
-        Server::start_with(binary, dirs[1].path(), flags).await?,
-        Server::start_with(binary, dirs[2].path(), flags).await?,
-    ];
+    let (leader, survivors) = start_replicas(binary, &dirs, flags).await?;
     let admin = survivors[0].client().await?;
     let mut events = watch_secrets(&admin).await?;
     let existing = request_kubeconfig(&admin, &mut events, "existing").await?;
@@ -95,7 +129,7 @@ async fn connect(kubeconfig: Kubeconfig, replica: &Server) -> Result<Client> {
 #[derive(Default)]
 struct Traffic {
     requests: usize,
-    errors: Vec<kube::Error>,
+    failures: usize,
     /// The longest time without a successful response.
     longest_gap: Duration,
 }
@@ -122,7 +156,7 @@ async fn write_and_read(client: Client, id: usize, stop: &CancellationToken) -> 
                 ensure!(version >= acknowledged, "{name} has version {version} after {acknowledged} was acknowledged");
                 (acknowledged, last_success) = (version, Instant::now());
             }
-            Err(error) => traffic.errors.push(error),
+            Err(_) => traffic.failures += 1,
         }
         sleep(REQUEST_INTERVAL).await;
     }

@@ -7,14 +7,18 @@ use std::time::{Duration, Instant};
 
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, yaml};
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use tempfile::tempdir;
 
-use super::report;
+use crate::figure::{Figure, kibibytes, kilobytes, p50};
+use crate::procfs::peak_resident;
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
 
-const MEGABYTES: [usize; 2] = [1, 10];
+/// The size of the smaller file.
+const KILOBYTES: usize = 1000;
 const MACHINE_TYPES: usize = 200;
-const SAMPLES: usize = 5;
+const SAMPLES: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Writes objects as the content of a file.
@@ -27,46 +31,45 @@ const FORMS: [(&str, Encode); 4] = [
     ("UTF-16", |objects| format!("\u{feff}{}", documents(objects)).encode_utf16().flat_map(u16::to_le_bytes).collect()),
 ];
 
-pub(super) fn run(binary: &Path) -> Result<()> {
+pub(crate) fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let file = dir.path().join("profiles.yaml");
+    let mut lint = Command::new(binary);
+    lint.args(["catalog", "lint", "--strict"]).arg(&file);
+    let mut kubectl = Command::new(std::env::var_os("KUBECTL").context("KUBECTL is not set")?);
+    kubectl.args(["label", "--local", "a=b", "-o", "name", "-f"]).arg(&file);
+    let size = scaled(KILOBYTES);
     for (form, encode) in FORMS {
-        for megabytes in MEGABYTES {
-            let count = megabytes * 1_000_000 / encode(&[profile(0)]).len();
-            std::fs::write(&file, encode(&(0..count).map(profile).collect::<Vec<_>>()))?;
-            let name = format!("{form}, {megabytes} MB");
-            let mut lint = Command::new(binary);
-            measure(&format!("allot catalog lint, {name}"), lint.args(["catalog", "lint", "--strict"]).arg(&file))?;
-            if let Some(mut kubectl) = std::env::var_os("KUBECTL").map(Command::new) {
-                kubectl.args(["label", "--local", "a=b", "-o", "name", "-f"]).arg(&file);
-                measure(&format!("kubectl label --local, {name}"), &mut kubectl)?;
-            }
+        let count = (size * 1000).div_ceil(encode(&[profile(0)]).len());
+        let objects: Vec<_> = (0..10 * count).map(profile).collect();
+        std::fs::write(&file, encode(&objects[..count]))?;
+        let small = measure(&mut lint)?;
+        std::fs::write(&file, encode(&objects))?;
+        let (large, theirs) = (measure(&mut lint)?, measure(&mut kubectl)?);
+        for (index, name) in ["time", "peak RSS"].into_iter().enumerate() {
+            Row::new(format!("{form}, {}, {name}", kilobytes(10 * size as u64)), large[index])
+                .versus(&kilobytes(size as u64).to_string(), small[index], Ratio::Linear(10.0))
+                .beside("kubectl", theirs[index])
+                .report()?;
         }
     }
     Ok(())
 }
 
-fn measure(name: &str, command: &mut Command) -> Result<()> {
+/// Returns the median time and the peak memory.
+fn measure(command: &mut Command) -> Result<[Figure; 2]> {
     let (mut times, mut peak) = (Vec::new(), 0);
     for _ in 0..SAMPLES {
         let started = Instant::now();
         let mut child = command.stdout(Stdio::null()).spawn()?;
         while child.try_wait()?.is_none() {
-            peak = peak.max(peak_memory(child.id()).unwrap_or_default());
+            peak = peak.max(peak_resident(child.id()).unwrap_or_default());
             std::thread::sleep(POLL_INTERVAL);
         }
         times.push(started.elapsed());
-        ensure!(child.wait()?.success(), "{name} failed");
+        ensure!(child.wait()?.success(), "{command:?} failed");
     }
-    report(name, &mut times);
-    println!("peak memory: {peak} KiB");
-    Ok(())
-}
-
-/// Returns the highest resident memory so far in KiB, or `None` once the process has exited.
-fn peak_memory(pid: u32) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok())
+    Ok([p50(&times), kibibytes(peak)])
 }
 
 fn profile(index: usize) -> Value {

@@ -1,6 +1,6 @@
 //! Measures how long a change in a ProjectGroup takes to reach the copies in all of its projects.
 //!
-//! `PROJECTS` sets the size of the group. Twice as many projects exist outside it.
+//! Twice as many projects exist outside the group.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,19 +17,20 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{from_value, json};
 
 use super::platform::{MAX_CONCURRENCY, start_platform};
-use super::{ROUNDS, report};
+use crate::figure::{grouped, p50, seconds};
+use crate::row::Row;
+use crate::scale::scaled;
 
 const PROJECTS: usize = 1000;
+const ROUNDS: usize = 3;
 const NAME: &str = "figures";
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let count = std::env::var("PROJECTS").map_or(Ok(PROJECTS), |text| text.parse()).context("invalid PROJECTS")?;
     let dir = tempfile::tempdir()?;
-    let (server, client) = start_platform(binary, dir.path()).await?;
-    tokio::time::timeout(RUN_TIMEOUT, measure(&client, count)).await??;
-    println!("resident {} KiB, {:.1} CPU seconds", server.resident()?, server.cpu_time()?);
-    Ok(())
+    let (_server, client) = start_platform(binary, dir.path()).await?;
+    tokio::time::timeout(RUN_TIMEOUT, measure(&client, scaled(PROJECTS))).await?
 }
 
 async fn measure(client: &Client, count: usize) -> Result<()> {
@@ -53,8 +54,10 @@ async fn measure(client: &Client, count: usize) -> Result<()> {
         await_objects(&mut copies, count, |copy| copy.is_none()).await?;
         deleted.push(started.elapsed());
     }
-    for (change, mut times) in [("new", created), ("changed", changed), ("deleted", deleted)] {
-        report(&format!("a {change} binding reaches {count} projects"), &mut times);
+    for (change, times) in [("new", created), ("changed", changed), ("deleted", deleted)] {
+        Row::new(format!("A {change} binding reaches {} projects, p50 of {ROUNDS}", grouped(count)), p50(&times))
+            .under(seconds(2.0))
+            .report()?;
     }
     Ok(())
 }
@@ -70,16 +73,13 @@ async fn create_group(client: &Client, count: usize) -> Result<String> {
         anyhow::Ok(())
     };
     for batch in names.chunks(count) {
-        let started = Instant::now();
         let created = futures::stream::iter(batch).map(Ok).try_for_each_concurrent(MAX_CONCURRENCY, &create);
         let ready = await_objects(&mut events, count, |project| project.is_some_and(|it| it.status.is_some()));
         tokio::try_join!(created, ready)?;
-        println!("{count} more projects are ready in {:.2?}", started.elapsed());
     }
-    let (started, spec) = (Instant::now(), from_value(json!({"projects": names[..count]}))?);
+    let spec = from_value(json!({"projects": names[..count]}))?;
     let group = groups.create(&PostParams::default(), &ProjectGroup::new(NAME, spec)).await?;
     await_condition(groups, NAME, |group: Option<&ProjectGroup>| group.is_some_and(|it| it.status.is_some())).await?;
-    println!("a group of {count} projects is ready in {:.2?}", started.elapsed());
     Ok(group.namespace_name())
 }
 

@@ -1,4 +1,4 @@
-//! Benchmarks of logical clusters: nested control planes next to the `local` provider, and the cost of quotas.
+//! Nested control planes on the logical runtime.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -6,34 +6,26 @@ use std::time::{Duration, Instant};
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt};
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind, PostParams};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Client, ResourceExt};
-use serde_json::{Value, from_value, json};
+use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use super::baseline::{Throughput, compare};
-use super::platform::{
-    MAX_CONCURRENCY, NAMESPACE, OBJECT_BYTES, request_once, sample_latency, start_platform, watch_secrets,
-};
-use super::report;
-use super::server::Server;
-use crate::scale::scaled;
+use super::platform::{NAMESPACE, start_platform};
+use crate::figure::{grouped, kibibytes, kilobytes, millis, p50};
+use crate::row::Row;
+use crate::scale::{scaled, shortened};
 
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
-const WRITES: usize = 30_000;
-const READS: usize = 60_000;
 
-/// Measures the time from the first create to a ready control plane, the memory of each, and the writes while idle.
-pub(crate) async fn control_planes(binary: &Path) -> Result<()> {
+/// Measures the time from the first create to a ready control plane, and the memory of each.
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
-    println!("provider local, including access and the first call:");
-    sample_latency(&client, &mut watch_secrets(&client).await?, "local").await?;
-
     let planes = Api::<NestedControlPlane>::namespaced(client.clone(), NAMESPACE);
-    let mut events = watcher(planes.clone(), watcher::Config::default()).applied_objects().boxed();
+    let mut events = watcher(planes, watcher::Config::default()).applied_objects().boxed();
     let mut create_ready = async |name: &str| -> Result<Duration> {
         let started = Instant::now();
         let components = ComponentKind::ALL.map(|kind| create(&client, kind.kind(), name, json!({})));
@@ -47,23 +39,22 @@ pub(crate) async fn control_planes(binary: &Path) -> Result<()> {
             }
         }
     };
-    println!("first control plane: {:.1?}", create_ready("first").await?);
+    create_ready("first").await?;
     let before = server.resident()?;
     let mut times = Vec::new();
-    for count in [100, 1000] {
+    for count in [100, 1000].map(scaled) {
         while times.len() < count {
             times.push(create_ready(&format!("cp{}", times.len())).await?);
         }
-        report(&format!("{count} control planes, time to ready of the last 100"), &mut times[count - 100..]);
-        tokio::time::sleep(QUIET_PERIOD).await;
-        println!("{count} control planes: {} KiB each", server.resident()?.saturating_sub(before) / count as u64);
+        let (name, last) = (format!("Logical runtime with {} control planes", grouped(count)), scaled(100));
+        Row::new(format!("{name}, time to ready, p50 of the last {last}"), p50(&times[count - last..]))
+            .under(millis(50))
+            .report()?;
+        tokio::time::sleep(shortened(QUIET_PERIOD)).await;
+        Row::new("RSS for each", kibibytes(server.resident()?.saturating_sub(before)).per(count))
+            .under(kilobytes(300))
+            .report()?;
     }
-    let revision = async || -> Result<u64> {
-        Ok(planes.list(&ListParams::default().limit(1)).await?.metadata.resource_version.unwrap_or_default().parse()?)
-    };
-    let settled = revision().await?;
-    tokio::time::sleep(QUIET_PERIOD).await;
-    println!("writes in {QUIET_PERIOD:?} while idle: {}", revision().await? - settled);
     Ok(())
 }
 
@@ -72,28 +63,4 @@ async fn create(client: &Client, kind: &str, name: &str, spec: Value) -> Result<
     let object = DynamicObject::new(name, &resource).data(json!({"spec": spec}));
     Api::namespaced_with(client.clone(), NAMESPACE, &resource).create(&PostParams::default(), &object).await?;
     Ok(())
-}
-
-/// Measures create and GET throughput as a user of a logical cluster, to whom quotas and shares apply.
-pub(crate) async fn quota(binary: &Path) -> Result<()> {
-    let map = json!({"metadata": {"generateName": "m-"}, "data": {"text": "x".repeat(OBJECT_BYTES)}});
-    let (map, params): (ConfigMap, _) = (from_value(map)?, PostParams::default());
-    compare(binary, ["creates", "GETs"], async |binary| {
-        let dir = tempdir()?;
-        let (server, client) = start_platform(binary, dir.path()).await?;
-        let (_, inside) = request_once(&client, &mut watch_secrets(&client).await?, "quota").await?;
-        let maps = Api::namespaced(inside, "default");
-        let creates = throughput(&server, scaled(WRITES), || maps.create(&params, &map)).await?;
-        Ok([creates, throughput(&server, scaled(READS), || maps.get("kube-root-ca.crt")).await?])
-    })
-    .await
-}
-
-/// Makes `count` concurrent calls.
-async fn throughput<F>(server: &Server, count: usize, call: impl Fn() -> F) -> Result<Throughput>
-where
-    F: Future<Output = kube::Result<ConfigMap>>,
-{
-    let calls = futures::stream::iter(0..count).map(|_| call()).buffer_unordered(MAX_CONCURRENCY);
-    Throughput::of(server, count, calls.map_ok(drop).err_into().try_collect()).await
 }

@@ -1,7 +1,7 @@
 //! The memory of an idle platform, of logical clusters and of CRDs.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -10,60 +10,74 @@ use kube::api::{Api, ApiResource, DynamicObject, PostParams};
 use kube::core::GroupVersionKind;
 use serde_json::json;
 use tempfile::tempdir;
+use tokio::time::sleep;
 
-use super::ROUNDS;
-use super::platform::{
-    NAMESPACE, api, object, remove, request_once, sample_latency, start_platform, wait_for_clusters, watch_secrets,
-};
+use super::load::{create_request, fetch};
+use super::platform::{DEDICATED, NAMESPACE, SAMPLES, remove, sample_latency, start_platform, wait_for_clusters};
 use super::rest::http_get;
+use super::server::Server;
+use crate::figure::{Figure, grouped, kibibytes, kilobytes, p50};
+use crate::row::{Ratio, Row};
+use crate::scale::{scaled, shortened};
 
 const TENANTS: usize = 1000;
+const ROUNDS: usize = 3;
+const IDLE_TIME: Duration = Duration::from_secs(60);
+/// The time in which the server returns freed memory to the system.
+const SETTLE_TIME: Duration = Duration::from_secs(15);
 const CRDS: usize = 1000;
-const CLUSTERS_WITH_CRD: usize = 200;
 const OBJECTS: usize = 100;
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
-pub(super) async fn tenants(binary: &Path) -> Result<()> {
+/// Uses three servers, whose idle times overlap.
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
-    let mut events = watch_secrets(&client).await?;
-    sample_latency(&client, &mut events, "first").await?;
-    wait_for_clusters(&client, NAMESPACE, 0).await?;
-    let before = server.resident()?;
-    for round in 1..=ROUNDS {
-        let requests = api(&client, "v1alpha1", "ClusterRequest");
-        let started = Instant::now();
-        for index in 0..TENANTS {
-            let request = object("v1alpha1", "ClusterRequest", &format!("t{index}"), json!({"purposes": ["figures"]}))?;
-            requests.create(&PostParams::default(), &request).await?;
+    let before = churn_clusters(&server, &client).await?;
+    let released = async {
+        sleep(shortened(IDLE_TIME)).await;
+        let name = format!("RSS {IDLE_TIME:?} after creating and deleting those clusters {ROUNDS} times");
+        anyhow::Ok(Row::new(name, kibibytes(server.resident()?)).versus("the start", before, Ratio::AtMost(1.1)))
+    };
+    let (released, idle, crds) = tokio::try_join!(released, measure_idle(binary), measure_crds(binary))?;
+    [released, idle, crds].into_iter().try_for_each(Row::report)
+}
+
+/// Creates and deletes many clusters repeatedly. Returns the resident memory before that.
+async fn churn_clusters(server: &Server, client: &Client) -> Result<Figure> {
+    let first = p50(&sample_latency(client, "first", SAMPLES).await?);
+    wait_for_clusters(client, NAMESPACE, 0).await?;
+    let (before, count) = (server.resident()?, scaled(TENANTS));
+    for round in 0..ROUNDS {
+        let numbers = round * count..(round + 1) * count;
+        for number in numbers.clone() {
+            create_request(client, DEDICATED, number).await?;
         }
-        wait_for_clusters(&client, NAMESPACE, TENANTS).await?;
-        let loaded = server.resident()?;
-        println!(
-            "round {round}: {TENANTS} clusters in {:.1?}, resident {before} -> {loaded} KiB, {} KiB each",
-            started.elapsed(),
-            loaded.saturating_sub(before) / TENANTS as u64
-        );
-        if round == 1 {
-            sample_latency(&client, &mut events, "later").await?;
+        wait_for_clusters(client, NAMESPACE, count).await?;
+        if round == 0 {
+            let each = kibibytes(server.resident()?.saturating_sub(before)).per(count);
+            Row::new(format!("RSS per logical cluster, at {}", grouped(count)), each)
+                .under(kilobytes(100))
+                .headline()
+                .report()?;
+            let later = p50(&sample_latency(client, "later", SAMPLES).await?);
+            Row::new(format!("Request to first response at that size, p50 of {SAMPLES}"), later)
+                .versus("an empty platform", first, Ratio::AtMost(1.25))
+                .report()?;
         }
-        for index in 0..TENANTS {
-            remove(&client, &format!("t{index}")).await?;
+        for number in numbers {
+            remove(client, &format!("r{number}")).await?;
         }
-        wait_for_clusters(&client, NAMESPACE, 0).await?;
-        println!("round {round}: all deleted after {:.1?}, resident {} KiB", started.elapsed(), server.resident()?);
+        wait_for_clusters(client, NAMESPACE, 0).await?;
     }
-    tokio::time::sleep(Duration::from_secs(60)).await;
-    let after = server.resident()?;
-    println!("60 s later: resident {after} KiB, {:+.1} % of before", (after as f64 / before as f64 - 1.0) * 100.0);
-    Ok(())
+    Ok(kibibytes(before))
 }
 
 /// Measures memory after typical client activity: discovery, `kubectl explain`, one CRD and some custom resources.
-pub(super) async fn memory(binary: &Path) -> Result<()> {
+async fn measure_idle(binary: &Path) -> Result<Row> {
     let dir = tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
-    println!("at the start: {} KiB anonymous, {} KiB resident", server.anonymous()?, server.resident()?);
     for path in ["/api", "/apis"] {
         let request = http::Request::get(path).header(http::header::ACCEPT, AGGREGATED);
         client.request_text(request.body(Vec::new())?).await?;
@@ -80,62 +94,29 @@ pub(super) async fn memory(binary: &Path) -> Result<()> {
         });
         things.create(&PostParams::default(), &serde_json::from_value(thing)?).await?;
     }
-    tokio::time::sleep(Duration::from_secs(60)).await;
-    println!("60 s after the exercise: {} KiB anonymous, {} KiB resident", server.anonymous()?, server.resident()?);
-    Ok(())
+    sleep(shortened(IDLE_TIME)).await;
+    let name = format!("Anonymous memory {IDLE_TIME:?} after discovery, OpenAPI, one CRD and {OBJECTS} objects");
+    Ok(Row::new(name, kibibytes(server.anonymous()?)).under(kibibytes(16 * 1024)))
 }
 
-/// Measures the memory cost of CRDs: many small ones, the same one in many logical clusters, and one large one.
-pub(super) async fn crds(binary: &Path) -> Result<()> {
-    let dir = tempdir()?;
+async fn measure_crds(binary: &Path) -> Result<Row> {
+    let (dir, count) = (tempdir()?, scaled(CRDS));
     let (server, client) = start_platform(binary, dir.path()).await?;
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    let report_memory = |name: &str, count: usize, before: u64, after: u64| {
-        println!("{name}: {:.1} KiB each, n={count}", after.saturating_sub(before) as f64 / count as f64);
-    };
+    sleep(shortened(SETTLE_TIME)).await;
     let before = server.resident()?;
-    for index in 0..CRDS {
+    for index in 0..count {
         create_crd(&client, &small_crd(index)?).await?;
     }
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    report_memory("small CRDs", CRDS, before, server.resident()?);
-
-    let mut events = watch_secrets(&client).await?;
-    let mut clients = Vec::new();
-    for index in 0..CLUSTERS_WITH_CRD {
-        let (_, granted) = request_once(&client, &mut events, &format!("d{index}")).await?;
-        clients.push(granted);
-    }
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    let before = server.resident()?;
-    for granted in &clients {
-        create_crd(granted, &small_crd(0)?).await?;
-    }
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    report_memory("the same CRD in separate logical clusters", CLUSTERS_WITH_CRD, before, server.resident()?);
-
-    let large = large_crd()?;
-    let bytes = serde_json::to_vec(&large)?.len();
-    let before = server.resident()?;
-    let started = Instant::now();
-    create_crd(&client, &large).await?;
-    let created = started.elapsed();
-    let started = Instant::now();
-    let document = explain(&client, "apis/large.example/v1").await?;
-    println!(
-        "a CRD of {bytes} bytes: created in {created:.1?}, OpenAPI fetched in {:.1?} ({document} bytes)",
-        started.elapsed()
-    );
-    tokio::time::sleep(Duration::from_secs(15)).await;
-    println!("the large CRD uses {} KiB", server.resident()?.saturating_sub(before));
-    Ok(())
+    sleep(shortened(SETTLE_TIME)).await;
+    let each = kibibytes(server.resident()?.saturating_sub(before)).per(count);
+    Ok(Row::new(format!("RSS per small CRD, at {}", grouped(count)), each).under(kilobytes(100)))
 }
 
-/// Fetches the OpenAPI index and one document, as `kubectl explain` does. Returns the document's size in bytes.
-async fn explain(client: &Client, document: &str) -> Result<usize> {
+/// Fetches the OpenAPI index and one document, as `kubectl explain` does.
+async fn explain(client: &Client, document: &str) -> Result<()> {
     let index: serde_json::Value = serde_json::from_str(&client.request_text(http_get("/openapi/v3")?).await?)?;
     let url = index["paths"][document]["serverRelativeURL"].as_str().context("no such document")?;
-    Ok(client.request_text(http_get(url)?).await?.len())
+    fetch(client, url).await
 }
 
 /// Creates a CRD and checks that its resource is served.
@@ -152,29 +133,7 @@ fn small_crd(index: usize) -> Result<CustomResourceDefinition> {
         "name": {"type": "string", "maxLength": 63},
         format!("own{index}"): {"type": "string"}
     }});
-    crd("figures.example", &format!("Thing{index}"), spec)
-}
-
-/// Builds a CRD as large as cert-manager's: about 300 KB, with thousands of documented fields.
-fn large_crd() -> Result<CustomResourceDefinition> {
-    fn level(depth: usize, path: &str) -> serde_json::Value {
-        let mut properties = serde_json::Map::new();
-        for index in 0..7 {
-            let name = format!("field{index}");
-            let description = format!("What {path}.{name} is for, in a sentence as long as they are in practice.");
-            let property = if depth == 0 {
-                json!({"type": "string", "description": description})
-            } else {
-                level(depth - 1, &format!("{path}.{name}"))
-            };
-            properties.insert(name, property);
-        }
-        json!({"type": "object", "description": format!("All of {path}."), "properties": properties})
-    }
-    crd("large.example", "Large", level(3, "spec"))
-}
-
-fn crd(group: &str, kind: &str, spec: serde_json::Value) -> Result<CustomResourceDefinition> {
+    let (group, kind) = ("figures.example", format!("Thing{index}"));
     let plural = format!("{}s", kind.to_lowercase());
     Ok(serde_json::from_value(json!({
         "metadata": {"name": format!("{plural}.{group}")},

@@ -4,16 +4,18 @@ use std::path::Path;
 use std::process::Command;
 
 use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario, Size};
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use tempfile::tempdir;
 
-use super::report;
 use super::server::Server;
-use crate::procfs::status_field;
+use crate::figure::{kibibytes, maximum, p99, seconds};
+use crate::procfs::peak_resident;
+use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
 const SEED: u64 = 1;
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let mut command = Command::new("prlimit");
@@ -21,13 +23,22 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let server = Server::start_as(command, dir.path(), &[]).await?;
     let scenario = Scenario::set_up(&server.kubeconfig).await?;
     let size = if scaled(100) < 100 { Size::Short } else { Size::Long };
-    let each = Load::ALL.iter().map(|load| (format!("{load:?}"), std::slice::from_ref(load)));
-    let phases = [("quiet".to_owned(), &[][..])].into_iter().chain(each).chain([("all".to_owned(), &Load::ALL[..])]);
-    for (name, loads) in phases {
-        let mut observed = scenario.run(loads, SEED, size).await.with_context(|| format!("{name} failed"))?;
-        report(&format!("{name}, neighbor"), &mut observed.latencies);
-        report(&format!("{name}, revocation"), &mut observed.revocations);
-        println!("{name}: peak RSS {} MiB, {:?}", status_field(server.child.id(), "VmHWM:")? / 1024, observed.statuses);
+    let (mut latencies, mut revocations) = (Vec::new(), Vec::new());
+    for loads in std::iter::once(&Load::ALL[..0]).chain(Load::ALL.chunks(1)).chain([&Load::ALL[..]]) {
+        let observed = scenario.run(loads, SEED, size).await.with_context(|| format!("the loads {loads:?} failed"))?;
+        latencies.push(p99(&observed.latencies));
+        revocations.extend(observed.revocations);
     }
-    Ok(())
+    let [quiet, single @ .., all] = &latencies[..] else { bail!("a phase is missing") };
+    let (worst, load) =
+        single.iter().zip(Load::ALL).max_by(|a, b| a.0.value.total_cmp(&b.0.value)).context("no loads")?;
+    for (name, latency) in
+        [(format!("the worst single load, `{load:?}`"), worst), ("all loads at once".to_owned(), all)]
+    {
+        Row::new(format!("The neighbor's p99 under {name}"), *latency)
+            .versus("a quiet server", *quiet, Ratio::AtMost(5.0))
+            .report()?;
+    }
+    Row::new("The slowest revocation", maximum(&revocations)).under(seconds(1.0)).report()?;
+    Row::new("Peak RSS, with a limit of 1 GiB", kibibytes(peak_resident(server.child.id())?)).report()
 }

@@ -11,16 +11,18 @@ use anyhow::{Context as _, Result, ensure};
 use kube::config::Kubeconfig;
 
 use super::platform::start_platform_with;
-use super::report;
 use super::rest::get;
 use super::server::{Server, client};
+use crate::figure::p50;
+use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let channels = std::env::var("NODE_CHANNELS").context("run this under `cargo xtask node --empty`")?;
     // After a failure, the sandbox ends the nodes and removes their files.
     let dir = tempfile::tempdir()?.keep();
@@ -30,11 +32,9 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         scripted.push(measure_script()?);
         requested.push(measure_request(binary, &server, &format!("nodes-{round}")).await?);
     }
-    report("request to a Ready node with working DNS", &mut requested);
-    report("the script", &mut scripted);
-    let median = requested.len() / 2;
-    println!("ratio of the medians: {:.2}", requested[median].div_duration_f64(scripted[median]));
-    Ok(())
+    Row::new(format!("Request to a Ready node with working DNS, p50 of {}", requested.len()), p50(&requested))
+        .versus("a script", p50(&scripted), Ratio::AtMost(1.25))
+        .report()
 }
 
 async fn measure_request(binary: &Path, server: &Server, name: &str) -> Result<Duration> {

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use allotment_testkit::kubernetes::{Kubernetes, Options};
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kube::Client;
@@ -17,10 +16,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
+use super::kubernetes::{KUBE_APISERVER, start_kubernetes};
 use super::platform::start_platform;
 use super::rest::http_get;
 use super::server::client;
+use crate::figure::{Figure, grouped, kibibytes, rate};
 use crate::procfs::resident;
+use crate::row::{Ratio, Row};
+use crate::scale::{scaled, shortened};
 
 const CONCURRENCY: usize = 16;
 const ROUTES: usize = 5000;
@@ -29,47 +32,48 @@ const WARM_UP: Duration = Duration::from_secs(6);
 const CRD: &str = "CustomResourceDefinition";
 
 /// Measures the time and memory to install all projects in one cluster.
-pub(super) async fn install(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn install(binary: &Path) -> Result<()> {
     let manifests = load()?;
     let stages = stages(&manifests)?;
-    println!("{} objects", manifests.len());
-    let [ours, theirs] = on_both(binary, async |name, client, pids| {
+    let [ours, theirs] = on_both(binary, async |client, pids| {
         let started = Instant::now();
         for stage in &stages {
             apply(client, stage).await?;
         }
         let time = started.elapsed();
         let memory = pids.iter().map(|pid| resident(*pid)).sum::<Result<u64>>()?;
-        println!("{name}: installed in {time:.2?}, {} MiB resident", memory / 1024);
-        Ok((time, memory as f64))
+        Ok((Figure::from(time), kibibytes(memory)))
     })
     .await?;
-    println!("{:.1} times as fast, in {:.2} of the memory", theirs.0.div_duration_f64(ours.0), ours.1 / theirs.1);
-    Ok(())
+    Row::new(format!("Installing operators with {} objects", manifests.len()), ours.0)
+        .versus(KUBE_APISERVER, theirs.0, Ratio::Faster(5.0))
+        .report()?;
+    Row::new("RSS afterwards", ours.1).versus(KUBE_APISERVER, theirs.1, Ratio::AtMost(0.2)).report()
 }
 
 /// Measures the rate of creating HTTPRoutes, whose CRD has many validation rules.
-pub(super) async fn routes(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn routes(binary: &Path) -> Result<()> {
     let mut manifests = load()?;
     manifests.retain(|manifest| manifest.kind == CRD && manifest.name.ends_with(".gateway.networking.k8s.io"));
     ensure!(!manifests.is_empty(), "no file in OPERATORS contains Gateway API's CRDs");
-    let [ours, theirs] = on_both(binary, async |name, client, _| {
+    let [ours, theirs] = on_both(binary, async |client, _| {
         apply(client, &manifests).await?;
         // kube-apiserver delays creates during a CRD's first seconds, and compiles its rules on first use.
         let warm_up = Instant::now();
-        for number in (ROUTES..).take_while(|_| warm_up.elapsed() < WARM_UP) {
+        for number in (ROUTES..).take_while(|_| warm_up.elapsed() < shortened(WARM_UP)) {
             create_route(client, number, "?dryRun=All").await?;
         }
         let started = Instant::now();
-        let creates = futures::stream::iter(0..ROUTES).map(|number| create_route(client, number, ""));
+        let creates = futures::stream::iter(0..scaled(ROUTES)).map(|number| create_route(client, number, ""));
         creates.buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
-        let rate = ROUTES as f64 / started.elapsed().as_secs_f64();
-        println!("{name}: {rate:.0} HTTPRoutes/s, n={ROUTES}, {CONCURRENCY} at a time");
-        Ok(rate)
+        Ok(rate(scaled(ROUTES), started.elapsed()))
     })
     .await?;
-    println!("{:.1} times the rate", ours / theirs);
-    Ok(())
+    Row::new(format!("Creating {} HTTPRoutes, {CONCURRENCY} at a time", grouped(scaled(ROUTES))), ours)
+        .versus(KUBE_APISERVER, theirs, Ratio::AtLeast(3.0))
+        .report()
 }
 
 pub(super) async fn create_route(client: &Client, number: usize, query: &str) -> Result<()> {
@@ -93,7 +97,7 @@ pub(super) async fn create_route(client: &Client, number: usize, query: &str) ->
 }
 
 /// Runs `measure` on a new logical cluster and then on a new kube-apiserver, with the IDs of their processes.
-async fn on_both<T>(binary: &Path, measure: impl AsyncFn(&str, &Client, &[u32]) -> Result<T>) -> Result<[T; 2]> {
+async fn on_both<T>(binary: &Path, measure: impl AsyncFn(&Client, &[u32]) -> Result<T>) -> Result<[T; 2]> {
     let dir = tempdir()?;
     let (server, _) = start_platform(binary, dir.path()).await?;
     let kubeconfig = dir.path().join("logical.kubeconfig");
@@ -102,23 +106,13 @@ async fn on_both<T>(binary: &Path, measure: impl AsyncFn(&str, &Client, &[u32]) 
     let created = create.env("HOME", dir.path()).env("KUBECONFIG", &server.kubeconfig).output()?;
     ensure!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
     let logical = client(Kubeconfig::read_from(&kubeconfig)?).await?;
-    let ours = measure("logical cluster", &logical, &[server.child.id()]).await?;
+    let ours = measure(&logical, &[server.child.id()]).await?;
     drop(server);
 
-    let (kubernetes, admin) = start_kubernetes(dir.path()).await?;
-    let pids = [kubernetes.api_server_id().context("kube-apiserver is not running")?, kubernetes.etcd_id()];
-    Ok([ours, measure("kube-apiserver with etcd", &admin, &pids).await?])
-}
-
-pub(super) async fn start_kubernetes(dir: &Path) -> Result<(Kubernetes, Client)> {
-    let programs = std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?.into();
-    // With this flag, kube-apiserver does not dial the cluster IPs of Services that have no endpoints.
-    let flags = vec!["--enable-aggregator-routing=true".to_owned()];
-    let dir = dir.join("kubernetes");
-    let options = Options { programs, dir, controllers: false, quotas: false, durable: true, flags };
-    let kubernetes = Kubernetes::start(&options).await?;
+    let kubernetes = start_kubernetes(dir.path()).await?;
     let admin = client(Kubeconfig::read_from(kubernetes.kubeconfig())?).await?;
-    Ok((kubernetes, admin))
+    let pids = [kubernetes.api_server_id().context("kube-apiserver is not running")?, kubernetes.etcd_id()];
+    Ok([ours, measure(&admin, &pids).await?])
 }
 
 /// An object, encoded in advance so that the client costs little.

@@ -1,5 +1,5 @@
 //! The time and peak memory to load a payload, filter it and build its task graph, at two sizes. The peer is
-//! `$KUBECTL` reading the same files. `DOCUMENTS` overrides the smaller size.
+//! `$KUBECTL` reading the same files.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -12,31 +12,38 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use tempfile::tempdir;
 
-use super::report;
+use crate::figure::{Figure, grouped, kibibytes, maximum, megabytes, millis, p50};
+use crate::procfs::peak_resident;
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
 
 const DOCUMENTS: usize = 1200;
-const SAMPLES: usize = 5;
+const SAMPLES: usize = 3;
 
-pub(super) fn run(binary: &Path) -> Result<()> {
-    let base = std::env::var("DOCUMENTS").map_or(Ok(DOCUMENTS), |text| text.parse())?;
-    for documents in [base, 10 * base] {
-        let dir = tempdir()?;
-        let bytes = payload::generate(dir.path(), "1.0.0", documents)?;
-        let samples = (0..SAMPLES).map(|_| sample(binary, dir.path(), documents));
-        let (mut times, peaks): (Vec<_>, Vec<_>) = samples.collect::<Result<_>>()?;
-        report(&format!("load, filter and graph, {documents} documents, {:.1} MB", bytes as f64 / 1e6), &mut times);
-        if let Some(peak) = peaks.into_iter().flatten().max() {
-            println!("peak memory: {peak} KiB");
-        }
-        if let Some(kubectl) = std::env::var_os("KUBECTL") {
-            let started = Instant::now();
-            let mut command = Command::new(kubectl);
-            command.args(["label", "--local", "a=b", "-o", "name", "-f"]).arg(dir.path().join("release-manifests"));
-            ensure!(command.stdout(Stdio::null()).status()?.success(), "kubectl failed");
-            println!("kubectl label --local: {:.1?}", started.elapsed());
-        }
-    }
-    Ok(())
+pub(crate) fn run(binary: &Path) -> Result<()> {
+    let (dir, documents) = (tempdir()?, scaled(DOCUMENTS));
+    let [time, peak] = measure(binary, dir.path(), documents)?;
+    let mut kubectl = Command::new(std::env::var_os("KUBECTL").context("KUBECTL is not set")?);
+    kubectl.args(["label", "--local", "a=b", "-o", "name", "-f"]).arg(dir.path().join("release-manifests"));
+    let started = Instant::now();
+    ensure!(kubectl.stdout(Stdio::null()).status()?.success(), "kubectl failed");
+    let size = format!("{} documents", grouped(documents));
+    Row::new(format!("Load, filter and graph {size}, p50 of {SAMPLES}"), time)
+        .under(millis(300))
+        .beside("kubectl", Figure::from(started.elapsed()))
+        .report()?;
+    Row::new("Peak RSS", peak).under(megabytes(150)).report()?;
+    let [large_time, large_peak] = measure(binary, tempdir()?.path(), 10 * documents)?;
+    Row::new("The time at ten times the size", large_time).versus(&size, time, Ratio::Linear(10.0)).report()?;
+    Row::new("Peak RSS at that size", large_peak).versus(&size, peak, Ratio::Linear(10.0)).report()
+}
+
+/// Writes a payload, and returns the median time and the peak memory of loading it.
+fn measure(binary: &Path, dir: &Path, documents: usize) -> Result<[Figure; 2]> {
+    payload::generate(dir, "1.0.0", documents)?;
+    let samples = (0..SAMPLES).map(|_| sample(binary, dir, documents));
+    let (times, peaks): (Vec<Duration>, Vec<Option<u64>>) = samples.collect::<Result<_>>()?;
+    Ok([p50(&times), maximum(&peaks.into_iter().flatten().map(kibibytes).collect::<Vec<_>>())])
 }
 
 /// Times a whole `allot release list` process and the graph of its output. Also returns the process's peak memory.
@@ -47,8 +54,7 @@ fn sample(binary: &Path, payload: &Path, documents: usize) -> Result<(Duration, 
     let (mut stdout, mut output) = (child.stdout.take().context("no stdout")?, vec![0]);
     stdout.read_exact(&mut output)?;
     // The work is done, and the full pipe keeps the process alive unless the payload is tiny.
-    let status = std::fs::read_to_string(format!("/proc/{}/status", child.id()))?;
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
+    let peak = peak_resident(child.id()).ok();
     stdout.read_to_end(&mut output)?;
     ensure!(child.wait()?.success(), "allot release list failed");
     let loading = started.elapsed();

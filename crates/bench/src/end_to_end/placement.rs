@@ -1,6 +1,6 @@
 //! The `placement` benchmark: the time of one decision, and the rate at which Shoots are created and bound.
 //!
-//! It uses 300 Seeds, 3,000 projects, 500 SeedBindings and 20,000 Shoots. `SCALE=1` runs a fiftieth of that.
+//! It uses 300 Seeds, 3,000 projects, 500 SeedBindings and 20,000 Shoots.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -24,8 +24,12 @@ use tempfile::tempdir;
 use super::platform::{MAX_CONCURRENCY, start_platform};
 use super::rest::http_get;
 use super::server::Server;
+use crate::figure::{Figure, grouped, kibibytes, megabytes, millis, p50, per_second, rate};
+use crate::procfs::peak_resident;
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
 
-/// The default number of units. Each has one region, and the following numbers of objects.
+/// The number of units. Each has one region, and the following numbers of objects.
 const SCALE: usize = 50;
 const SEEDS: usize = 6;
 const PROJECTS: usize = 60;
@@ -36,12 +40,12 @@ const PROJECTS_PER_GROUP: usize = 4;
 const DECISIONS: usize = 2_000;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let scale = std::env::var("SCALE").map_or(Ok(SCALE), |text| text.parse()).context("invalid SCALE")?;
+    let scale = scaled(SCALE);
     let dir = tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
     tokio::time::timeout(TIMEOUT, prepare(&client, scale)).await??;
-    println!("{} Seeds, {} projects, {} bindings", scale * SEEDS, scale * PROJECTS, scale * GROUPS);
     tokio::time::timeout(TIMEOUT, throughput(&server, &client, scale)).await??;
     decisions(&client, scale).await
 }
@@ -81,29 +85,30 @@ async fn prepare(client: &Client, scale: usize) -> Result<()> {
     wait_for(client, "seedbindings", r#""copiedFrom":"#, scale * GROUPS * PROJECTS_PER_GROUP).await
 }
 
-/// Creates the Shoots, and reports the time until a watch has seen a tenth, half and all of them bound.
+/// Creates the Shoots, and reports the time until a watch has seen a tenth and all of them bound.
 async fn throughput(server: &Server, client: &Client, scale: usize) -> Result<()> {
     let path = format!("/apis/{API_VERSION}/shoots?watch=true&fieldSelector=status.seedName!%3D");
     let mut events = std::pin::pin!(client.request_stream(http_get(&path)?).await?.lines());
-    let (total, started, cpu_before) = (scale * SHOOTS, Instant::now(), server.cpu_time()?);
-    for range in [0..total / 10, total / 10..total / 2, total / 2..total] {
-        let (mut bound, mut peak) = (range.start, 0);
+    let (total, started, mut times) = (scale * SHOOTS, Instant::now(), Vec::new());
+    for range in [0..total / 10, total / 10..total] {
+        let mut bound = range.start;
         let watch = async {
             while bound < range.end {
                 let event = events.try_next().await?.context("the watch ended")?;
                 bound += usize::from(event.contains(r#""type":"ADDED""#));
-                if bound.is_multiple_of(SHOOTS / 10) {
-                    peak = server.resident()?.max(peak);
-                }
             }
             anyhow::Ok(())
         };
         tokio::try_join!(create_all(client, "Shoot", range.clone(), |index| shoot(index, scale)), watch)?;
-        let (seconds, cpu) = (started.elapsed().as_secs_f64(), server.cpu_time()? - cpu_before);
-        let (rate, megabytes) = (bound as f64 / seconds, peak * 1024 / 1_000_000);
-        println!("{bound} Shoots created and bound in {seconds:.2} s: {rate:.0}/s, {cpu:.1} s of CPU, {megabytes} MB");
+        times.push(started.elapsed());
     }
-    Ok(())
+    Row::new(format!("Creating and binding {} Shoots", grouped(total)), rate(total, times[1]))
+        .at_least(per_second(1000.0))
+        .report()?;
+    Row::new("The time for all of them", times[1])
+        .versus("the first tenth", Figure::from(times[0]), Ratio::Linear(10.0))
+        .report()?;
+    Row::new("Peak RSS", kibibytes(peak_resident(server.child.id())?)).under(megabytes(1000)).report()
 }
 
 /// Times single decisions on the final state, each with the preparation that a batch would share.
@@ -134,8 +139,7 @@ async fn decisions(client: &Client, scale: usize) -> Result<()> {
             ensure!(Scheduler::new(&snapshot, jiff::Timestamp::now()).place(&shoot).is_ok(), "no Seed is feasible");
             times.push(started.elapsed());
         }
-        times.sort();
-        println!("one decision, {strategy}: p50 {:.0?}, p99 {:.0?}", times[DECISIONS / 2], times[DECISIONS * 99 / 100]);
+        Row::new(format!("One decision with `{strategy}`, p50"), p50(&times)).under(millis(1)).report()?;
     }
     Ok(())
 }

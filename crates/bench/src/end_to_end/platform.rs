@@ -3,22 +3,23 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::Client;
-use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, ListParams, PostParams};
+use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, PostParams};
 use kube::config::Kubeconfig;
 use kube::core::GroupVersionKind;
 use kube::runtime::watcher;
 use serde_json::json;
 
-use super::report;
-use super::rest::http_get;
+use super::rest::{WAIT_TIMEOUT, http_get, wait_until};
 use super::server::Server;
 
 pub(super) const NAMESPACE: &str = "figures";
+/// The Purpose whose requests get a dedicated cluster.
+pub(super) const DEDICATED: &str = "figures";
 pub(super) const SAMPLES: usize = 20;
 pub(super) const MAX_CONCURRENCY: usize = 64;
 pub(super) const OBJECT_BYTES: usize = 600;
@@ -30,15 +31,12 @@ pub(super) async fn start_platform(binary: &Path, dir: &Path) -> Result<(Server,
 /// Starts a server, and creates the benchmark's namespace and its Purpose for dedicated clusters.
 pub(super) async fn start_platform_with(binary: &Path, dir: &Path, flags: &[&str]) -> Result<(Server, Client)> {
     let server = Server::start_with(binary, dir, flags).await?;
-    let client = server.client().await?;
-    while !client.request_text(http_get("/readyz")?).await.is_ok_and(|text| text == "ok") {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let client = server.ready_client().await?;
     let namespace: Namespace = serde_json::from_value(json!({"metadata": {"name": NAMESPACE}}))?;
     Api::all(client.clone()).create(&PostParams::default(), &namespace).await?;
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("cluster.openmcp.cloud", "v1alpha1", "Purpose"));
     let purposes: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
-    let purpose = object("v1alpha1", "Purpose", "figures", json!({"dedicated": true, "idleGrace": "0s"}))?;
+    let purpose = object("v1alpha1", "Purpose", DEDICATED, json!({"dedicated": true, "idleGrace": "0s"}))?;
     purposes.create(&PostParams::default(), &purpose).await?;
     Ok((server, client))
 }
@@ -80,7 +78,7 @@ pub(super) async fn request_once(client: &Client, events: &mut Secrets, name: &s
 
 /// Creates a ClusterRequest and an AccessRequest concurrently.
 pub(super) async fn create_request_and_access(client: &Client, name: &str) -> Result<()> {
-    create_request_with(client, name, json!({"purposes": ["figures"]})).await
+    create_request_with(client, name, json!({"purposes": [DEDICATED]})).await
 }
 
 pub(super) async fn create_request_with(client: &Client, name: &str, spec: serde_json::Value) -> Result<()> {
@@ -105,7 +103,9 @@ pub(super) async fn request_kubeconfig(client: &Client, events: &mut Secrets, na
 
 pub(super) async fn wait_for_kubeconfig(events: &mut Secrets, name: &str) -> Result<Kubeconfig> {
     loop {
-        let watcher::Event::Apply(secret) = events.try_next().await?.context("the watch ended")? else { continue };
+        let event = tokio::time::timeout(WAIT_TIMEOUT, events.try_next()).await;
+        let event = event.with_context(|| format!("the request {name} got no kubeconfig"))?;
+        let watcher::Event::Apply(secret) = event?.context("the watch ended")? else { continue };
         let owner = secret.metadata.owner_references.iter().flatten().any(|owner| owner.name == name);
         if let (true, Some(bytes)) = (owner, secret.data.as_ref().and_then(|data| data.get("kubeconfig"))) {
             return Ok(Kubeconfig::from_yaml(std::str::from_utf8(&bytes.0)?)?);
@@ -120,36 +120,21 @@ pub(super) async fn remove(client: &Client, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Requests a few clusters sequentially, reports the latency and deletes them.
-pub(super) async fn sample_latency(client: &Client, events: &mut Secrets, name: &str) -> Result<()> {
-    let mut times = Vec::new();
-    for index in 0..SAMPLES {
-        times.push(request_once(client, events, &format!("{name}{index}")).await?.0);
+/// Requests and deletes one cluster after another. Returns the times of [`request_once`].
+pub(super) async fn sample_latency(client: &Client, prefix: &str, count: usize) -> Result<Vec<Duration>> {
+    let (mut events, mut times) = (watch_secrets(client).await?, Vec::new());
+    for index in 0..count {
+        let name = format!("{prefix}-{index}");
+        times.push(request_once(client, &mut events, &name).await?.0);
+        remove(client, &name).await?;
     }
-    report(&format!("the {name} clusters"), &mut times);
-    for index in 0..SAMPLES {
-        remove(client, &format!("{name}{index}")).await?;
-    }
-    Ok(())
+    Ok(times)
 }
 
 pub(super) async fn wait_for_clusters(client: &Client, namespace: &str, expected: usize) -> Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(300);
-    loop {
-        let ready = clusters(client, namespace).await?;
-        if ready == expected {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            bail!("found {ready} ready clusters, expected {expected}");
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
-async fn clusters(client: &Client, namespace: &str) -> Result<usize> {
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("cluster.openmcp.cloud", "v1alpha1", "Cluster"));
-    let clusters: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
-    let list = clusters.list(&ListParams::default()).await?;
-    Ok(list.items.iter().filter(|cluster| cluster.data["status"]["phase"] == "Succeeded").count())
+    let path = format!("/apis/cluster.openmcp.cloud/v1alpha1/namespaces/{namespace}/clusters");
+    wait_until(&format!("{expected} ready clusters"), Duration::from_millis(100), async || {
+        Ok(client.request_text(http_get(&path)?).await?.matches(r#""phase":"Succeeded""#).count() == expected)
+    })
+    .await
 }

@@ -7,8 +7,10 @@ use anyhow::{Context as _, Result, ensure};
 use kube::Client;
 
 use super::rest::{get, items};
+use crate::figure::{kibibytes, plain};
+use crate::row::Row;
 
-/// Waits for `period`, and prints the usage of the Pods that have a container with one of these names.
+/// Waits for `period`, and reports the usage of the Pods that have a container with one of these names.
 pub(super) async fn report_usage(name: &str, host: &Client, containers: &[&str], period: Duration) -> Result<()> {
     let pods = get(host, "/api/v1/pods").await?;
     let selected =
@@ -22,8 +24,8 @@ pub(super) async fn report_usage(name: &str, host: &Client, containers: &[&str],
     tokio::time::sleep(period).await;
     let cpu = Duration::from_nanos(sum("cpuacct", "cpuacct.usage", "")? - before);
     let (memory, millicores) = (sum("memory", "memory.stat", "total_rss ")?, cpu.div_duration_f64(period) * 1e3);
-    println!("{name}, idle: {} KiB of anonymous memory, {millicores:.1} millicores", memory / 1024);
-    Ok(())
+    Row::new(format!("Idle anonymous memory of {name}"), kibibytes(memory / 1024)).report()?;
+    Row::new("Its idle CPU use, in millicores", plain(millicores)).report()
 }
 
 fn cgroup(controller: &str, uid: &str) -> Result<PathBuf> {

@@ -21,15 +21,17 @@ use kube::config::Kubeconfig;
 use serde_json::{Value, json};
 
 use super::pod_usage::report_usage;
-use super::report;
 use super::rest::{get, wait_until};
 use super::server::{Server, client};
+use crate::figure::p50;
+use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
 const ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const QUIET_PERIOD: Duration = Duration::from_secs(30);
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     ensure!(std::env::var_os("ALLOTMENT_NODE").is_some(), "run this benchmark under `cargo xtask node`");
     import_images()?;
@@ -52,16 +54,16 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         if round == 0 {
             tokio::time::sleep(QUIET_PERIOD / 2).await;
             let containers = ComponentKind::ALL.map(ComponentKind::program);
-            report_usage("a control plane in Pods", &host, &containers, QUIET_PERIOD).await?;
+            report_usage("an upstream control plane in Pods", &host, &containers, QUIET_PERIOD).await?;
         }
         let objects = export()?;
         kubectl("delete ncp c")?;
         script.push(replay(&objects)?);
     }
-    report("kubernetes runtime, request to first call", &mut first_call);
-    report("kubernetes runtime, request to ready", &mut runtime);
-    report("script that applies the same objects", &mut script);
-    Ok(())
+    Row::new("Kubernetes runtime, request to first call", p50(&first_call)).report()?;
+    Row::new(format!("Kubernetes runtime, request to ready, p50 of {}", runtime.len()), p50(&runtime))
+        .versus("a script", p50(&script), Ratio::AtMost(1.25))
+        .report()
 }
 
 fn import_images() -> Result<()> {

@@ -17,16 +17,19 @@ use serde_json::{Value, from_value, json};
 use tokio::time::{sleep, timeout};
 
 use super::platform::{NAMESPACE, start_platform};
-use super::report;
 use super::rest::http_get;
+use crate::figure::p50;
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
 
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 3;
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let (mut managed, mut direct) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
+    for _ in 0..scaled(ROUNDS) {
         let dir = tempfile::tempdir()?;
         let data = dir.path().join("data");
         let (server, client) = start_platform(binary, dir.path()).await?;
@@ -39,10 +42,9 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         let uid = uid.context("the control plane is not ready; check `allot assets list`")??;
         direct.push(timeout(READY_TIMEOUT, start_directly(&data.join("control-planes").join(uid))).await??);
     }
-    report("process runtime, request to ready", &mut managed);
-    report("the same programs, started directly", &mut direct);
-    println!("ratio of the medians: {:.2}", managed[ROUNDS / 2].div_duration_f64(direct[ROUNDS / 2]));
-    Ok(())
+    Row::new(format!("Process runtime, request to ready, p50 of {}", managed.len()), p50(&managed))
+        .versus("a script", p50(&direct), Ratio::AtMost(1.25))
+        .report()
 }
 
 /// Creates a control plane, waits until it is ready, and returns its UID.

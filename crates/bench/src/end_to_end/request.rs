@@ -5,21 +5,21 @@ use std::path::Path;
 use anyhow::Result;
 use tempfile::tempdir;
 
-use super::platform::{remove, request_once, start_platform, watch_secrets};
-use super::report;
+use super::platform::{sample_latency, start_platform};
+use crate::figure::{millis, p50, p99};
+use crate::row::Row;
+use crate::scale::scaled;
 
 const REQUESTS: usize = 300;
 
-pub(super) async fn request(binary: &Path) -> Result<()> {
-    let dir = tempdir()?;
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let (dir, count) = (tempdir()?, scaled(REQUESTS));
     let (_server, client) = start_platform(binary, dir.path()).await?;
-    let mut events = watch_secrets(&client).await?;
-    let mut times = Vec::new();
-    for index in 0..REQUESTS {
-        let name = format!("r{index}");
-        times.push(request_once(&client, &mut events, &name).await?.0);
-        remove(&client, &name).await?;
-    }
-    report("request to 200 from the new cluster", &mut times);
-    Ok(())
+    let times = sample_latency(&client, "sample", count).await?;
+    Row::new(format!("Request to first response from the new cluster, p50 of {count}"), p50(&times))
+        .under(millis(50))
+        .headline()
+        .report()?;
+    Row::new("The same, p99", p99(&times)).under(millis(250)).report()
 }

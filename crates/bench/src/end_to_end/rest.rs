@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use http::Method;
 use kube::Client;
 use serde_json::Value;
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) fn http_get(path: &str) -> Result<http::Request<Vec<u8>>> {
     Ok(http::Request::get(path).body(Vec::new())?)
@@ -22,6 +22,12 @@ pub(super) async fn send(client: &Client, method: Method, path: &str, body: &Val
     let media = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
     let request = http::Request::builder().method(method).uri(path).header(http::header::CONTENT_TYPE, media);
     Ok(client.request(request.body(body.to_string().into_bytes())?).await?)
+}
+
+/// Returns the store's revision, which every write in any logical cluster increments.
+pub(super) async fn store_revision(client: &Client) -> Result<u64> {
+    let list = get(client, "/api/v1/namespaces?limit=1").await?;
+    Ok(list["metadata"]["resourceVersion"].as_str().context("the list has no version")?.parse()?)
 }
 
 pub(super) fn items(list: &Value) -> &[Value] {

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 
+use super::rest::{http_get, wait_until};
 use crate::procfs::{resident, status_field};
 
 /// Clock ticks per second in `/proc`.
@@ -50,6 +51,14 @@ impl Server {
 
     pub(super) async fn client(&self) -> Result<Client> {
         client(Kubeconfig::read_from(&self.kubeconfig)?).await
+    }
+
+    /// Waits until all readiness checks pass, and returns the administrator's client.
+    pub(super) async fn ready_client(&self) -> Result<Client> {
+        let client = self.client().await?;
+        let is_ready = async || Ok(client.request_text(http_get("/readyz")?).await.is_ok());
+        wait_until("the platform to be ready", Duration::from_millis(1), is_ready).await?;
+        Ok(client)
     }
 
     /// Returns the resident memory in KiB.

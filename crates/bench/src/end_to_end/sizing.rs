@@ -11,29 +11,30 @@ use std::time::{Duration, Instant};
 use allotment_testkit::kubernetes::Kubernetes;
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{Api, PostParams};
 use kube::runtime::watcher;
 use kube::{Client, ResourceExt as _};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::tempdir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::api::start_etcd;
+use super::kubernetes::{start_etcd, upstream_programs};
+use super::load::{concurrently, create_config_map};
 use super::platform::{
-    MAX_CONCURRENCY, OBJECT_BYTES, Secrets, create_request_and_access, request_once, start_platform_with, watch_secrets,
+    MAX_CONCURRENCY, Secrets, create_request_and_access, request_once, start_platform_with, watch_secrets,
 };
 use super::server::Server;
+use crate::figure::{grouped, kibibytes, plain, rate};
 use crate::procfs::resident;
+use crate::row::Row;
+use crate::scale::scaled;
 
-const STEPS: usize = 2;
-const CLUSTERS_PER_STEP: usize = 1000;
+const CLUSTERS: usize = 2000;
 const CONFIG_MAPS: usize = 10_000;
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
-const KIB: f64 = 1024.0;
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
     let etcd = Etcd::start(dir.path()).await?;
     let url = etcd.member.etcd_url();
@@ -44,26 +45,16 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
     let (_, cluster) = request_once(&client, &mut events, "objects").await?;
     let measure = async || Usage::measure(&etcd, &leader, binary, &flags).await;
 
-    let mut before = measure().await?;
-    println!("at the start:\n{}", before.totals());
-    for step in 0..STEPS {
-        let numbers = step * CLUSTERS_PER_STEP..(step + 1) * CLUSTERS_PER_STEP;
-        let started = Instant::now();
-        timeout(STEP_TIMEOUT, create_clusters(&client, &mut events, numbers.clone())).await.context("no access")??;
-        let rate = CLUSTERS_PER_STEP as f64 / started.elapsed().as_secs_f64();
-        let after = measure().await?;
-        println!("{} clusters, created at {rate:.0}/s:\n{}", numbers.end, after.totals());
-        println!("{}", after.growth(&before, CLUSTERS_PER_STEP));
-        before = after;
-    }
+    let (empty, count, started) = (measure().await?, scaled(CLUSTERS), Instant::now());
+    timeout(STEP_TIMEOUT, create_clusters(&client, &mut events, 0..count)).await.context("no access")??;
+    Row::new(format!("Creating {} clusters", grouped(count)), rate(count, started.elapsed())).report()?;
+    let with_clusters = measure().await?;
+    with_clusters.report_growth(&empty, "cluster", count)?;
 
-    let started = Instant::now();
-    let json_bytes = create_config_maps(cluster).await?;
-    let rate = CONFIG_MAPS as f64 / started.elapsed().as_secs_f64();
-    let after = measure().await?;
-    println!("{CONFIG_MAPS} ConfigMaps with {json_bytes} bytes of JSON, created at {rate:.0}/s:\n{}", after.totals());
-    println!("{}", after.growth(&before, CONFIG_MAPS));
-    Ok(())
+    let count = scaled(CONFIG_MAPS);
+    let creates = concurrently(0..count, async |number| create_config_map(&cluster, number).await).await?;
+    Row::new(format!("Creating {} objects", grouped(count)), creates).report()?;
+    measure().await?.report_growth(&with_clusters, "object", count)
 }
 
 /// Requests the numbered clusters with access, and waits for all their kubeconfigs.
@@ -85,33 +76,20 @@ async fn create_clusters(client: &Client, events: &mut Secrets, numbers: Range<u
     Ok(())
 }
 
-/// Creates the ConfigMaps, and returns the size of one as JSON.
-async fn create_config_maps(cluster: Client) -> Result<usize> {
-    let config_maps: Api<ConfigMap> = Api::namespaced(cluster, "default");
-    let create = async |number: usize| {
-        let body =
-            json!({"metadata": {"name": format!("object-{number}")}, "data": {"text": "x".repeat(OBJECT_BYTES)}});
-        config_maps.create(&PostParams::default(), &serde_json::from_value(body)?).await?;
-        anyhow::Ok(())
-    };
-    futures::stream::iter(0..CONFIG_MAPS).map(create).buffer_unordered(MAX_CONCURRENCY).try_collect::<()>().await?;
-    Ok(serde_json::to_vec(&config_maps.get("object-0").await?)?.len())
-}
-
 /// The resources that the installation uses. Sizes are in KiB.
 struct Usage {
-    keys: f64,
-    revision: f64,
+    keys: u64,
+    revision: u64,
     /// The size of etcd's database with the history since the previous measurement.
-    with_history: f64,
+    with_history: u64,
     /// The size of etcd's database after compaction and defragmentation.
-    live: f64,
+    live: u64,
     /// The RSS of etcd before compaction, which includes the mapped database.
-    etcd_memory: f64,
+    etcd_memory: u64,
     /// The anonymous memory of the leader.
-    leader_memory: f64,
+    leader_memory: u64,
     /// The anonymous memory of a new replica when it is ready.
-    standby_memory: f64,
+    standby_memory: u64,
     startup: Duration,
 }
 
@@ -120,9 +98,9 @@ impl Usage {
     async fn measure(etcd: &Etcd, leader: &Server, binary: &Path, flags: &[&str]) -> Result<Usage> {
         let (dir, started) = (tempdir()?, Instant::now());
         let standby = Server::start_with(binary, dir.path(), flags).await?;
-        let (startup, standby_memory) = (started.elapsed(), standby.anonymous()? as f64);
+        let (startup, standby_memory) = (started.elapsed(), standby.anonymous()?);
         drop(standby);
-        let (leader_memory, etcd_memory) = (leader.anonymous()? as f64, resident(etcd.member.etcd_id())? as f64);
+        let (leader_memory, etcd_memory) = (leader.anonymous()?, resident(etcd.member.etcd_id())?);
         let with_history = etcd.database_size().await?;
         let listed = etcd.query(&["get", "--prefix", "/allotment/", "--limit=1"]).await?;
         let (keys, revision) = (number(&listed, "/count")?, number(&listed, "/header/revision")?);
@@ -132,33 +110,21 @@ impl Usage {
         Ok(Usage { keys, revision, with_history, live, etcd_memory, leader_memory, standby_memory, startup })
     }
 
-    fn totals(&self) -> String {
-        format!(
-            "  total: {} keys, {:.1} MiB live; memory of etcd {:.0} MiB, the leader {:.0} MiB, a standby {:.0} MiB; \
-             new replica ready in {:.2?}",
-            self.keys,
-            self.live / KIB,
-            self.etcd_memory / KIB,
-            self.leader_memory / KIB,
-            self.standby_memory / KIB,
-            self.startup
-        )
-    }
-
-    /// Describes the growth since `before` for each of `count` items.
-    fn growth(&self, before: &Usage, count: usize) -> String {
-        let each = |after: f64, before: f64| (after - before) / count as f64;
-        format!(
-            "  each: {:.1} keys, {:.1} writes, {:.1} KiB live, {:.1} KiB with history; memory of etcd {:.1} KiB, \
-             the leader {:.1} KiB, a standby {:.1} KiB",
-            each(self.keys, before.keys),
-            each(self.revision, before.revision),
-            each(self.live, before.live),
-            each(self.with_history, before.live),
-            each(self.etcd_memory, before.etcd_memory),
-            each(self.leader_memory, before.leader_memory),
-            each(self.standby_memory, before.standby_memory)
-        )
+    /// Reports the growth since `before` for each of `count` items.
+    fn report_growth(&self, before: &Usage, item: &str, count: usize) -> Result<()> {
+        let size = |after: u64, before: u64| kibibytes(after.saturating_sub(before));
+        for (name, growth) in [
+            ("Keys in etcd", plain(self.keys.saturating_sub(before.keys) as f64)),
+            ("Writes", plain((self.revision - before.revision) as f64)),
+            ("Compacted database size", size(self.live, before.live)),
+            ("Database size with history", size(self.with_history, before.live)),
+            ("RSS of etcd", size(self.etcd_memory, before.etcd_memory)),
+            ("Anonymous memory of the leader", size(self.leader_memory, before.leader_memory)),
+            ("Anonymous memory of a new standby", size(self.standby_memory, before.standby_memory)),
+        ] {
+            Row::new(format!("{name}, per {item}"), growth.per(count)).report()?;
+        }
+        Row::new("Startup of a new replica afterwards", self.startup).report()
     }
 }
 
@@ -170,13 +136,12 @@ struct Etcd {
 
 impl Etcd {
     async fn start(dir: &Path) -> Result<Etcd> {
-        let programs = std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?;
-        Ok(Etcd { member: start_etcd(dir).await?, etcdctl: Path::new(&programs).join("etcdctl") })
+        Ok(Etcd { member: start_etcd(dir).await?, etcdctl: upstream_programs()?.join("etcdctl") })
     }
 
     /// Returns the size in KiB that counts against etcd's quota.
-    async fn database_size(&self) -> Result<f64> {
-        Ok(number(&self.query(&["endpoint", "status"]).await?, "/0/Status/dbSize")? / KIB)
+    async fn database_size(&self) -> Result<u64> {
+        Ok(number(&self.query(&["endpoint", "status"]).await?, "/0/Status/dbSize")? / 1024)
     }
 
     async fn query(&self, arguments: &[&str]) -> Result<Value> {
@@ -192,6 +157,6 @@ impl Etcd {
     }
 }
 
-fn number(response: &Value, pointer: &str) -> Result<f64> {
-    response.pointer(pointer).and_then(Value::as_f64).with_context(|| format!("etcdctl printed no {pointer}"))
+fn number(response: &Value, pointer: &str) -> Result<u64> {
+    response.pointer(pointer).and_then(Value::as_u64).with_context(|| format!("etcdctl printed no {pointer}"))
 }

@@ -8,27 +8,31 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams, PostParams};
+use kube::config::Kubeconfig;
 use kube::{Api, Client};
 use serde_json::json;
 use tempfile::tempdir;
 use tokio::time::{sleep, timeout};
 
-use super::operators::{Manifest, apply, create_route, load, stages, start_kubernetes};
+use super::kubernetes::start_kubernetes;
+use super::operators::{Manifest, apply, create_route, load, stages};
 use super::platform::{
-    SAMPLES, Secrets, api, create_request_with, object, remove, request_once, start_platform, wait_for_kubeconfig,
-    watch_secrets,
+    DEDICATED, SAMPLES, Secrets, api, create_request_with, object, remove, request_once, start_platform,
+    wait_for_kubeconfig, watch_secrets,
 };
-use super::report;
 use super::rest::http_get;
 use super::server::client;
-use crate::scale::scaled;
+use crate::figure::{Figure, grouped, kibibytes, maximum, millis, p50};
+use crate::row::{Ratio, Row};
+use crate::scale::{scaled, shortened};
 
 const COPIES: [usize; 2] = [100, 1000];
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time in which the server returns freed memory to the system.
-const SETTLE_SECS: usize = 15;
+const SETTLE_TIME: Duration = Duration::from_secs(15);
 
-pub(super) async fn run(binary: &Path) -> Result<()> {
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
     let (stages, dir) = (stages(&load()?)?, tempdir()?);
     let (server, platform) = start_platform(binary, dir.path()).await?;
     let mut events = watch_secrets(&platform).await?;
@@ -43,11 +47,9 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         times.push(started.elapsed());
         remove(&platform, &name).await?;
     }
-    report("request to the first HTTPRoute in a copy", &mut times);
-    let median = times[SAMPLES / 2];
 
     let settled_memory = async || {
-        sleep(Duration::from_secs(scaled(SETTLE_SECS) as u64)).await;
+        sleep(shortened(SETTLE_TIME)).await;
         server.anonymous()
     };
     let (before, mut existing) = (settled_memory().await?, 0);
@@ -58,20 +60,20 @@ pub(super) async fn run(binary: &Path) -> Result<()> {
         }
         existing = count;
         let after = settled_memory().await?;
-        let each = after.saturating_sub(before) / count as u64;
-        println!("{count} unchanged copies, each with access: {before} -> {after} KiB anonymous, {each} KiB each");
+        let name = format!("Anonymous memory per unchanged copy with access, at {}", grouped(count));
+        Row::new(name, kibibytes(after.saturating_sub(before)).per(count)).under(kibibytes(300)).report()?;
     }
     drop(server);
 
-    let (_kubernetes, admin) = start_kubernetes(dir.path()).await?;
+    let kubernetes = start_kubernetes(dir.path()).await?;
+    let admin = client(Kubeconfig::read_from(kubernetes.kubeconfig())?).await?;
     let started = Instant::now();
     install(&admin, &stages).await?;
-    let installed = started.elapsed();
     create_route(&admin, 0, "").await?;
-    let total = started.elapsed();
-    println!("running kube-apiserver: installed in {installed:.2?}, first HTTPRoute after {total:.2?}");
-    println!("the median copy is {:.0} times as fast", total.div_duration_f64(median));
-    Ok(())
+    Row::new(format!("Request to the first HTTPRoute in a copy, p50 of {SAMPLES}"), p50(&times))
+        .under(millis(100))
+        .versus("installing on kube-apiserver", Figure::from(started.elapsed()), Ratio::Faster(100.0))
+        .report()
 }
 
 async fn install(client: &Client, stages: &[Vec<Manifest>]) -> Result<()> {
@@ -102,9 +104,7 @@ async fn take_under_load(platform: &Client, source: &Client) -> Result<()> {
         anyhow::Ok(())
     };
     tokio::try_join!(writes, async { take(platform).await.map(|()| is_taken.set(true)) })?;
-    report("writes to the source before the snapshot", &mut before);
-    report("writes to the source during the snapshot", &mut during);
-    Ok(())
+    Row::new("The slowest write to the source meanwhile", maximum(&during)).beside("before", maximum(&before)).report()
 }
 
 async fn take(platform: &Client) -> Result<()> {
@@ -117,18 +117,14 @@ async fn take(platform: &Client) -> Result<()> {
         snapshot = snapshots.get("golden").await?.data;
     }
     let content = &snapshot["status"]["content"];
-    println!(
-        "snapshot of {} objects, {} bytes: ready in {:.1?}",
-        content["objects"],
-        content["bytes"],
-        started.elapsed()
-    );
-    Ok(())
+    Row::new(format!("Taking a snapshot of {} objects", content["objects"]), started.elapsed())
+        .under(millis(500))
+        .report()
 }
 
 /// Requests a copy and access to it, and returns a client with a new connection.
 async fn copy(platform: &Client, events: &mut Secrets, name: &str) -> Result<Client> {
-    create_request_with(platform, name, json!({"purposes": ["figures"], "snapshotRef": {"name": "golden"}})).await?;
+    create_request_with(platform, name, json!({"purposes": [DEDICATED], "snapshotRef": {"name": "golden"}})).await?;
     let kubeconfig = timeout(TIMEOUT, wait_for_kubeconfig(events, name)).await;
     client(kubeconfig.with_context(|| format!("the copy {name} was not granted"))??).await
 }

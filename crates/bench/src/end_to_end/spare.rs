@@ -15,15 +15,18 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::platform::{request_once, start_platform, watch_secrets};
-use super::report;
+use crate::figure::{Figure, millis, p50};
+use crate::row::Row;
+use crate::scale::scaled;
 
 /// With the first cluster and the last spare, this stays below the profile's `maxClusters`.
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 3;
 const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Idle time for a new spare. Its controller manager is still starting controllers when it first reports ready.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (server, client) = start_platform(binary, dir.path()).await?;
@@ -43,18 +46,18 @@ async fn measure(client: &Client) -> Result<()> {
     // The scheduler must see the trait before the first request.
     sleep(SETTLE_TIME).await;
     let mut events = watch_secrets(client).await?;
-    report("without a spare, request to first call", &mut [request_once(client, &mut events, "cold").await?.0]);
+    let cold = Figure::from(request_once(client, &mut events, "cold").await?.0);
 
     configure(json!({"warm": 1, "namespace": "allot-clusters"})).await?;
     let is_ready_spare = |cluster: &Cluster| cluster.spec.tenants.is_empty() && is_provisioned(cluster);
     let mut times = Vec::new();
-    for round in 0..ROUNDS {
+    for round in 0..scaled(ROUNDS) {
         while !clusters.list(&ListParams::default()).await?.iter().any(is_ready_spare) {
             sleep(POLL_INTERVAL).await;
         }
         sleep(SETTLE_TIME).await;
         times.push(request_once(client, &mut events, &format!("warm{round}")).await?.0);
     }
-    report("from a spare, request to first call", &mut times);
-    Ok(())
+    let name = format!("Upstream control plane from a spare, request to first call, p50 of {}", times.len());
+    Row::new(name, p50(&times)).under(millis(250)).beside("without a spare", cold).report()
 }

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::end_to_end::platform::{NAMESPACE, start_platform};
 use crate::end_to_end::pods::{import_image, output};
-use crate::end_to_end::rest::{get, send, wait_until};
+use crate::end_to_end::rest::{get, http_get, send, wait_until};
 use crate::end_to_end::server::{Server, client};
 
 pub(super) const HOST: &str = "lab";
@@ -68,6 +68,13 @@ impl<'a> Bench<'a> {
         let traits = json!({"spec": {"traits": [{"trait": allotment_api::traits::COMPUTE}]}});
         let path = "/apis/cluster.openmcp.cloud/v1alpha1/purposes/figures";
         send(&self.platform, Method::PATCH, path, &traits).await.map(drop)
+    }
+
+    /// Returns the sum of the matching series of a metric of the host's API server.
+    pub(super) async fn host_metric(&self, name: &str, matches: impl Fn(&str) -> bool) -> Result<u64> {
+        let metrics = self.host.request_text(http_get("/metrics")?).await?;
+        let series = metrics.lines().filter(|line| line.starts_with(name) && matches(line));
+        Ok(series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum())
     }
 
     /// Waits until the host has no Pods, and has finished deleting namespaces.

@@ -7,12 +7,15 @@ use anyhow::{Result, ensure};
 
 use super::bench::{Bench, POLL_INTERVAL, run_deployment};
 use super::kwok::simulate_nodes;
+use crate::figure::{Figure, grouped};
+use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
 const PODS: usize = 1000;
 /// Makes the test node keep the default rate limits of kube-controller-manager.
 const DEFAULT_RATE_LIMITS: &str = "NODE_DEFAULT_RATE_LIMITS";
 
+#[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     ensure!(std::env::var_os(DEFAULT_RATE_LIMITS).is_some(), "start the test node with {DEFAULT_RATE_LIMITS}=1");
     let bench = Bench::start(binary).await?;
@@ -20,14 +23,12 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
 
     let started = Instant::now();
     run_deployment(&bench.host, "web", pods, POLL_INTERVAL).await?;
-    let direct = started.elapsed();
-    println!("rollout of {pods} Pods on the host: {direct:.1?}");
+    let direct = Figure::from(started.elapsed());
 
     let cluster = bench.create_cluster("rollout", " --pods").await?;
-    let (started, cpu_before) = (Instant::now(), bench.server.cpu_time()?);
+    let started = Instant::now();
     run_deployment(&cluster, "web", pods, POLL_INTERVAL).await?;
-    let (virtual_, cpu) = (started.elapsed(), bench.server.cpu_time()? - cpu_before);
-    println!("rollout of {pods} Pods in a virtual cluster: {virtual_:.1?}, {cpu:.1} s of the platform's CPU");
-    println!("ratio: {:.2}", virtual_.div_duration_f64(direct));
-    Ok(())
+    Row::new(format!("A Deployment of {} Pods", grouped(pods)), started.elapsed())
+        .versus("the host", direct, Ratio::AtMost(1.0))
+        .report()
 }

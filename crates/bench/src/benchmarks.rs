@@ -1,0 +1,99 @@
+//! The list of benchmarks. `cargo xtask bench` reads it from `allotment-bench --list`.
+
+use std::path::Path;
+
+use anyhow::Result;
+use serde::Serialize;
+
+use crate::components::{decisions, empty_tenants, renders, store};
+use crate::end_to_end::virtual_clusters::{idle, pod_memory, rollout};
+use crate::end_to_end::{
+    api, apply, backup, catalog, console, create, envtest, failover, files, fleet, grants, groups, large_platforms,
+    logical, memory, neighbor, nodes, operators, payload, placement, pods, process, request, shares, sizing, snapshots,
+    spare, startup, steady, versions,
+};
+
+pub(crate) const BENCHMARKS: &[Benchmark] = &[
+    Benchmark::new("ready", "platform", startup::ready),
+    Benchmark::new("many", "platform", startup::many),
+    Benchmark::new("request", "platform", request::run),
+    Benchmark::new("grants", "platform", grants::shared),
+    Benchmark::new("dedicated", "platform", grants::dedicated),
+    Benchmark::new("arrivals", "platform", grants::arrivals),
+    Benchmark::new("memory", "platform", memory::run),
+    Benchmark::new("catalog", "platform", catalog::run),
+    Benchmark::new("api", "api", api::embedded),
+    Benchmark::new("etcd", "api", api::on_etcd),
+    Benchmark::new("versions", "api", versions::run),
+    Benchmark::new("failover", "replicas", failover::crash),
+    Benchmark::new("handover", "replicas", failover::handover),
+    Benchmark::new("sizing", "sizing", sizing::run),
+    Benchmark::new("shares", "shares", shares::run),
+    Benchmark::new("neighbor", "shares", neighbor::run),
+    Benchmark::new("backup", "backup", backup::run),
+    Benchmark::new("console", "console", console::run),
+    Benchmark::new("create", "control-planes", create::run),
+    Benchmark::new("process", "control-planes", process::run).needs(Need::Programs),
+    Benchmark::new("pods", "control-planes", pods::run).needs(Need::Node),
+    Benchmark::new("spare", "control-planes", spare::run).needs(Need::Programs),
+    Benchmark::new("logical", "control-planes", logical::run),
+    Benchmark::new("steady", "control-planes", steady::run).needs(Need::Programs),
+    Benchmark::new("virtual", "virtual", idle::run).needs(Need::Node),
+    Benchmark::new("rollout", "virtual", rollout::run).needs(Need::RateLimitedKwok),
+    Benchmark::new("pod-memory", "virtual", pod_memory::run).needs(Need::Kwok),
+    Benchmark::new("nodes", "nodes", nodes::run).needs(Need::Sandbox),
+    Benchmark::new("placement", "placement", placement::run),
+    Benchmark::new("groups", "placement", groups::run),
+    Benchmark::new("payload", "releases", payload::run),
+    Benchmark::new("apply", "releases", apply::run),
+    Benchmark::new("fleet", "releases", fleet::run),
+    Benchmark::new("envtest", "operators", envtest::run),
+    Benchmark::new("routes", "operators", operators::routes).needs(Need::Operators),
+    Benchmark::new("operators", "operators", operators::install).needs(Need::Operators),
+    Benchmark::new("snapshots", "operators", snapshots::run).needs(Need::Operators),
+    Benchmark::new("files", "manifests", files::run),
+    Benchmark::new("landscape", "large", large_platforms::landscape),
+    Benchmark::new("clusters", "large", large_platforms::clusters),
+    Benchmark::new("decisions", "components", |_| decisions::run()),
+    Benchmark::new("renders", "components", |_| renders::run()),
+    Benchmark::new("empty-tenants", "components", |_| empty_tenants::run()),
+    Benchmark::new("store", "components", |_| store::run()),
+];
+
+#[derive(Serialize)]
+pub(crate) struct Benchmark {
+    pub(crate) name: &'static str,
+    /// The generated part of the documentation that shows the rows.
+    table: &'static str,
+    need: Option<Need>,
+    /// Takes the path of the `allot` binary.
+    #[serde(skip)]
+    pub(crate) run: fn(&Path) -> Result<()>,
+}
+
+/// What `cargo xtask bench` must provide, beside kubectl, kubeload, kube-apiserver and etcd.
+#[derive(Clone, Copy, Serialize)]
+enum Need {
+    /// The upstream programs in the platform's search path.
+    Programs,
+    /// The manifests in `OPERATORS`.
+    Operators,
+    /// An empty sandbox.
+    Sandbox,
+    /// The test node.
+    Node,
+    /// The test node and kwok.
+    Kwok,
+    /// The same, with the default rate limits of kube-controller-manager.
+    RateLimitedKwok,
+}
+
+impl Benchmark {
+    const fn new(name: &'static str, table: &'static str, run: fn(&Path) -> Result<()>) -> Benchmark {
+        Benchmark { name, table, need: None, run }
+    }
+
+    const fn needs(self, need: Need) -> Benchmark {
+        Benchmark { need: Some(need), ..self }
+    }
+}
