@@ -1,130 +1,161 @@
-//! Builds a release and runs the benchmarks of `docs/reference/benchmarks.md`.
+//! Builds a release, runs the benchmarks of `crates/bench`, and publishes the results of a full run.
 
-use std::ffi::OsString;
-use std::path::PathBuf;
+mod pages;
+mod provenance;
+mod results;
+
+use std::path::{Path, PathBuf, absolute};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use clap::builder::PossibleValuesParser;
+use serde::Deserialize;
 
-use crate::run::{all, cargo, root, run, step, target_dir};
-use crate::{assets, node};
-
-/// The benchmarks in `crates/bench/src/end_to_end`.
-const END_TO_END: &[&str] = &[
-    "ready",
-    "many",
-    "request",
-    "grants",
-    "arrivals",
-    "quota",
-    "watches",
-    "neighbor",
-    "memory",
-    "definitions",
-    "tenants",
-    "versions",
-    "catalog",
-    "api",
-    "etcd",
-    "failover",
-    "sizing",
-    "backup",
-    "create",
-    "completion",
-    "process",
-    "pods",
-    "virtual",
-    "first-pod",
-    "nodes",
-    "rollout",
-    "pod-memory-100",
-    "pod-memory-1000",
-    "spare",
-    "logical",
-    "steady",
-    "placement",
-    "groups",
-    "payload",
-    "apply",
-    "fleet",
-    "envtest",
-    "routes",
-    "operators",
-    "snapshots",
-    "files",
-    "landscape",
-    "console",
-    "shared-console",
-];
-
-/// The benchmarks in `crates/bench/src/components`, with their arguments.
-const COMPONENTS: &[(&str, &[&str])] =
-    &[("decisions", &[]), ("empty-tenants", &["3000"]), ("admissions", &[]), ("throughput", &[]), ("large", &[])];
+use self::results::{Outcome, Report, Saved};
+use crate::release::archive::sha256;
+use crate::run::{all, cargo, info, output, root, run, step, target_dir};
+use crate::{assets, baseline, node};
 
 /// `cargo xtask bench`
 #[derive(Args)]
 pub(crate) struct Bench {
-    /// The benchmarks to run [default: all]
-    #[arg(value_parser = PossibleValuesParser::new(names()))]
+    /// The benchmarks whose results to print [default: run all, and write their results to the documentation]
     names: Vec<String>,
     /// Measure this allot binary instead of the one that is built
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", requires = "names")]
     binary: Option<PathBuf>,
+    /// Also measure the last release, as a full run does. It is built once, unless ALLOT_BASELINE names its binary
+    #[arg(long)]
+    baseline: bool,
 }
 
-fn names() -> impl Iterator<Item = &'static str> {
-    END_TO_END.iter().copied().chain(COMPONENTS.iter().map(|(name, ..)| *name))
+/// An entry of the list in `crates/bench/src/benchmarks.rs`, which describes the fields.
+#[derive(Deserialize)]
+struct Benchmark {
+    name: String,
+    table: String,
+    need: Option<Need>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+enum Need {
+    Programs,
+    Operators,
+    Sandbox,
+    Node,
+    Kwok,
+    RateLimitedKwok,
+}
+
+/// The programs of a run.
+struct Binaries {
+    bench: PathBuf,
+    allot: PathBuf,
+    baseline: Option<PathBuf>,
 }
 
 /// Runs the selected benchmarks one after another. A failure does not stop the others.
 pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
-    let is_selected = |name: &&str| arguments.names.is_empty() || arguments.names.iter().any(|other| other == name);
     step("release build", || run(cargo().args(["build", "--locked", "--release", "--workspace", "--bins"])))?;
-    let release = target_dir().join("release");
-    let binary = std::path::absolute(arguments.binary.clone().unwrap_or_else(|| release.join("allot")))?;
-    let programs = assets::kubernetes()?;
-    let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
-    let bench = release.join("allotment-bench");
-    let run_one = |name: &str| {
-        if let Some((_, arguments)) = COMPONENTS.iter().find(|(component, ..)| *component == name) {
-            return run(Command::new(&bench).arg(name).args(*arguments).current_dir(root()));
-        }
-        let line: [OsString; 3] = [bench.clone().into(), name.into(), binary.clone().into()];
-        if ["pods", "virtual", "first-pod"].contains(&name) {
-            return run(node::command()?.args(&line));
-        }
-        if name == "nodes" {
-            return run(node::empty_command()?.args(&line).current_dir(root()));
-        }
-        if name == "rollout" || name.starts_with("pod-memory-") {
-            let limits = (name == "rollout").then_some(("NODE_DEFAULT_RATE_LIMITS", "1"));
-            return run(node::command()?.env("KWOK", assets::kwok()?.canonicalize()?).envs(limits).args(&line));
-        }
-        let mut command = Command::new(&line[0]);
-        command.args(&line[1..]).current_dir(root()).env("KUBECTL", &kubectl).env("KUBELOAD", release.join("kubeload"));
-        // With these programs in its search path, a platform's first start also runs them to learn their versions.
-        if ["process", "spare", "steady"].contains(&name) {
-            command.env("KUBEBUILDER_ASSETS", &programs);
-        }
-        run(command.env("ALLOTMENT_KUBERNETES", &programs))
+    let bench = absolute(target_dir())?.join("release/allotment-bench");
+    let benchmarks = select(&bench, &arguments.names)?;
+    let is_full = arguments.names.is_empty() && std::env::var_os("ALLOT_BENCH_PERCENT").is_none();
+    let baseline = match std::env::var_os("ALLOT_BASELINE") {
+        Some(path) => Some(absolute(path)?),
+        None => (is_full || arguments.baseline).then(baseline::ensure_binary).transpose()?,
     };
-    all(names().filter(is_selected).map(|name| step(name, || run_one(name))))
+    let allot = absolute(arguments.binary.clone().unwrap_or_else(|| bench.with_file_name("allot")))?;
+    let binaries = Binaries { bench, allot, baseline };
+    if is_full {
+        return step("all benchmarks", || publish(&benchmarks, &binaries));
+    }
+    run_each(&benchmarks, |benchmark| run(&mut benchmark.command(&binaries)?))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn select(bench: &Path, names: &[String]) -> Result<Vec<Benchmark>> {
+    let mut benchmarks: Vec<Benchmark> = serde_json::from_str(&output(Command::new(bench).arg("--list"))?)?;
+    let known: Vec<&str> = benchmarks.iter().map(|benchmark| benchmark.name.as_str()).collect();
+    for name in names {
+        ensure!(known.contains(&name.as_str()), "no benchmark is named {name}; choose from {}", known.join(", "));
+    }
+    benchmarks.retain(|benchmark| names.is_empty() || names.contains(&benchmark.name));
+    Ok(benchmarks)
+}
 
-    #[test]
-    fn runs_every_published_benchmark() {
-        let page = std::fs::read_to_string(root().join("docs/reference/benchmarks.md")).unwrap();
-        let (page, _) = page.split_once("## Build").unwrap();
-        let published: Vec<&str> = page.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
-        assert!(published.contains(&"ready"));
-        let unknown: Vec<_> =
-            published.iter().filter(|row| **row != "NAME" && names().all(|name| name != **row)).collect();
-        assert!(unknown.is_empty(), "no benchmark is named {unknown:?}");
+fn run_each(benchmarks: &[Benchmark], run_one: impl Fn(&Benchmark) -> Result<()>) -> Result<()> {
+    all(benchmarks.iter().map(|benchmark| {
+        if let Some(reason) = benchmark.missing_input() {
+            info(&format!("{} is not run: {reason}", benchmark.name));
+            return Ok(());
+        }
+        step(&benchmark.name, || run_one(benchmark))
+    }))
+}
+
+/// Runs the benchmarks that have no saved rows for this build, and writes the pages unless one fails.
+fn publish(benchmarks: &[Benchmark], binaries: &Binaries) -> Result<()> {
+    let (hash, machine) = (sha256(&binaries.allot)?, provenance::machine()?);
+    let dir = absolute(target_dir())?.join("bench").join(&hash);
+    let setup = format!("{machine}\n{:?}", binaries.baseline.as_deref().map(sha256).transpose()?);
+    let saved = Saved::open(&dir, &setup, &provenance::describe_run(&machine)?)?;
+    info(&format!("the rows are saved in {}; remove it to measure everything again", dir.display()));
+    let render = || {
+        let reports: Result<Vec<_>> = benchmarks.iter().map(|benchmark| benchmark.report(&saved)).collect();
+        pages::render(&root(), &saved.description()?, &reports?)
+    };
+    // A mistake in a page's markers should not wait for the end of the run.
+    render()?;
+    run_each(benchmarks, |benchmark| {
+        saved.ensure_rows(&benchmark.name, |file| {
+            run(benchmark.command(binaries)?.env("ALLOT_BENCH_ROWS", file))?;
+            ensure!(sha256(&binaries.allot)? == hash, "another build replaced {}", binaries.allot.display());
+            Ok(())
+        })
+    })
+    .context("nothing was published; `cargo xtask bench` repeats only the benchmarks that failed")?;
+    for (path, text) in render()? {
+        std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
+}
+
+impl Benchmark {
+    fn missing_input(&self) -> Option<&'static str> {
+        match self.need? {
+            Need::Programs => None,
+            Need::Operators => std::env::var_os("OPERATORS").is_none().then_some("`OPERATORS` is not set"),
+            Need::Sandbox | Need::Node | Need::Kwok | Need::RateLimitedKwok => {
+                node::check_machine().is_err().then_some("the machine cannot run the test node")
+            }
+        }
+    }
+
+    fn report(&self, saved: &Saved) -> Result<Report<'_>> {
+        let outcome = match saved.rows(&self.name)? {
+            Some(rows) => Outcome::Measured(rows),
+            None => Outcome::NotRun(self.missing_input().unwrap_or("it has no saved rows")),
+        };
+        Ok(Report { name: &self.name, table: &self.table, outcome })
+    }
+
+    fn command(&self, binaries: &Binaries) -> Result<Command> {
+        let programs = assets::kubernetes()?.canonicalize()?;
+        let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
+        let mut command = match self.need {
+            None | Some(Need::Programs | Need::Operators) => Command::new("env"),
+            Some(Need::Sandbox) => node::empty_command()?,
+            Some(Need::Node | Need::Kwok | Need::RateLimitedKwok) => node::command()?,
+        };
+        command.arg(&binaries.bench).arg(&self.name).arg(&binaries.allot).current_dir(root());
+        command.env("KUBECTL", kubectl).env("KUBELOAD", binaries.bench.with_file_name("kubeload"));
+        command.env("ALLOTMENT_KUBERNETES", &programs);
+        command.envs(binaries.baseline.as_ref().map(|path| ("ALLOT_BASELINE", path)));
+        // With these programs in its search path, a platform's first start also runs them to learn their versions.
+        command.envs(matches!(self.need, Some(Need::Programs)).then_some(("KUBEBUILDER_ASSETS", &programs)));
+        command.envs(matches!(self.need, Some(Need::RateLimitedKwok)).then_some(("NODE_DEFAULT_RATE_LIMITS", "1")));
+        if matches!(self.need, Some(Need::Kwok | Need::RateLimitedKwok)) {
+            command.env("KWOK", assets::kwok()?.canonicalize()?);
+        }
+        Ok(command)
     }
 }

@@ -2,6 +2,7 @@
 
 mod artifacts;
 mod assets;
+mod baseline;
 mod bench;
 mod cgroup_v2;
 mod checks;
@@ -58,7 +59,7 @@ enum Task {
     /// Run one job of `verify`
     #[command(hide = true)]
     Check { check: checks::Check },
-    /// Build a release and run the benchmarks of docs/reference/benchmarks.md
+    /// Build a release and run the benchmarks. A full run writes docs/reference/benchmarks.md
     Bench(bench::Bench),
     /// Format the code and update generated files
     Fix,

@@ -1,6 +1,6 @@
 //! Builds what a release consists of: the crates, a binary archive and a container image.
 
-mod archive;
+pub(crate) mod archive;
 pub(crate) mod contents;
 pub(crate) mod dist;
 pub(crate) mod image;

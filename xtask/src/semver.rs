@@ -7,13 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
-use tempfile::TempDir;
+use anyhow::{Context, Result};
 
+use crate::baseline;
 use crate::run::{all, cargo, info, output, root, run, step, target_dir};
-
-/// The commit of the last release, version 0.2.0.
-const BASELINE: &str = "45eed339c73efcf43889d6b3f9601e357c0d1847";
 
 /// The library crates of that release.
 const RELEASED_CRATES: [&str; 10] = [
@@ -74,29 +71,13 @@ fn ensure_baseline(dir: &Path, crates: &[&str]) -> Result<PathBuf> {
     // Both sides must have the same JSON format, which depends on the toolchain.
     let rustdoc = output(Command::new("rustdoc").current_dir(root()).arg("--version"))?;
     let toolchain = rustdoc.trim().replace(['(', ')'], "").replace(' ', "-");
-    let cache = dir.join(format!("{BASELINE}-{toolchain}"));
+    let cache = dir.join(format!("{}-{toolchain}", baseline::COMMIT));
     let missing: Vec<&str> = crates.iter().copied().filter(|name| !json_file(&cache, name).is_file()).collect();
     if !missing.is_empty() {
-        let source = export_baseline()?;
+        let source = baseline::export()?;
         generate_json(source.path(), dir, &missing, &cache)?;
     }
     Ok(cache)
-}
-
-/// Copies the baseline's source into a temporary directory.
-fn export_baseline() -> Result<TempDir> {
-    let git = |arguments: &[&str]| output(Command::new("git").current_dir(root()).args(arguments));
-    let is_shallow = git(&["rev-parse", "--is-shallow-repository"])?.trim() == "true";
-    ensure!(
-        git(&["cat-file", "-e", BASELINE]).is_ok(),
-        "this clone lacks the released commit {BASELINE}; run `git fetch{}`",
-        if is_shallow { " --unshallow" } else { "" }
-    );
-    let source = TempDir::with_prefix("allot-semver-")?;
-    let archive = source.path().join("source.tar");
-    git(&["archive", &format!("--output={}", archive.display()), BASELINE])?;
-    run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
-    Ok(source)
 }
 
 /// Builds the rustdoc JSON of `crates` in `workspace` under `dir`, and moves it to `destination`.

@@ -23,7 +23,7 @@ pub(super) fn tar(dir: &Path, archive: &Path) -> Command {
 }
 
 /// Returns the SHA-256 digest of a file in hexadecimal.
-pub(super) fn sha256(file: &Path) -> Result<String> {
+pub(crate) fn sha256(file: &Path) -> Result<String> {
     let input = fs::File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let line = output(Command::new("sha256sum").stdin(input))?;
     Ok(line.split_whitespace().next().context("sha256sum printed nothing")?.to_owned())
