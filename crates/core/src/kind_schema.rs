@@ -1,27 +1,23 @@
 //! The schemas of the platform's kinds, and the typing mistakes that they reveal in a manifest.
 
-use std::sync::OnceLock;
+use std::collections::BTreeMap;
+use std::sync::{LazyLock, OnceLock};
 
-use allotment_api::{catalog, controlplanes, gardener, placement, requests, tenancy};
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
-use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::json::{Map, Value};
 use allotment_machinery::schema::{Additional, Schema, Shape, apply_defaults, normalise_numbers, prune};
 use allotment_machinery::schema::{parse_structural, validate};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
+use crate::crds::EmbeddedCrd;
 use crate::spelling::intended_name;
 
-/// The CRDs of each area. An area's schemas are parsed on first use, so the most common ones come first.
-const AREAS: [fn() -> Vec<CustomResourceDefinition>; 6] =
-    [catalog::crds, placement::crds, tenancy::crds, requests::crds, controlplanes::crds, gardener::crds];
 /// The fields of ObjectMeta that users write.
 const METADATA_FIELDS: [&str; 6] = ["annotations", "finalizers", "generateName", "labels", "name", "namespace"];
 
 /// The schema of one kind. All its versions share it.
 #[derive(Debug)]
 pub struct KindSchema {
-    group: String,
-    kind: String,
+    group: &'static str,
     versions: Vec<String>,
     schema: Schema,
 }
@@ -41,20 +37,21 @@ pub struct Mistakes {
 impl KindSchema {
     /// Returns the schema of a kind, or `None` if the platform does not define it.
     pub fn find(group: &str, kind: &str) -> Option<&'static Self> {
-        static PARSED: [OnceLock<Vec<KindSchema>>; AREAS.len()] = [const { OnceLock::new() }; AREAS.len()];
-        let parse = |crds: fn() -> Vec<_>| crds().into_iter().filter_map(KindSchema::parse).collect();
-        let mut all = PARSED.iter().zip(AREAS).flat_map(|(parsed, crds)| parsed.get_or_init(|| parse(crds)));
-        all.find(|schema| schema.group == group && schema.kind == kind)
+        type Kinds = BTreeMap<(&'static str, &'static str), (EmbeddedCrd, OnceLock<Option<KindSchema>>)>;
+        static KINDS: LazyLock<Kinds> =
+            LazyLock::new(|| EmbeddedCrd::all().map(|crd| (crd.group_and_kind(), (crd, OnceLock::new()))).collect());
+        let (_, (crd, schema)) = KINDS.iter().find(|(names, _)| **names == (group, kind))?;
+        schema.get_or_init(|| KindSchema::parse(*crd)).as_ref()
     }
 
-    fn parse(crd: CustomResourceDefinition) -> Option<Self> {
-        let source = crd.spec.versions.first()?.schema.as_ref()?.open_api_v3_schema.as_ref()?;
-        let source = json::parse(&serde_json::to_vec(source).ok()?).ok()?;
+    fn parse(crd: EmbeddedCrd) -> Option<Self> {
+        let parsed = crd.parse();
+        let versions = parsed.at(&["spec", "versions"])?.as_array()?;
+        let source = versions.first()?.at(&["schema", "openAPIV3Schema"])?;
         Some(KindSchema {
-            schema: parse_structural(&source, &Path::new("schema")).ok()?,
-            group: crd.spec.group,
-            kind: crd.spec.names.kind,
-            versions: crd.spec.versions.into_iter().map(|version| version.name).collect(),
+            schema: parse_structural(source, &Path::new("schema")).ok()?,
+            group: crd.group_and_kind().0,
+            versions: versions.iter().filter_map(|version| version.get("name")?.as_str()).map(str::to_owned).collect(),
         })
     }
 

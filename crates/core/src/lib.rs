@@ -14,6 +14,8 @@ pub mod catalog;
 pub mod cluster_snapshots;
 pub mod conditions;
 pub mod controlplanes;
+#[doc(hidden)]
+pub mod crds;
 pub mod decisions;
 #[doc(hidden)]
 pub mod expiry;

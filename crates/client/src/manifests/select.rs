@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use allotment_core::crds::EmbeddedCrd;
 use allotment_core::spelling::intended_name;
 use allotment_machinery::json::Value;
 
@@ -83,9 +84,9 @@ pub(super) fn select(value: &Value, wanted: &[GroupKind]) -> Selection {
 
 /// Explains why no server has this kind. Returns `None` if one may have it.
 fn unknown_kind(group: &str, kind: &str) -> Option<String> {
-    static PLATFORM_KINDS: LazyLock<Vec<(String, String)>> =
-        LazyLock::new(|| allotment_api::crds().into_iter().map(|crd| (crd.spec.group, crd.spec.names.kind)).collect());
-    let own: Vec<&str> = PLATFORM_KINDS.iter().filter(|(of, _)| of == group).map(|(_, kind)| kind.as_str()).collect();
+    static PLATFORM_KINDS: LazyLock<Vec<(&str, &str)>> =
+        LazyLock::new(|| EmbeddedCrd::all().map(EmbeddedCrd::group_and_kind).collect());
+    let own: Vec<&str> = PLATFORM_KINDS.iter().filter(|(of, _)| *of == group).map(|(_, kind)| *kind).collect();
     match intended_name(kind, if group == "v1" { &CORE_KINDS } else { &own }) {
         Some(intended) => Some(format!("the kind is unknown; use {intended}")),
         None if own.is_empty() || own.contains(&kind) || GARDENER_KINDS.contains(&kind) => None,

@@ -28,7 +28,7 @@ pub(super) const REVIEW_ACCESS: RequiredRule = RequiredRule {
 pub(crate) const AREA: Area = Area {
     name: "catalog",
     is_enabled: |settings| !settings.without_catalog,
-    crds: include_str!("../../embedded/crds/catalog.jsonl"),
+    crds: allotment_core::crds::CATALOG,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::ForeignCatalog { found },
     namespaces: &[],

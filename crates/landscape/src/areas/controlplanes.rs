@@ -15,7 +15,7 @@ pub(crate) const AREA: Area = Area {
     name: "controlplanes",
     // `ExternalLandscape::with_control_planes` adds the area if the API server allows it.
     is_enabled: |_| false,
-    crds: include_str!("../../embedded/crds/controlplanes.jsonl"),
+    crds: allotment_core::crds::CONTROLPLANES,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[],

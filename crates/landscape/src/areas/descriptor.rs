@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use allotment_apiserver::server::InProcessAdmission;
 use allotment_controllers::Settings;
+use allotment_core::crds::EmbeddedCrd;
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 use k8s_openapi::api::admissionregistration::v1::{RuleWithOperations, ValidatingWebhook};
@@ -13,7 +14,6 @@ use kube::api::{ApiResource, DynamicObject};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::crd::EmbeddedCrd;
 use super::permissions::RequiredRule;
 use crate::admission::Context;
 use crate::error::LandscapeError;
@@ -76,7 +76,7 @@ pub(crate) struct Manifest {
 
 impl Area {
     pub(crate) fn crds(&self) -> impl Iterator<Item = EmbeddedCrd> + use<> {
-        self.crds.lines().map(EmbeddedCrd)
+        EmbeddedCrd::of_area(self.crds)
     }
 
     /// Returns webhook rules that match every write of the area's kinds, including their subresources.

@@ -11,7 +11,7 @@ pub(crate) const AREA: Area = Area {
     name: "gardener",
     // `ExternalLandscape::with_gardener` adds the area if the API server allows it.
     is_enabled: |_| false,
-    crds: include_str!("../../embedded/crds/gardener.jsonl"),
+    crds: allotment_core::crds::GARDENER,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[],

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use allotment_machinery::text::join_and;
 
 use super::permissions::METRICS_RULES;
-use super::{ALL, CLUSTER_RULES, EmbeddedCrd, RequiredRule, SYSTEM_NAMESPACE_RULES, requests};
+use super::{ALL, CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES, requests};
 
 /// The lines around each generated part of a file.
 const BEGIN: &str = "# BEGIN rules generated from crates/landscape/src/areas by `cargo xtask fix`\n";
@@ -30,12 +30,7 @@ fn crd_file_of_each_area_is_current() {
     assert_eq!(areas.iter().map(|(_, crds)| crds.len()).sum::<usize>(), allotment_api::crds().len());
     for (area, crds) in areas {
         let lines: String = crds.iter().map(|crd| serde_json::to_string(crd).expect("JSON") + "\n").collect();
-        for (line, crd) in lines.clone().leak().lines().zip(&crds) {
-            let embedded = EmbeddedCrd(line);
-            assert_eq!(embedded.plural_and_group(), (crd.spec.names.plural.as_str(), crd.spec.group.as_str()));
-            assert!(serde_json::from_slice(&embedded.parse().to_vec()).ok().as_ref() == Some(crd), "{line}");
-        }
-        ensure_content(&format!("crates/landscape/embedded/crds/{area}.jsonl"), &lines);
+        ensure_content(&format!("crates/core/embedded/crds/{area}.jsonl"), &lines);
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) const AREA: Area = Area {
     name: "hosts",
     // `ExternalLandscape::with_virtual_clusters` adds the area if the API server allows it.
     is_enabled: |_| false,
-    crds: include_str!("../../embedded/crds/hosts.jsonl"),
+    crds: allotment_core::crds::HOSTS,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[],

@@ -5,7 +5,6 @@
 
 pub(crate) mod catalog;
 pub(crate) mod controlplanes;
-mod crd;
 mod descriptor;
 pub(crate) mod gardener;
 #[cfg(test)]
@@ -24,7 +23,6 @@ use allotment_controllers::Settings;
 use k8s_openapi::api::rbac::v1::ClusterRole;
 
 use crate::admission::{BundledRoles, Chain, Context};
-pub(crate) use crd::EmbeddedCrd;
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 

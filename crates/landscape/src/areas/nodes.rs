@@ -17,7 +17,7 @@ pub(crate) const AREA: Area = Area {
     name: "nodes",
     // `ExternalLandscape::with_control_planes` adds the area if the API server allows it.
     is_enabled: |_| false,
-    crds: include_str!("../../embedded/crds/nodes.jsonl"),
+    crds: allotment_core::crds::NODES,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[],

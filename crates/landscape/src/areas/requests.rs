@@ -26,7 +26,7 @@ const PURPOSES: &str = include_str!("../../embedded/purposes.yaml");
 pub(crate) const AREA: Area = Area {
     name: "requests",
     is_enabled: |_| true,
-    crds: include_str!("../../embedded/crds/requests.jsonl"),
+    crds: allotment_core::crds::REQUESTS,
     ownership: Ownership::Groups,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[CLUSTERS_NAMESPACE],

@@ -35,7 +35,7 @@ pub(crate) const AREA: Area = Area {
     name: "tenancy",
     // `ExternalLandscape::with_tenancy` adds the area if the API server allows it.
     is_enabled: |_| false,
-    crds: include_str!("../../embedded/crds/tenancy.jsonl"),
+    crds: allotment_core::crds::TENANCY,
     ownership: Ownership::Resources,
     conflict_error: |found| LandscapeError::Foreign { found },
     namespaces: &[GARDEN_NAMESPACE],

@@ -1,8 +1,9 @@
 //! The CRDs of a set of areas.
 
+use allotment_core::crds::EmbeddedCrd;
 use allotment_machinery::json::Value;
 
-use crate::areas::{self, Area, EmbeddedCrd};
+use crate::areas::{self, Area};
 
 /// The platform's CRDs. A caller can load them on another thread while the store opens.
 #[derive(Debug)]

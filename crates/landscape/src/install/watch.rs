@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_controllers::framework::{LogThrottle, log_failure, watch_events};
+use allotment_core::crds::EmbeddedCrd;
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
@@ -16,7 +17,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::admission_key::KEY_SECRET;
-use crate::areas::{Area, EmbeddedCrd};
+use crate::areas::Area;
 use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY};
 
 /// Delay after a watch error. Periodic reconciliation covers any missed events.
