@@ -18,6 +18,7 @@ mod known_differences;
 pub mod kubernetes;
 pub mod neighbor;
 pub mod payload;
+pub mod polling;
 pub mod ports;
 mod process;
 pub mod registry;

@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
+use allotment_testkit::polling::poll_delay;
 use tempfile::NamedTempFile;
 
 use crate::helm;
@@ -100,7 +101,7 @@ impl Kubectl {
                 "kubectl {arguments}: timed out with {result:?}\n{}",
                 self.try_run("get pods,pvc,events", "").unwrap_or_default()
             );
-            std::thread::sleep(POLL_INTERVAL);
+            std::thread::sleep(poll_delay(started.elapsed()).max(POLL_INTERVAL));
         }
     }
 }

@@ -1,9 +1,8 @@
 //! Fixtures for Projects, ProjectGroups, SeedBindings, Seeds and Shoots. A manifest also identifies its object.
 
-use std::time::Duration;
-
 use allotment_api::catalog::API_VERSION;
 use allotment_api::tenancy::names::OPERATOR_ROLE;
+use allotment_testkit::polling::poll_delay;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client};
@@ -11,8 +10,6 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::harness::{TIMEOUT, TestEnv, client, impersonate};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
 /// A platform with an operator and the CloudProfile `central`, which has the regions `eu` and `us`.
 pub(crate) struct Garden {
@@ -94,7 +91,7 @@ impl User {
                 Err(kube::Error::Api(status)) if status.code == 403 && started.elapsed() < TIMEOUT => {}
                 Err(error) => panic!("{verb:?} of {object} failed: {error}"),
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(poll_delay(started.elapsed())).await;
         }
     }
 
@@ -107,7 +104,7 @@ impl User {
                 Err(kube::Error::Api(status)) if status.code == 403 && started.elapsed() < TIMEOUT => {}
                 other => panic!("{verb:?} of {object} should be rejected with {texts:?}: {other:?}"),
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(poll_delay(started.elapsed())).await;
         }
     }
 
@@ -123,7 +120,7 @@ impl User {
                 return current;
             }
             assert!(started.elapsed() < TIMEOUT, "{object} did not meet the condition: {current}");
-            sleep(POLL_INTERVAL).await;
+            sleep(poll_delay(started.elapsed())).await;
         }
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use allotment_machinery::yaml;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
+use allotment_testkit::polling::poll_delay;
 use allotment_testkit::ports;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -418,7 +419,8 @@ pub(crate) async fn create_namespace(client: &Client, name: &str) {
 
 /// Polls until `check` succeeds and returns its value, or panics with its last error.
 pub(crate) async fn eventually<T, E: Display>(mut check: impl AsyncFnMut() -> Result<T, E>) -> T {
-    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    let started = tokio::time::Instant::now();
+    let deadline = started + TIMEOUT;
     let mut last_error = "the check did not finish".to_owned();
     loop {
         match tokio::time::timeout_at(deadline, check()).await {
@@ -427,7 +429,7 @@ pub(crate) async fn eventually<T, E: Display>(mut check: impl AsyncFnMut() -> Re
             Err(_) => {}
         }
         assert!(tokio::time::Instant::now() < deadline, "timed out after {TIMEOUT:?}: {last_error}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(poll_delay(started.elapsed())).await;
     }
 }
 

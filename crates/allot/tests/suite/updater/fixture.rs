@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 use std::process::{Command, Output};
-use std::time::Duration;
 
+use allotment_testkit::polling::poll_delay;
 use kube::Client;
 use serde_json::{Value, json};
 
@@ -86,14 +86,14 @@ impl<'a> Cluster<'a> {
     }
 
     pub(super) async fn wait_for(&self, path: &str, is_met: impl Fn(&Value) -> bool) -> Value {
-        let deadline = tokio::time::Instant::now() + TIMEOUT;
+        let started = tokio::time::Instant::now();
         loop {
             let object = self.get(path).await;
             if is_met(&object) {
                 return object;
             }
-            assert!(tokio::time::Instant::now() < deadline, "{path} did not meet the condition: {object}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            assert!(started.elapsed() < TIMEOUT, "{path} did not meet the condition: {object}");
+            tokio::time::sleep(poll_delay(started.elapsed())).await;
         }
     }
 

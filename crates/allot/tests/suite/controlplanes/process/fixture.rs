@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::controlplanes::{CommonStatus, ComponentKind, ComponentStatus, NestedControlPlane, names};
+use allotment_testkit::polling::poll_delay;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
@@ -75,7 +76,7 @@ pub(crate) async fn eventually<T, E: std::fmt::Debug>(check: impl AsyncFn() -> R
             Ok(value) => return value,
             Err(error) => assert!(started.elapsed() < TIMEOUT, "timed out: {error:#?}"),
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(poll_delay(started.elapsed()).max(POLL_INTERVAL)).await;
     }
 }
 
