@@ -124,20 +124,12 @@ impl RoleAccess<'_> {
             }
             let mut secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
             let deadline = Instant::now() + ADDRESS_TIMEOUT.min(scope.remaining());
-            while self.has_old_address(scope, &secret).await && Instant::now() < deadline {
+            while has_old_address(scope, self.request, &secret).await && Instant::now() < deadline {
                 tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
                 secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
             }
             Ok(Granted { access, grant, secret, previous })
         })
-    }
-
-    /// Returns whether the Secret predates a move of the local platform that serves the cluster.
-    async fn has_old_address(&self, scope: &Scope, secret: &Secret) -> bool {
-        let platform = &scope.platform;
-        access::text(secret, access_secret::HOST).is_ok_and(|host| !host.starts_with(&format!("{}/", platform.server)))
-            && Daemon::of_kubeconfig(&platform.kubeconfig).is_some()
-            && request_status::cluster(platform, self.request).await.as_ref().is_some_and(request_status::is_logical)
     }
 
     async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {
@@ -247,6 +239,14 @@ impl RoleAccess<'_> {
             .map(drop)
             .map_err(unchanged)
     }
+}
+
+/// Returns whether the Secret predates a move of the local platform that serves the cluster.
+pub(crate) async fn has_old_address(scope: &Scope, request: &ClusterRequest, secret: &Secret) -> bool {
+    let platform = &scope.platform;
+    access::text(secret, access_secret::HOST).is_ok_and(|host| !host.starts_with(&format!("{}/", platform.server)))
+        && Daemon::of_kubeconfig(&platform.kubeconfig).is_some()
+        && request_status::cluster(platform, request).await.as_ref().is_some_and(request_status::is_logical)
 }
 
 /// A change that was not submitted, because the platform would deny it and end the access.

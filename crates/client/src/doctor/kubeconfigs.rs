@@ -15,6 +15,7 @@ use allotment_system::shell::quote_path;
 use allotment_views::doctor::{Finding, Status};
 
 use crate::connection::{CONTEXT_PREFIX, PlatformClient, granting_platform};
+use crate::role_access::has_old_address;
 use crate::scope::Scope;
 use crate::wait::STARTUP_TIMEOUT;
 use crate::{access, errors};
@@ -115,8 +116,12 @@ impl<'a> Issued<'a> {
         let Some(request) = scope.get::<AccessRequest>(cluster).await? else { anyhow::bail!("its access was deleted") };
         let secret = access::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
         let server = access::text(&secret, access_secret::HOST)?;
+        let has_moved = match scope.get::<ClusterRequest>(cluster).await {
+            Ok(Some(request)) => has_old_address(scope, &request, &secret).await,
+            _ => false,
+        };
         anyhow::ensure!(
-            context.cluster.text("server")? == Some(server.as_str()),
+            !has_moved && context.cluster.text("server")? == Some(server.as_str()),
             "its cluster was replaced, or has a new address"
         );
         let program = Path::new(context.user.value("exec")["command"].as_str().unwrap_or_default());
