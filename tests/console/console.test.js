@@ -230,7 +230,11 @@ test("a tenant corrects a denied request, shares and copies the cluster, and cle
     await page.waitForURL("/requests");
   }
   await page.getByRole("link", { name: "Snapshots" }).click();
+  const form = await open(tenantUrl);
+  await form.goto((await page.getByRole("link", { name: "Create a copy" }).getAttribute("href")) ?? "");
+  await see(form, "This request would be granted");
   await confirm(page, "Delete snapshot", "-n team");
+  await see(form, "This request would be denied");
   await see(page, "No snapshots");
   assert.doesNotMatch(await platform.kubectl("get", "clusterrequests,clustersnapshots", "-n", "team"), /app/);
 });

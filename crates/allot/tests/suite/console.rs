@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedPurpose};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::ListParams;
 use kube::config::Kubeconfig;
@@ -107,6 +107,7 @@ async fn serves_only_its_own_page_and_only_what_rbac_allows() {
     rejects_foreign_requests(&console, &admin).await;
     grants_access_without_showing_credentials(&env, &console, &admin).await;
     corrects_only_requests_without_a_cluster(&console).await;
+    says_how_long_data_lasts(&console, &admin).await;
     follows_the_permissions_of_a_tenant(&env, &admin).await;
 }
 
@@ -157,6 +158,7 @@ async fn grants_access_without_showing_credentials(env: &TestEnv, console: &Cons
 
     let (code, reply) = console.act("download", select(access.uid())).await;
     assert_eq!(code, 200, "{reply}");
+    assert!(reply["message"].to_string().contains("It expires in "), "{}", reply["message"]);
     let downloaded = reply["download"]["text"].as_str().expect("a kubeconfig");
     let granted = client_from(downloaded).await;
     granted.apiserver_version().await.expect("the kubeconfig works");
@@ -165,6 +167,19 @@ async fn grants_access_without_showing_credentials(env: &TestEnv, console: &Cons
         assert!(!shown.contains(&credential) && !downloaded.contains(&credential), "the caller's credential leaked");
     }
     assert!(credentials(downloaded).iter().all(|token| !shown.contains(token)), "a page contains a token");
+
+    let mut share = select(request.uid());
+    for (colleague, code) in [("bob", 200), ("Bob", 422)] {
+        share["with"] = json!(colleague);
+        assert_eq!(console.act("share", share.clone()).await.0, code, "{colleague}");
+    }
+    let spec = json!({"requestRef": {"name": "gone"}, "permissions": access.spec.permissions});
+    create(&api, json!({"metadata": {"name": "gone"}, "spec": spec})).await;
+    console.watch("/requests/other/gone").await.wait_for("Revoke access other/gone").await;
+    for name in ["hidden.bob", "gone"] {
+        let fields = json!({"namespace": "other", "name": name, "purpose": "mcp", "role": "view"});
+        assert_eq!(console.act("request", fields).await.0, 422, "{name}");
+    }
 
     // A confirmation does not apply to a later object with the same name.
     for action in ["revoke", "delete", "kubeconfig", "request"] {
@@ -178,6 +193,7 @@ async fn corrects_only_requests_without_a_cluster(console: &Console) {
     assert_eq!(console.act("request", fields("1.12")).await.1["location"], "/requests/other/retry?role=view");
     let mut page = console.watch("/requests/other/retry").await;
     page.wait_for("This request is denied").await;
+    console.watch("/requests/other/retry/edit").await.wait_for("Choose them again").await;
     assert_eq!(console.act("request", fields("")).await.0, 200);
     page.wait_for("This cluster runs no Pods").await;
     assert_eq!(console.act("request", fields("1.12")).await.0, 422);
@@ -190,6 +206,15 @@ async fn corrects_only_requests_without_a_cluster(console: &Console) {
             .await
             .contains("managedFields")
     );
+}
+
+async fn says_how_long_data_lasts(console: &Console, admin: &kube::Client) {
+    let spec = json!({"dedicated": false, "defaultLifetime": "8h", "maxLifetime": "72h"});
+    create(&Api::<ExtendedPurpose>::all(admin.clone()), json!({"metadata": {"name": "review"}, "spec": spec})).await;
+    let form = console.watch("/requests/new?purpose=review").await.wait_for("8h (default)").await;
+    assert_eq!(form.matches("7 days").count(), 1, "only access can last that long: {form}");
+    console.act("request", json!({"namespace": "other", "name": "shop", "purpose": "review"})).await;
+    console.watch("/requests/other/shop").await.wait_for("your namespaces remain").await;
 }
 
 /// Returns the tokens and keys in a kubeconfig.

@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
+use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_client::role_access::RoleAccess;
+use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::scope::Scope;
 use allotment_client::{access, person, sharing};
+use allotment_system::env;
+use allotment_views::lifetime::remaining;
 use kube::ResourceExt as _;
 
 use super::form::{AccessTerms, Form, invalid};
 use super::reply::Reply;
+use crate::context::Context;
 use crate::problem::Problem;
 
 /// The time that an action waits for credentials. Later ones can be downloaded from the cluster's page.
@@ -50,10 +54,37 @@ pub(super) async fn grant(
 /// Gives a colleague separate access, with the name that `allot share cluster` uses.
 pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let colleague = person::parse(form.get("with")).map_err(|cause| invalid("Colleague", &cause))?;
-    grant(scope, request, &format!("{}.{}", request.name_any(), person::encode(&colleague)), form.access_terms()?).await
+    let name = format!("{}.{}", request.name_any(), person::encode(&colleague));
+    // A change would also apply to the files that were sent earlier, perhaps to someone else with this name.
+    if scope.get::<AccessRequest>(&name).await?.is_some_and(|it| is_current(&it) && refers_to(&it, request)) {
+        let cause = format!("{colleague} already has access. Download its kubeconfig again, or revoke it first.");
+        return Err(invalid("Colleague", &cause));
+    }
+    grant(scope, request, &name, form.access_terms()?).await
+}
+
+fn is_current(access: &AccessRequest) -> bool {
+    access.status.as_ref().is_none_or(|status| status.status != Some(Verdict::Denied))
+}
+
+/// Fails if a new cluster with this name would find the name of its access taken.
+pub(super) async fn check_name(cx: &Context, namespace: &str, name: &str) -> Result<(), Problem> {
+    match cx.fetch::<AccessRequest>(namespace, name).await {
+        // The access of an earlier cluster with this name is replaced.
+        Ok(access) if access.owner_references().iter().all(|owner| owner.name != name) => {
+            Err(invalid("Name", "other access has this name. Choose another, or search for that access and revoke it."))
+        }
+        _ => Ok(()),
+    }
 }
 
 pub(super) async fn download(scope: &Scope, request: &AccessRequest) -> Result<Reply, Problem> {
     let secret = access::fetch_secret(&scope.platform, request, &scope.namespace).await?;
-    Ok(Reply::file(format!("{}.kubeconfig", request.name_any()), access::issued_kubeconfig(&secret)?.to_string()))
+    let name = format!("{}.kubeconfig", request.name_any());
+    let expires = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref());
+    let expiry = expires.map(|time| {
+        format!(" It expires {}. For a new one, select Download kubeconfig.", remaining(time.0, env::now()))
+    });
+    let reply = Reply::message(format!("Downloaded {name}.{}", expiry.unwrap_or_default()));
+    Ok(reply.with_file(name, access::issued_kubeconfig(&secret)?.to_string()))
 }

@@ -29,9 +29,8 @@ impl Reply {
         Reply { html: Some(html.into_string()), ..Reply::default() }
     }
 
-    pub(super) fn file(name: String, text: String) -> Self {
-        let reply = Reply::message(format!("Downloaded {name}."));
-        Reply { download: Some(Download { name, text }), ..reply }
+    pub(super) fn with_file(self, name: String, text: String) -> Self {
+        Reply { download: Some(Download { name, text }), ..self }
     }
 
     /// Adds the view to open.

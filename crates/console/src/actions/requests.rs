@@ -104,7 +104,9 @@ async fn correctable(cx: &Context, form: &Form) -> Result<Option<ExtendedCluster
     match cx.fetch::<ExtendedClusterRequest>(form.namespace()?, form.name()?).await {
         Ok(existing) if verdict(&existing.clone().fold()) == Some(Verdict::Denied) => Ok(Some(existing)),
         Ok(_) => Err(Problem::Invalid("A cluster with this name exists. Choose another name.".to_owned())),
-        Err(Problem::NotFound(_) | Problem::Forbidden(_)) => Ok(None),
+        Err(Problem::NotFound(_) | Problem::Forbidden(_)) => {
+            access::check_name(cx, form.namespace()?, form.name()?).await.map(|()| None)
+        }
         Err(problem) => Err(problem),
     }
 }

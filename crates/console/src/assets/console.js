@@ -125,7 +125,6 @@ function patch(target, source) {
 /** @param {Update} update */
 function show(update) {
   const isFirst = shownPath === null;
-  const isNewUrl = main.hasAttribute("aria-busy");
   if (shownPath === location.pathname) {
     patchChildren(main, parse(update.html));
   } else {
@@ -141,7 +140,7 @@ function show(update) {
   patchChildren(element("#keys", HTMLElement), parse(update.keys));
   setConnection(update.stale ? "Platform unreachable" : "Live", update.stale ? "warning" : "good");
   const form = main.querySelector("form:has(.preview):not(dialog form)");
-  if (form instanceof HTMLFormElement && (isNewUrl || form.querySelector(".preview:empty"))) void preview(form);
+  if (form instanceof HTMLFormElement) void preview(form);
 }
 
 /**

@@ -26,7 +26,10 @@ const CAVEATS: [(ConditionType, &str); 3] = [
 ];
 
 pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
-    let request = cx.get_complete::<RequestRow>(namespace, name).await?;
+    let request = match cx.get_complete::<RequestRow>(namespace, name).await {
+        Err(Problem::NotFound(_)) => return missing(cx, &ObjectKey::new(namespace, name)).await,
+        read => read?,
+    };
     let (grant, clusters, access, own_access) = tokio::join!(
         cx.fetch::<ClusterRequestGrant>(namespace, name),
         cx.list::<ClusterRow>(),
@@ -68,18 +71,33 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
     let has_local_nodes = status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == LOCAL_NODES);
-    let is_dedicated = grant.is_some_and(|grant| grant.spec.resolved.dedicated);
+    let is_dedicated = grant.map(|grant| grant.spec.resolved.dedicated);
     let actions = html! {
         @if offers_access { (request_actions::share(cx, &key, &row.uid, has_local_nodes)) }
         @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
-        @if is_dedicated && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
+        @if is_dedicated == Some(true) && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
         @if row.deadline.is_some() && may(Action::EXTEND) { (request_actions::extend(cx, &key, &row.uid)) }
-        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row.uid)) }
+        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row.uid, is_dedicated == Some(false))) }
     };
     Ok(Page::new(name, body)
         .subtitle(format!("ClusterRequest in namespace {namespace}"))
         .badges(row.badges())
         .actions(actions))
+}
+
+/// Shows the access that still names a missing request, so that the user can revoke it.
+async fn missing(cx: &Context, key: &ObjectKey) -> View {
+    let problem =
+        Problem::NotFound(format!("ClusterRequest {key} does not exist. It may have expired or been deleted."));
+    let all = cx.list::<AccessRow>().await;
+    let rows: Vec<_> =
+        all.iter().flat_map(Objects::entries).filter(|(_, it)| it.request.as_ref() == Some(key)).collect();
+    if rows.is_empty() {
+        return Err(problem);
+    }
+    access::review(cx, &rows).await;
+    let card = ui::card("Access that waits for a cluster with this name", access::table(cx, &rows, ""));
+    Ok(Page::new(problem.title(), html! { div.card { (problem) } (card) }))
 }
 
 /// Lists the visible access. Fails unless that includes `namespace`, so that unreadable access is not shown as none.

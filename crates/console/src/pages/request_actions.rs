@@ -34,7 +34,7 @@ pub(super) fn share(cx: &Context, key: &ObjectKey, uid: &str, has_local_nodes: b
 }
 
 pub(super) fn copy(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
-    let (fields, name) = (identify(key, uid), format!("{}-{}", key.name, cx.now.strftime("%Y%m%d-%H%M")));
+    let (fields, name) = (identify(key, uid), format!("{}-{}", key.name, cx.now.strftime("%Y%m%d-%H%M%S")));
     let button = Button { label: "Copy cluster", action: "copy", fields: &fields, is_destructive: false };
     let input = html! { input id="snapshot" name="snapshot" value=(name) required spellcheck="false"; };
     let body = html! {
@@ -59,13 +59,20 @@ pub(super) fn extend(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
     ui::dialog(&format!("extend-{uid}"), &button, &format!("Postpone the deletion of {key}"), body)
 }
 
-pub(super) fn delete(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+pub(super) fn delete(cx: &Context, key: &ObjectKey, uid: &str, is_shared: bool) -> Markup {
     let fields = identify(key, uid);
     let button = Button { label: "Delete", action: "delete", fields: &fields, is_destructive: true };
     let body = html! {
         p {
-            "This revokes the access to the cluster and releases it. A dedicated cluster is deleted with all its data, "
-            "unless its deletion policy retains it. Its snapshots remain. You cannot undo this."
+            "This revokes the access to the cluster and releases it. "
+            @if is_shared {
+                "The cluster is shared, so your namespaces remain in it until it is deleted. Remove your workloads and "
+                "Secrets first. "
+            } @else {
+                "A dedicated cluster is deleted with all its data, unless its deletion policy retains it. Its snapshots "
+                "remain. "
+            }
+            "You cannot undo this."
         }
         (ui::command(cx, &["allot", "delete", "cluster", &key.name, "-n", &key.namespace]))
     };

@@ -4,10 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequestSpec};
+use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequestSpec, ExtendedPurpose};
 use allotment_api::traits::{COMPUTE, TraitEntry};
 use allotment_client::request_spec::{DEFAULT_PURPOSE, parse_trait};
 use allotment_client::{offers, snapshots};
+use allotment_core::lifetime::{self, Limits};
 use allotment_views::offer::{Pods, PurposeOffer, trait_meaning, version_ranges};
 use maud::{Markup, html};
 use serde_json::json;
@@ -55,12 +56,24 @@ async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
     let offers = offers?;
     let purpose = selected_purpose(cx, draft, &offers);
     let offer = offers.iter().find(|offer| purpose.split(',').any(|name| name == offer.name));
+    let mut limits = Limits::default();
+    for offer in offers.iter().filter(|offer| purpose.split(',').any(|name| name == offer.name)) {
+        limits.add(&offer.name, &cx.fetch::<ExtendedPurpose>("", &offer.name).await?.spec.extensions);
+    }
+    let terms = html! {
+        div.pad.stack {
+            @if draft.uid.is_some() && cx.param("role").is_empty() {
+                p.muted { "A request does not store the role and the duration. Choose them again." }
+            }
+            (access::own_terms(cx, None))
+        }
+    };
     let cluster = html! {
         div.pad.stack {
             (names(draft, &namespaces))
             (purposes(&offers, &purpose))
             (pods(draft, offer, &offers))
-            div.fields { (version(draft, offer)) (lifetime(draft)) (source(draft, snapshots.as_ref().ok())) }
+            div.fields { (version(draft, offer)) (lifetime(draft, &limits)) (source(draft, snapshots.as_ref().ok())) }
             (more_options(draft, offer))
         }
     };
@@ -79,7 +92,7 @@ async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
             div.columns data-preview="preview-request" {
                 (ui::card("Cluster", cluster))
                 div.stack.sticky {
-                    (ui::card("Your access", html! { div.pad { (access::own_terms(cx, None)) } }))
+                    (ui::card("Your access", terms))
                     (ui::card_with("Dry run", "Updates as you type", review))
                 }
             }
@@ -183,8 +196,11 @@ fn version(draft: &Draft<'_>, offer: Option<&PurposeOffer>) -> Markup {
     select("version", "Kubernetes version", &choices, selected.unwrap_or_default())
 }
 
-fn lifetime(draft: &Draft<'_>) -> Markup {
-    let choices = [&[("", "Purpose's default, or never")][..], &ui::DURATIONS[..]].concat();
+fn lifetime(draft: &Draft<'_>, limits: &Limits) -> Markup {
+    let default = limits.default.map_or("Never".to_owned(), |length| format!("{} (default)", lifetime::format(length)));
+    let is_allowed = |text: &str| limits.max.as_ref().is_none_or(|(max, _)| lifetime::parse(text) <= Some(*max));
+    let mut choices = vec![("", default.as_str())];
+    choices.extend(ui::DURATIONS.into_iter().filter(|(text, _)| is_allowed(text)));
     select("lifetime", "Delete after", &choices, draft.spec.extensions.lifetime.as_deref().unwrap_or_default())
 }
 

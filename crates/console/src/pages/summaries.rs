@@ -2,7 +2,7 @@
 
 use allotment_api::catalog::CloudProfile;
 use allotment_api::names;
-use allotment_api::reasons::{ConditionType, Verdict};
+use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
 use allotment_api::requests::{
     AccessRequest, AccessType, Cluster, DeletionPolicy, ExtendedClusterRequest, ObjectRef, Purpose,
 };
@@ -129,7 +129,7 @@ pub(super) struct AccessRow {
     /// The namespace of each permission, or `None` for a cluster-wide one.
     pub(super) namespaces: Vec<Option<String>>,
     pub(super) state: &'static str,
-    /// The message and reason, unless the access is granted.
+    /// The message and reason, unless the access is granted or has expired.
     pub(super) cause: Option<(String, String)>,
     /// The name of the Secret, if it holds a token.
     pub(super) token_secret: Option<String>,
@@ -150,7 +150,8 @@ impl Cached for AccessRow {
         let namespaces: Vec<_> = spec.permissions.iter().map(|permission| permission.namespace.clone()).collect();
         // On a shared Cluster, a default role applies in the namespace `PREFIX-default`.
         let prefix = namespaces.iter().flatten().find_map(|namespace| namespace.strip_suffix("default"));
-        let has_cause = status.status.is_some_and(|verdict| verdict != Verdict::Granted);
+        let has_expired = status.reason == AccessReason::Expired.as_str();
+        let has_cause = !has_expired && status.status.is_some_and(|verdict| verdict != Verdict::Granted);
         let live_in_name = annotation(names::LIVE_IN_NAME).and_then(|key| ObjectKey::parse(key));
         AccessRow {
             uid: access.uid().unwrap_or_default(),
@@ -162,6 +163,7 @@ impl Cached for AccessRow {
             namespaces,
             state: match access.metadata.deletion_timestamp {
                 Some(_) => "Revoking",
+                None if has_expired => "Expired",
                 None => status.status.unwrap_or(Verdict::Pending).as_str(),
             },
             cause: has_cause.then_some((status.message, status.reason)),
@@ -258,5 +260,20 @@ pub(super) fn cluster_link(clusters: Option<&Objects<ClusterRow>>, key: &ObjectK
     match clusters.and_then(|clusters| clusters.get(&key.namespace, &key.name)) {
         Some(_) => links::cluster(&key.namespace, &key.name),
         None => html! { (key.to_string()) },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn expired_access_is_not_shown_as_denied() {
+        let mut access = AccessRequest::new("dev", Default::default());
+        access.status = from_value(json!({"status": "Denied", "reason": "Expired", "message": "update"})).unwrap();
+        let row = AccessRow::from_object(access);
+        assert_eq!((row.state, row.cause), ("Expired", None));
     }
 }
