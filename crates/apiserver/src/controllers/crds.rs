@@ -53,7 +53,7 @@ pub(super) async fn finalize(client: &Client, name: &Arc<str>) -> Result<(), Rec
 /// Accepts the names of the CRDs in `group` whose conflicts are resolved.
 pub(super) async fn accept_names(client: &Client, group: &str) -> Result<(), ReconcileError> {
     let resource = Resource::new("customresourcedefinitions", "apiextensions.k8s.io");
-    let _guard = client.tenant().naming.lock().await;
+    let _guard = client.tenant().lock_names(&client.context().server, group).await;
     let (entries, _) = client.list(&resource, None, 0).await?;
     for entry in &entries {
         if entry.name.split_once('.').is_none_or(|(_, crd_group)| crd_group != group) {

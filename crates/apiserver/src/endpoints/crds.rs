@@ -1,8 +1,6 @@
 //! Extra steps for CRD writes. Status and finalizer are set in the same write, so a CRD is served as soon as its create
 //! returns.
 
-use std::sync::Arc;
-
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::metadata_str;
@@ -37,9 +35,9 @@ pub(super) async fn before_write(
     if cx.info.subresource == "status" {
         Box::pin(check_migrated(cx, object)).await?;
     }
-    let guard = Arc::clone(&cx.tenant.naming).lock_owned().await;
-    let guard = (guard, cx.server.lock_replicas(&cx.tenant.tenant, "customresourcedefinitions", "").await?);
     let group = object.get("spec").and_then(|spec| spec.get("group")).and_then(Value::as_str).unwrap_or_default();
+    let guard = cx.tenant.lock_names(&cx.server, group).await;
+    let guard = (guard, cx.server.lock_replicas(&cx.tenant.tenant, "customresourcedefinitions", "").await?);
     let name = metadata_str(object, "name").unwrap_or_default();
     let scope = Scope { tenant: cx.tenant.tenant.clone(), resource: resource.kind.resource(), namespace: None };
     let query = ListQuery { scope, at: None, after: None, limit: 0 };

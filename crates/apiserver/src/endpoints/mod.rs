@@ -126,8 +126,10 @@ async fn dispatch(call: &Call<'_>) -> Result<Output, ApiError> {
 
 /// Runs the validation of a kind, which must have no side effects.
 async fn run_validation<T>(cx: &Context, resource: &RegisteredResource, validate: impl Fn() -> T) -> T {
-    // The size of these objects says little about the cost of compiling them.
-    if crds::is_crd(resource) || resource.kind.group == admissionregistration::GROUP {
+    // The size of these objects says little about the cost of compiling them. The platform's own are cheap, and would
+    // start a thread each during its installation.
+    let is_compiled = crds::is_crd(resource) || resource.kind.group == admissionregistration::GROUP;
+    if is_compiled && !(cx.user.is_in_process() && cx.tenant.tenant.is_platform()) {
         cx.meter.spend_all().await;
     }
     cx.compute(validate).await

@@ -10,6 +10,7 @@ mod custom_kinds;
 mod flow_control;
 mod hooks;
 mod inherited;
+mod keyed_locks;
 mod lifecycle;
 mod options;
 mod pod_host;

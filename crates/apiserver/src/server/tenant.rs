@@ -9,6 +9,7 @@ use allotment_cel::Dialect;
 use allotment_machinery::schema::{Interner, PatternAccount};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Template, Tenant};
+use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -16,6 +17,7 @@ use super::ApiServer;
 use super::cpu::Ledger;
 use super::custom_kinds::CustomKinds;
 use super::inherited::Inherited;
+use super::keyed_locks::KeyedLocks;
 use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
@@ -69,8 +71,7 @@ pub struct TenantState {
     pub(crate) service_allocator: ServiceAllocator,
     pub(super) pending_growth: PendingGrowth,
     pub(crate) quota_ledgers: Ledgers,
-    /// Held during CRD writes, so two CRDs cannot both acquire a free name.
-    pub(crate) naming: Arc<tokio::sync::Mutex<()>>,
+    naming: KeyedLocks<Box<str>>,
     /// Cancelled when the server stops or the tenant is suspended.
     pub(crate) stop_watches: CancellationToken,
     /// The tenant's webhooks and admission policies.
@@ -115,7 +116,7 @@ impl TenantState {
             service_allocator: ServiceAllocator::default(),
             pending_growth: PendingGrowth::default(),
             quota_ledgers: Ledgers::default(),
-            naming: Arc::default(),
+            naming: KeyedLocks::default(),
             stop_watches: server.stopping().child_token(),
             admission: ConfigurationCache::default(),
             webhook_calls: OnceLock::new(),
@@ -149,6 +150,15 @@ impl TenantState {
         self.access.watchers.notify_all();
         self.work.close();
         self.work.wait().await;
+    }
+
+    /// Locks the names of an API group for a CRD write, so that two CRDs cannot both acquire a free name.
+    ///
+    /// A logical cluster has one lock for all groups, which limits its load on the task that compiles every tenant's
+    /// CRDs. So does a shared store, where the writes would otherwise queue for the replicas' lock and time out.
+    pub(crate) async fn lock_names(&self, server: &ApiServer, group: &str) -> OwnedMutexGuard<()> {
+        let scope = if self.tenant.is_platform() && !server.store().is_shared() { group } else { "" };
+        self.naming.get(scope.into()).lock_owned().await
     }
 
     /// Returns whether the tenant has finished loading.

@@ -1,11 +1,13 @@
 //! Per-tenant locks that serialize creation and removal, and tombstones that keep a removed tenant from being
 //! recreated.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, Weak};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
 
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::Tenant;
+
+use super::keyed_locks::KeyedLocks;
 
 /// Maximum number of tombstones. A stale create can only arrive shortly after the removal, so the newest are enough.
 /// Tenant IDs are UIDs and are never reused.
@@ -13,30 +15,20 @@ const MAX_TOMBSTONES: usize = 4_096;
 
 /// The locks of tenants that are being created or removed, and the recently removed tenants.
 #[derive(Debug, Default)]
-pub(super) struct TenantLocks(Mutex<State>);
-
-#[derive(Debug, Default)]
-struct State {
-    locks: BTreeMap<Tenant, Weak<tokio::sync::Mutex<()>>>,
-    removed: VecDeque<Tenant>,
+pub(super) struct TenantLocks {
+    locks: KeyedLocks<Tenant>,
+    removed: Mutex<VecDeque<Tenant>>,
 }
 
 impl TenantLocks {
     /// Returns the lock to hold while creating or removing `tenant`.
     pub(super) fn get(&self, tenant: &Tenant) -> Arc<tokio::sync::Mutex<()>> {
-        let locks = &mut self.lock().locks;
-        locks.retain(|_, lock| lock.strong_count() > 0);
-        if let Some(lock) = locks.get(tenant).and_then(Weak::upgrade) {
-            return lock;
-        }
-        let lock = Arc::default();
-        locks.insert(tenant.clone(), Arc::downgrade(&lock));
-        lock
+        self.locks.get(tenant.clone())
     }
 
     /// Records that a tenant is being removed. The caller must hold its lock.
     pub(super) fn remove(&self, tenant: &Tenant) {
-        let removed = &mut self.lock().removed;
+        let mut removed = self.removed.lock().ignore_poison();
         if removed.contains(tenant) {
             return;
         }
@@ -47,11 +39,7 @@ impl TenantLocks {
     }
 
     pub(super) fn is_removed(&self, tenant: &Tenant) -> bool {
-        self.lock().removed.contains(tenant)
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        self.0.lock().ignore_poison()
+        self.removed.lock().ignore_poison().contains(tenant)
     }
 }
 

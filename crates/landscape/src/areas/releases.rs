@@ -2,6 +2,7 @@
 
 use allotment_api::releases::cluster_version_crd;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::ApiResource;
 
 use super::{Area, Defaults, Manifest, Ownership, Roles};
 use crate::admission::releases::ReleaseAdmission;
@@ -23,6 +24,7 @@ pub(crate) const AREA: Area = Area {
 };
 
 fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
-    let crd = serde_json::json!(cluster_version_crd()).to_string();
-    Manifest::parse::<CustomResourceDefinition>(&crd, "CustomResourceDefinition")
+    let object = serde_json::from_value(serde_json::json!(cluster_version_crd()))
+        .map_err(|error| LandscapeError::Manifest { kind: "CustomResourceDefinition", source: Box::new(error) })?;
+    Ok(vec![Manifest { resource: ApiResource::erase::<CustomResourceDefinition>(&()), object }])
 }

@@ -70,12 +70,8 @@ impl<'a> Installer<'a> {
 
     /// Creates each area's default objects, unless they were created before.
     pub(crate) async fn defaults(&self) -> Result<(), LandscapeError> {
-        for area in self.areas {
-            if let Some(defaults) = area.defaults {
-                self.create_defaults(defaults).await?;
-            }
-        }
-        Ok(())
+        let areas = self.areas.iter().filter_map(|area| area.defaults).collect::<Vec<_>>();
+        try_join_all(areas.into_iter().map(|defaults| self.create_defaults(defaults))).await.map(drop)
     }
 
     /// Returns whether a landscape was installed on this server before.

@@ -178,7 +178,10 @@ fn subject(word: &str) -> Value {
 /// Fills in the rules of aggregated roles in dependency order: view, edit, admin.
 fn aggregate(objects: &mut [Object]) {
     for name in ["view", "edit", "admin"] {
-        let roles: Vec<Value> = objects.iter().filter(|object| object.plural == "clusterroles").map(as_value).collect();
+        let label = aggregate_label(name);
+        let roles = objects.iter().filter(|object| object.plural == "clusterroles");
+        let roles: Vec<Value> =
+            roles.filter(|role| role.name == name || role.labels.contains_key(&label)).map(as_value).collect();
         let Some(role) = roles.iter().find(|role| role.at(&["metadata", "name"]) == Some(&Value::from(name))) else {
             continue;
         };

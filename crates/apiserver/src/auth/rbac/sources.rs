@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::object::stored_metadata;
 use allotment_machinery::selector::LabelSelector;
 use allotment_store::Entry;
 
@@ -107,8 +108,10 @@ impl<'a> Sources<'a> {
         if let Some(labels) = self.labels.values.get(&index) {
             return Arc::clone(labels);
         }
-        let role = self.parse(index).await;
-        let labels = Arc::new(role.at(&["metadata", "labels"]).and_then(Value::as_object).cloned().unwrap_or_default());
+        let entry = &self.entries[index];
+        self.meter.spend(entry.body_len()).await;
+        let metadata = stored_metadata(&entry.body()).and_then(|text| json::parse(text).ok()).unwrap_or_default();
+        let labels = Arc::new(metadata.get("labels").and_then(Value::as_object).cloned().unwrap_or_default());
         let sizes = labels.iter().map(|(key, value)| OVERHEAD_BYTES + key.len() + value.as_str().map_or(0, str::len));
         self.labels.offer(index, &labels, sizes.sum());
         labels

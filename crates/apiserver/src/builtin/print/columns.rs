@@ -1,9 +1,16 @@
 //! Table column definitions for built-in kinds (`k8s.io/kubernetes/pkg/printers`), parsed from `columns.txt`. Each
 //! kind's strategy computes the cells.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use crate::registry::Column;
 
 const TABLE: &str = include_str!("columns.txt");
+
+/// The lines of each resource.
+static SECTIONS: LazyLock<BTreeMap<&str, &str>> =
+    LazyLock::new(|| TABLE.split("\n=").skip(1).filter_map(|section| section.split_once('\n')).collect());
 
 /// The description that `~name` expands to.
 const NAME: &str = "Name must be unique within a namespace. Is required when creating resources, although some resources \
@@ -20,8 +27,7 @@ const CREATED: &str = "CreationTimestamp is a timestamp representing the server 
 /// Returns the columns of a resource. As in Kubernetes, a resource without a printer gets Name and Created At.
 pub(crate) fn for_resource(plural: &str, group: &str) -> Vec<Column> {
     let key = if group.is_empty() { plural.to_owned() } else { format!("{plural}.{group}") };
-    let section = TABLE.split("\n=").skip(1).find_map(|section| section.strip_prefix(key.as_str())?.strip_prefix('\n'));
-    let lines = section.unwrap_or("Name|s|0|~name\nCreated At|d|0|~created").lines();
+    let lines = SECTIONS.get(key.as_str()).copied().unwrap_or("Name|s|0|~name\nCreated At|d|0|~created").lines();
     lines.filter_map(column).collect()
 }
 
