@@ -1,12 +1,13 @@
 //! The controllers' in-memory index of all tenants' objects. It maps each event to work items.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use allotment_machinery::object::stored_metadata;
 use allotment_store::{Entry, Event, EventKind, Resource, Tenant};
+use memchr::memmem::Finder;
 
 use super::api_services;
 use super::defaults::{DEFAULT_ACCOUNT, ROOT_CA_CONFIG_MAP};
@@ -19,6 +20,10 @@ use crate::builtin::limits::is_counted_only;
 use crate::resource_quota::QUOTAS;
 
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+
+// Preparing a search takes longer than searching an object's metadata.
+static OWNER_REFERENCES: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"\"ownerReferences\""));
+static DELETION_TIMESTAMP: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"\"deletionTimestamp\""));
 
 /// Per-tenant indexes.
 #[derive(Debug, Default)]
@@ -109,7 +114,7 @@ impl TenantIndex {
         let body = entry.body();
         // Most objects are neither terminating nor owned, so avoid parsing them.
         let deleting = mentions_deletion_timestamp(entry, &body);
-        let owned = contains(head(entry, &body), b"\"ownerReferences\"");
+        let owned = OWNER_REFERENCES.find(head(entry, &body)).is_some();
         let metadata = if deleting || owned { metadata(&body) } else { None };
         let mut work = self.resource_work(entry, Some(deleting), new);
         if rollouts::is_labeled(entry, head(entry, &body)) {
@@ -253,7 +258,7 @@ pub(super) fn may_be_deleting(entry: &Entry) -> bool {
 }
 
 fn mentions_deletion_timestamp(entry: &Entry, body: &[u8]) -> bool {
-    contains(head(entry, body), b"\"deletionTimestamp\"")
+    DELETION_TIMESTAMP.find(head(entry, body)).is_some()
 }
 
 /// Returns the stored bytes before the resourceVersion. They include all metadata fields that the index searches for.

@@ -31,13 +31,13 @@ mod tests;
 mod token_secrets;
 mod workloads;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
+use allotment_store::{Entry, ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 
@@ -187,16 +187,30 @@ async fn scan(
     // Items from the previous watch may belong to tenants that were deleted since.
     queue.retain(|item| tenants.contains(&item.tenant));
     runner.retain_tenants(|tenant| tenants.contains(tenant));
+    // The last collection of each resource that caused no work. Most tenants share their template's objects.
+    let mut inert = BTreeMap::<Resource, Vec<Arc<Entry>>>::new();
     for tenant in tenants {
+        // A resync enqueues the default objects, which every tenant has. Until then, they would only be retried.
+        let awaits_resync = server.resync_when_served(&tenant);
         for (resource, _) in server.store().resources(&tenant).await? {
-            let scope = Scope { tenant: tenant.clone(), resource, namespace: None };
+            let scope = Scope { tenant: tenant.clone(), resource: resource.clone(), namespace: None };
             let page = server.store().list(ListQuery { scope, at: Some(revision), after: None, limit: 0 }).await?;
-            let mut index = index.lock();
-            for entry in &page.entries {
-                runner.add_existing(&tenant, entry);
-                for work in index.add_existing(&tenant, entry) {
+            page.entries.iter().for_each(|entry| runner.add_existing(&tenant, entry));
+            if inert
+                .get(&resource)
+                .is_some_and(|it| it.iter().map(Arc::as_ptr).eq(page.entries.iter().map(Arc::as_ptr)))
+            {
+                continue;
+            }
+            let (mut index, mut is_inert) = (index.lock(), true);
+            for work in page.entries.iter().flat_map(|entry| index.add_existing(&tenant, entry)) {
+                is_inert = false;
+                if !(awaits_resync && matches!(work, Work::Defaults(_) | Work::KubernetesService)) {
                     queue.add(Item { tenant: tenant.clone(), work });
                 }
+            }
+            if is_inert {
+                inert.insert(resource, page.entries);
             }
         }
     }

@@ -68,8 +68,8 @@ pub(super) struct Queue<W = Work> {
     /// Items that were added while running. They are requeued when they finish.
     dirty: BTreeSet<Item<W>>,
     delayed: BTreeSet<(Instant, Item<W>)>,
-    /// The time of each item in `delayed`.
-    deadlines: BTreeMap<Item<W>, Instant>,
+    /// The time of each item in `delayed`. The work is optional only to mark the start of a tenant's range.
+    deadlines: BTreeMap<(Tenant, Option<W>), Instant>,
     failures: BTreeMap<Item<W>, u32>,
 }
 
@@ -96,7 +96,7 @@ impl<W: Clone + Ord> Queue<W> {
 
     /// Adds an item. A delayed item becomes ready immediately, because its input has changed.
     pub(super) fn add(&mut self, item: Item<W>) {
-        if let Some(deadline) = self.deadlines.remove(&item) {
+        if let Some(deadline) = self.deadlines.remove(&(item.tenant.clone(), Some(item.work.clone()))) {
             self.delayed.remove(&(deadline, item.clone()));
         }
         if self.running.contains(&item) {
@@ -110,7 +110,7 @@ impl<W: Clone + Ord> Queue<W> {
     /// Adds a finished item at `deadline`, unless it is added earlier.
     pub(super) fn add_at(&mut self, item: Item<W>, deadline: Instant) {
         if !self.queued.contains(&item) {
-            self.deadlines.insert(item.clone(), deadline);
+            self.deadlines.insert((item.tenant.clone(), Some(item.work.clone())), deadline);
             self.delayed.insert((deadline, item));
         }
     }
@@ -136,9 +136,13 @@ impl<W: Clone + Ord> Queue<W> {
 
     /// Ends the backoff of these tenants' items.
     pub(super) fn retry_now(&mut self, tenants: &BTreeSet<Tenant>) {
-        let due: Vec<_> = self.delayed.extract_if(.., |(_, item)| tenants.contains(&item.tenant)).collect();
+        let mut due = Vec::new();
+        for tenant in tenants {
+            let own = self.deadlines.range((tenant.clone(), None)..).take_while(|((owner, _), _)| owner == tenant);
+            due.extend(own.filter_map(|((_, work), _)| Some(Item { tenant: tenant.clone(), work: work.clone()? })));
+        }
         self.dirty.extend(self.running.iter().filter(|item| tenants.contains(&item.tenant)).cloned());
-        for (_, item) in due {
+        for item in due {
             self.failures.remove(&item);
             self.add(item);
         }
@@ -169,8 +173,9 @@ impl<W: Clone + Ord> Queue<W> {
         self.ready.retain(&keep);
         self.queued.retain(&keep);
         self.dirty.retain(&keep);
-        self.delayed.retain(|(_, item)| keep(item));
-        self.deadlines.retain(|item, _| keep(item));
+        for (_, item) in self.delayed.extract_if(.., |(_, item)| !keep(item)) {
+            self.deadlines.remove(&(item.tenant, Some(item.work)));
+        }
         self.failures.retain(|item, _| keep(item));
     }
 
@@ -209,6 +214,16 @@ mod tests {
         assert_eq!(queue.take(now), Some(item("a")));
         queue.succeeded(&item("a"));
         assert_eq!(queue.take(now), None);
+    }
+
+    #[test]
+    fn resync_ends_only_its_tenants_backoff() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        let items = ["a", "b", "c"].map(|id| Item { tenant: Tenant::logical(id), ..item("n") });
+        items.iter().for_each(|item| queue.add_at(item.clone(), now + MAX_BACKOFF));
+        queue.retry_now(&[Tenant::logical("b")].into());
+        assert_eq!([queue.take(now), queue.take(now)], [Some(items[1].clone()), None]);
+        assert_eq!(queue.delayed.len(), 2);
     }
 
     #[test]

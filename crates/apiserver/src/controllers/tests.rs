@@ -49,14 +49,21 @@ async fn start_at(store: &Arc<dyn Store>, url: &str) -> ApiServer {
 }
 
 async fn start_with(store: &Arc<dyn Store>, url: &str, env: Arc<TestEnv>) -> ApiServer {
-    let server = ApiServer::start(ServerConfig {
+    serve(start_without_tenants(store, env), url).await
+}
+
+fn start_without_tenants(store: &Arc<dyn Store>, env: Arc<TestEnv>) -> ApiServer {
+    ApiServer::start(ServerConfig {
         store: Arc::clone(store),
         clock: env.clone(),
         entropy: env,
         builtin: Registry::new(builtin::kinds()),
         admission: Vec::new(),
         readiness: Vec::new(),
-    });
+    })
+}
+
+async fn serve(server: ApiServer, url: &str) -> ApiServer {
     let config = TenantConfig {
         tenant: Tenant::platform(),
         version: "1.36.0".to_owned(),
@@ -211,5 +218,18 @@ async fn retries_panicked_reconcile_without_blocking_others() {
     assert_eq!(env.panics.load(Ordering::Relaxed), 0);
     let fatal_error = tokio::time::timeout(Duration::from_millis(10), server.fatal_error()).await;
     assert!(fatal_error.is_err(), "the server must keep running: {fatal_error:?}");
+    server.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn tenant_that_is_served_late_is_reconciled_without_backoff() {
+    let store: Arc<dyn Store> = Arc::new(Memory::new(0, HistoryLimits::default()));
+    store.commit(Write::Instantiate { tenant: Tenant::platform(), template: empty() }).await.expect("a tenant");
+    put(&store, key("namespaces", "", "n"), r#"{"metadata":{"name":"n","uid":"1"}}"#).await;
+    let server = start_without_tenants(&store, Arc::default());
+    // Retries would now be further apart than the timeout below.
+    tokio::time::sleep(Duration::from_secs(45)).await;
+    let server = serve(server, "").await;
+    wait_for_existence(&store, &key("serviceaccounts", "n", "default"), true).await;
     server.stop().await;
 }

@@ -32,6 +32,8 @@ struct TenantSets {
     orphaned: BTreeSet<Tenant>,
     paused: BTreeSet<Tenant>,
     resync: BTreeSet<Tenant>,
+    /// The tenants that need a resync once they are served.
+    awaited: BTreeSet<Tenant>,
 }
 
 impl Lifecycle {
@@ -39,7 +41,8 @@ impl Lifecycle {
     pub(super) fn resume(&self, tenant: &Tenant) {
         self.finish_starting(tenant);
         self.lock().orphaned.remove(tenant);
-        if self.lock().suspended.remove(tenant) {
+        let is_awaited = self.lock().awaited.remove(tenant);
+        if self.lock().suspended.remove(tenant) || is_awaited {
             self.request_resync(tenant);
         }
     }
@@ -51,6 +54,7 @@ impl Lifecycle {
         tenants.orphaned.remove(tenant);
         tenants.paused.remove(tenant);
         tenants.resync.remove(tenant);
+        tenants.awaited.remove(tenant);
     }
 
     fn finish_starting(&self, tenant: &Tenant) {
@@ -186,6 +190,13 @@ impl ApiServer {
 
     pub(crate) fn has_paused_controllers(&self, tenant: &Tenant) -> bool {
         self.shared.lifecycle.lock().paused.contains(tenant)
+    }
+
+    /// Requests a resync for the time when a tenant is served. Returns false if it is served already.
+    pub(crate) fn resync_when_served(&self, tenant: &Tenant) -> bool {
+        // Register first, because the tenant may be starting.
+        self.shared.lifecycle.lock().awaited.insert(tenant.clone());
+        self.tenant(tenant).is_none() || !self.shared.lifecycle.lock().awaited.remove(tenant)
     }
 
     /// Waits for tenants whose objects the built-in controllers must reconcile again. This method is cancel-safe.
