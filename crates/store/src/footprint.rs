@@ -33,6 +33,9 @@ impl Usage {
     }
 }
 
+/// The old and the new object of a key. Either may be missing.
+pub(crate) type Replacement<'a> = (Option<&'a Entry>, Option<&'a Entry>);
+
 /// The footprints of all tenants. They are derived from the objects and never stored.
 #[derive(Debug, Default)]
 pub(crate) struct Footprints {
@@ -94,26 +97,30 @@ impl Footprints {
         sizes.filter(|(name, _)| !name.is_empty()).map(|(name, size)| (name.to_string(), *size)).collect()
     }
 
-    /// Records that `new` has replaced `old`. Both have the same key, and either may be missing.
-    pub(crate) fn replace(&mut self, tenant: &Tenant, old: Option<&Entry>, new: Option<&Entry>) {
-        let Some(entry) = new.or(old) else { return };
+    pub(crate) fn replace(&mut self, tenant: &Tenant, replacements: &[Replacement<'_>]) {
+        if replacements.iter().all(|(old, new)| old.or(*new).is_none()) {
+            return;
+        }
         let own = self.tenants.entry(tenant.clone()).or_insert_with(|| {
             self.with_template += u64::from(!tenant.is_hidden());
             TenantFootprint::default()
         });
-        let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| own.of(entry)));
-        let adjust = |sizes: &mut BTreeMap<Box<str>, u64>, key: &str| match sizes.get_mut(key) {
-            Some(size) if *size + added > freed => *size = *size + added - freed,
-            Some(_) => drop(sizes.remove(key)),
-            None => drop(sizes.insert(key.into(), added)),
-        };
-        self.total = self.total + added - freed;
-        own.total = own.total + added - freed;
-        if let Some(prefix) = crate::usage::prefix(&entry.namespace, &entry.name) {
-            adjust(&mut own.by_prefix, prefix);
-        }
-        if tenant.is_platform() {
-            adjust(&mut own.by_namespace, &entry.namespace);
+        for &(old, new) in replacements {
+            let Some(entry) = new.or(old) else { continue };
+            let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| own.of(entry)));
+            let adjust = |sizes: &mut BTreeMap<Box<str>, u64>, key: &str| match sizes.get_mut(key) {
+                Some(size) if *size + added > freed => *size = *size + added - freed,
+                Some(_) => drop(sizes.remove(key)),
+                None => drop(sizes.insert(key.into(), added)),
+            };
+            self.total = self.total + added - freed;
+            own.total = own.total + added - freed;
+            if let Some(prefix) = crate::usage::prefix(&entry.namespace, &entry.name) {
+                adjust(&mut own.by_prefix, prefix);
+            }
+            if tenant.is_platform() {
+                adjust(&mut own.by_namespace, &entry.namespace);
+            }
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use crate::cursor::EventBatch;
-use crate::footprint::Footprints;
+use crate::footprint::{Footprints, Replacement};
 use crate::historical_list::View;
 use crate::history::{Change, History, HistoryLimits, ScopeHistory, SharedTemplate, cost};
 use crate::key::is_base;
@@ -260,7 +260,7 @@ impl State {
     /// Inserts or replaces an object without recording an event.
     pub(crate) fn insert(&mut self, tenant: &Tenant, entry: Arc<Entry>) {
         let previous = self.collection_mut(tenant, &entry.resource).objects.put(entry.clone());
-        self.account(tenant, previous.as_deref(), Some(&entry));
+        self.account(tenant, &[(previous.as_deref(), Some(&*entry))]);
     }
 
     /// Fills an empty collection with `objects` without recording events.
@@ -268,7 +268,7 @@ impl State {
         let collection = self.collection_mut(tenant, resource);
         debug_assert!(collection.objects.is_empty());
         collection.objects = objects.clone();
-        objects.iter_from(0).for_each(|entry| self.account(tenant, None, Some(entry)));
+        self.account(tenant, &objects.iter_from(0).map(|entry| (None, Some(&**entry))).collect::<Vec<_>>());
     }
 
     /// Creates a tenant from a template without recording events.
@@ -282,19 +282,21 @@ impl State {
     /// Removes the object that has the name of `entry`, without recording an event.
     pub(crate) fn remove(&mut self, tenant: &Tenant, entry: &Entry) {
         let previous = self.collection_mut(tenant, &entry.resource).objects.remove(name_of(entry));
-        self.account(tenant, previous.as_deref(), None);
+        self.account(tenant, &[(previous.as_deref(), None)]);
     }
 
-    /// Updates what is derived from a tenant's objects, after `new` has replaced `old`.
-    fn account(&mut self, tenant: &Tenant, old: Option<&Entry>, new: Option<&Entry>) {
+    /// Updates what is derived from a tenant's objects.
+    fn account(&mut self, tenant: &Tenant, replacements: &[Replacement<'_>]) {
         let Some(space) = self.spaces.get_mut(tenant) else { return };
-        let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| space.cost(entry)));
-        new.into_iter().for_each(|entry| space.usage.insert(entry));
-        old.into_iter().for_each(|entry| space.usage.remove(entry));
-        space.as_template.take();
-        space.bytes = space.bytes + added - freed;
-        self.live_bytes = self.live_bytes + added - freed;
-        self.footprints.replace(tenant, old, new);
+        for &(old, new) in replacements {
+            let [freed, added] = [old, new].map(|entry| entry.map_or(0, |entry| space.cost(entry)));
+            new.into_iter().for_each(|entry| space.usage.insert(entry));
+            old.into_iter().for_each(|entry| space.usage.remove(entry));
+            space.as_template.take();
+            space.bytes = space.bytes + added - freed;
+            self.live_bytes = self.live_bytes + added - freed;
+        }
+        self.footprints.replace(tenant, replacements);
     }
 
     fn apply_event(&mut self, event: &Arc<Event>) {
