@@ -37,6 +37,11 @@ const PREFIX_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Time for which a revoked identity can still write. kube-apiserver caches an authentication for 10 seconds, and ends a
 /// request after 60.
 const DELAYED_WRITE_TIMEOUT: Duration = Duration::from_secs(75);
+/// The number of Clusters that wait for provisioning, above which the precautionary sweeps after a start wait too.
+/// Serving the Clusters comes first.
+const MAX_PROVISIONING_BACKLOG: usize = 256;
+/// The longest time after the start for which those sweeps wait.
+const MAX_SWEEP_DELAY: Duration = Duration::from_secs(60);
 /// Maximum revocation passes per reconcile. The second is normally the last.
 const MAX_REVOCATION_PASSES: usize = 4;
 
@@ -72,7 +77,7 @@ struct Work {
     prefixes: BTreeSet<String>,
     /// The quarantined prefixes whose objects their team has asked to delete.
     to_delete: BTreeSet<String>,
-    /// Delay until the next scan, if none is due now.
+    /// Delay until the next scan or sweep, if none is due now.
     next_scan: Option<Duration>,
 }
 
@@ -123,6 +128,8 @@ impl CleanupController {
         let older = cluster.meta().creation_timestamp.as_ref().is_some_and(|created| created.0 < self.started)
             || cluster.annotations().contains_key(MOVED_FROM) && self.providers.keeps_prefixes(&self.cache, cluster);
         let marked = self.cache.take_sweep_mark(uid);
+        let is_starting = self.started.saturating_add(MAX_SWEEP_DELAY).is_ok_and(|end| self.env.now() < end)
+            && self.cache.queues.provisioning.len() > MAX_PROVISIONING_BACKLOG;
         let history = self.history();
         // Remove leftover identities before scanning, because they could still create objects.
         let mut prefixes = if has_leftovers { BTreeSet::new() } else { quarantined(cluster) };
@@ -134,12 +141,10 @@ impl CleanupController {
             prefixes.clear();
         }
         let next_scan = next_scan.map(|due| self.env.until(due));
-        Work {
-            sweep: has_leftovers || marked || (older && !history.swept.contains(uid)),
-            prefixes,
-            to_delete,
-            next_scan,
-        }
+        let is_unswept = older && !history.swept.contains(uid);
+        let postpones = is_unswept && is_starting && prefixes.is_empty();
+        let next_scan = postpones.then_some(RETRY_INTERVAL).or(next_scan);
+        Work { sweep: has_leftovers || marked || (is_unswept && !postpones), prefixes, to_delete, next_scan }
     }
 
     /// Deletes the objects of AccessRequests that are no longer active in the cluster. Returns whether a listed
@@ -152,7 +157,7 @@ impl CleanupController {
             let moved = &awaiting_reissue(uid, &requests) & &owners;
             &active_uids(&owners, uid, requests.into_iter()) | &moved
         };
-        let cached = in_use(self.cache.read().access.iter().map(|(_, access)| access.as_ref()).collect());
+        let cached = in_use(self.cache.read().access_in(uid));
         // Confirm with a live read before treating an owner as inactive.
         let active = if cached.len() < owners.len() {
             let requests = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;

@@ -220,6 +220,11 @@ impl Cached<State> for AccessRequest {
 
     fn index(state: &mut State, change: &Change<Self>) {
         update_snapshot(state, change, ObjectKind::Access, Object::Access);
+        let entry = |access: &Self| Some((access.annotations().get(names::LIVE_IN)?.clone(), change.key.clone()));
+        if let Some(before) = change.before.as_deref().and_then(entry) {
+            state.access_by_cluster.remove(&before);
+        }
+        state.access_by_cluster.extend(change.after.as_deref().and_then(entry));
         if let Some((cluster, uid)) = vacated_cluster(change) {
             state.mark_for_sweep(&cluster, &uid);
         }
@@ -232,6 +237,15 @@ impl Cached<State> for AccessRequest {
         if let Some((cluster, _)) = vacated_cluster(change) {
             queues.cleanup.add(cluster);
         }
+    }
+}
+
+impl State {
+    /// Returns the AccessRequests that are provisioned in the Cluster with this UID.
+    pub(crate) fn access_in(&self, cluster_uid: &str) -> Vec<&AccessRequest> {
+        let entries = self.access_by_cluster.range((cluster_uid.to_owned(), ObjectKey::new("", ""))..);
+        let own = entries.take_while(|(uid, _)| uid == cluster_uid);
+        own.filter_map(|(_, key)| self.access.get(key).map(|access| &**access)).collect()
     }
 }
 

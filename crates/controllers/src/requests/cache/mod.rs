@@ -98,6 +98,8 @@ pub struct State {
     placement: placement::Objects,
     pub equivalences: ObjectCache<TraitEquivalence>,
     pub access: ObjectCache<AccessRequest>,
+    /// The UID of a Cluster, and the key of each AccessRequest that is provisioned in it.
+    access_by_cluster: BTreeSet<(String, ObjectKey)>,
     pub policies: ObjectCache<AccessPolicy>,
     pub(crate) cluster_snapshots: ObjectCache<ClusterSnapshot>,
     /// Namespaces, for their labels.

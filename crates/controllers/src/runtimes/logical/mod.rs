@@ -200,12 +200,12 @@ impl LogicalRuntime {
     /// Returns admin access to the Cluster's control plane.
     pub async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
         let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
-        let tenant = self.read_record(context).await?.ok_or_else(absent)?;
-        if !self.tenants.is_served(&tenant.id) {
+        let secret = self.secrets.get_opt(&record_name(&context.uid)).await?.ok_or_else(absent)?;
+        let id = record::tenant_id(&secret, context)?;
+        if !self.tenants.is_served(id) {
             return Err(absent());
         }
-        let client = self.tenants.admin(&tenant.id);
-        let endpoint = self.tenants.endpoint(&tenant.id);
+        let (client, endpoint) = (self.tenants.admin(id), self.tenants.endpoint(id));
         Ok(AdminAccess { client, endpoint, shortest_token_secs: 1 })
     }
 

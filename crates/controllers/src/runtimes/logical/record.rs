@@ -126,12 +126,18 @@ pub(super) fn has_other_owner(secret: &Secret, context: &ClusterContext) -> bool
     owner(&secret.metadata).is_some_and(|(key, _)| key != ObjectKey::new(&context.namespace, &context.name))
 }
 
-/// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
-pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Tenant, ProviderError> {
+/// Returns the ID of the storage tenant, without parsing the keys. Fails if the record belongs to another Cluster.
+pub(super) fn tenant_id<'a>(secret: &'a Secret, context: &ClusterContext) -> Result<&'a str, ProviderError> {
     records::check(secret, context)?;
     if has_other_owner(secret, context) {
         return Err(records::invalid(secret, "the record of a Cluster with another name"));
     }
+    records::entry(secret, TENANT).ok_or_else(|| records::invalid(secret, "missing key tenant"))
+}
+
+/// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
+pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Tenant, ProviderError> {
+    let id = tenant_id(secret, context)?.to_owned();
     let entry = |name: &str, missing: &'static str| {
         records::entry(secret, name).ok_or_else(|| records::invalid(secret, missing))
     };
@@ -144,7 +150,7 @@ pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<T
     let service_account_key = PrivateKey::from_pem(entry(SERVICE_ACCOUNT_KEY, "missing key sa.key")?)
         .map_err(|error| ProviderError::Pki(Box::new(error)))?;
     Ok(Tenant {
-        id: entry(TENANT, "missing key tenant")?.to_owned(),
+        id,
         cluster: ObjectKey::new(&context.namespace, &context.name),
         cluster_uid: context.uid.clone(),
         version: entry(VERSION, "missing key version")?.to_owned(),
