@@ -179,7 +179,10 @@ pub(super) async fn page(call: &Call<'_>, options: &ListOptions, predicate: &Pre
         let mut read = 0;
         let converted = converted_for_selection(call, predicate, &page.entries).await?;
         for (index, entry) in page.entries.into_iter().enumerate() {
-            after = Some((Arc::clone(&entry.namespace), Arc::clone(&entry.name)));
+            // Only the end of a chunk or page needs the position, and touching every name costs a cache miss.
+            if index + 1 == count || entries.len() + 1 == max_items {
+                after = Some((Arc::clone(&entry.namespace), Arc::clone(&entry.name)));
+            }
             if !everything {
                 read += entry.body_len();
                 if read >= CHUNK_BYTES {
