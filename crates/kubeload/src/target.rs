@@ -144,7 +144,10 @@ pub(crate) fn loopback(host: &str, port: u16) -> Result<SocketAddr> {
 }
 
 fn tls_config(args: &TargetArgs) -> Result<ClientConfig> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    // Go clients prefer AES-128, and kube-apiserver picks it in any order. Other servers then use the same cipher.
+    let mut provider = aws_lc_rs::default_provider();
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
+    let provider = Arc::new(provider);
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .context("TLS versions")?;
