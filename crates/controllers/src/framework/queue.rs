@@ -226,6 +226,9 @@ impl<K: Clone + Ord, R: Clone + Default + Ord> State<K, R> {
 
     /// Sets the rank of `key`. A queued key keeps its insertion order.
     fn set_rank(&mut self, key: &K, rank: R) {
+        if self.ranks.get(key) == Some(&rank) {
+            return;
+        }
         if let Some(position) = self.waiting.get_mut(key)
             && position.0 != rank
             && let Some(key) = self.ready.remove(position)

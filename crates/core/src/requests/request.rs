@@ -384,18 +384,21 @@ fn grant_status(request: &ClusterRequest, grant: &ClusterRequestGrant, phase: Gr
     if stored.is_some() && old.and_then(|old| old.phase) == Some(phase) {
         return None;
     }
-    let (name, namespace) = (&request.metadata.name, &request.metadata.namespace);
-    let mirrored = || MirroredRequest {
-        metadata: MirroredMetadata {
-            name: name.clone().unwrap_or_default(),
-            namespace: namespace.clone().unwrap_or_default(),
-        },
-        spec: request.spec.clone(),
-    };
     // Neither field is ever removed, so an apply is enough.
-    let status = GrantStatusRef { phase, request: stored.map_or_else(|| Cow::Owned(mirrored()), Cow::Borrowed) };
+    let status = GrantStatusRef { phase, request: stored.map_or_else(|| Cow::Owned(mirror(request)), Cow::Borrowed) };
     let write = apply_status(Kind::ClusterRequestGrant, &grant.metadata, |text| write_json(&status, text));
     Some(Plan::WriteGrantStatus(write))
+}
+
+/// Returns the status that the scheduler gives a new Grant of this request.
+#[doc(hidden)]
+pub fn first_grant_status(request: &ClusterRequest) -> impl Serialize + use<> {
+    GrantStatusRef { phase: GrantPhase::Bound, request: Cow::Owned(mirror(request)) }
+}
+
+fn mirror(request: &ClusterRequest) -> MirroredRequest {
+    let ObjectKey { namespace, name } = ObjectKey::of(&request.metadata);
+    MirroredRequest { metadata: MirroredMetadata { name, namespace }, spec: request.spec.clone() }
 }
 
 /// The Grant status in a borrowed form for serialization.

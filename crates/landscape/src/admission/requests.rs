@@ -12,7 +12,7 @@ use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::reserved_rules::{deny_purposes, has_reserved_rules};
 use allotment_core::providers::{PackageRef, Refusal};
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, Snapshot, first_grant_status};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json;
 use allotment_macros::async_impl;
@@ -147,6 +147,23 @@ impl InProcessAdmission for RequestsAdmission {
         let mut warnings = reviewed.map(|reviewed| reviewed.warnings).unwrap_or_default();
         warnings.extend(image_warning(request).filter(|_| config.platform_users.contains(super::CONTROLLERS)));
         Ok(warnings)
+    }
+
+    /// Gives a Grant of the embedded scheduler its status, which saves the scheduler a write.
+    async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+        if request.kind != "ClusterRequestGrant" || !request.old.is_null() || request.user.name != super::CONTROLLERS {
+            return Ok(());
+        }
+        let Some(controllers) = self.context.controllers.with_complete_snapshot() else { return Ok(()) };
+        let uid = request.object.at(&["spec", "requestUID"]).and_then(json::Value::as_str);
+        let status = controllers.with_snapshot(|snapshot| {
+            let owner = snapshot.request(&ObjectKey::new(request.namespace, request.name));
+            owner.filter(|owner| owner.metadata.uid.as_deref() == uid).map(first_grant_status)
+        });
+        if let (Some(status), Some(grant)) = (status, request.object.as_object_mut()) {
+            grant.insert("status", to_json(&status)?);
+        }
+        Ok(())
     }
 }
 

@@ -229,17 +229,19 @@ impl RequestsCache {
     ) -> Vec<Step> {
         // Scheduling modifies the snapshot temporarily and restores it before returning.
         let mut state = self.write();
-        let mut requests: BTreeSet<ObjectKey> = requests.into_iter().collect();
+        let requests: BTreeSet<ObjectKey> = requests.into_iter().collect();
+        let is_further = |key: &ObjectKey| !excluded.contains(key) && !requests.contains(key);
         let new = Rank::undecided();
-        let new = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
-        requests.extend(new.into_iter().filter(|key| !excluded.contains(key)));
-        if let Some(last) = requests.iter().filter_map(|key| state.snapshot.queue_order(key)).max() {
+        let mut queued = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
+        queued.retain(is_further);
+        let order = |key| state.snapshot.queue_order(key);
+        if let Some(last) = requests.iter().map(order).max().flatten().max(queued.iter().rev().find_map(order)) {
             let before = Rank::waiting_before(&last);
             let before = Some(before.start)..Some(before.end);
             let due = self.queues.requests.ready_within(before, 2 * MAX_CONCURRENCY);
-            requests.extend(due.into_iter().filter(|key| !excluded.contains(key)));
+            queued.extend(due.into_iter().filter(is_further));
         }
-        schedule_batch(&mut state.snapshot, requests, now, proposals)
+        schedule_batch(&mut state.snapshot, queued.into_iter().chain(requests), now, proposals)
     }
 
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents
