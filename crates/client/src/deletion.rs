@@ -1,17 +1,15 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
-use allotment_core::requests::{SKIP_IDLE_GRACE, waives_idle_grace};
+use allotment_core::requests::waives_idle_grace;
 use allotment_views::tree::is_lost;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams};
-use serde_json::json;
 
 use crate::listing::{self, ListError};
 use crate::request_status;
 use crate::role_access::is_owned_by;
-use crate::scope::{Object, Scope, post_params};
+use crate::scope::{Object, Scope};
 
 const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its AccessRequests; the garbage collector \
     deletes those that it owns, so wait for that before you reuse the name";
@@ -21,24 +19,11 @@ pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFutu
     Box::pin(async move {
         let grant = scope.grant(request).await.ok();
         let cluster = request_status::cluster(&scope.platform, request).await;
-        let resolved = grant.as_ref().map(|grant| &grant.spec.resolved);
-        let has_grace = resolved.is_some_and(|it| it.dedicated && it.deletion_policy == DeletionPolicy::WhenIdle)
-            && !waives_idle_grace(request);
-        let waived = if has_grace { waive_idle_grace(scope, request).await } else { None };
-        let request = waived.as_ref().unwrap_or(request);
         scope.delete(request).await?;
         let has_revoked_all = delete_access(scope, request).await?;
         let result = release(scope, request, grant, cluster).await?;
         Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
     })
-}
-
-/// Asks the platform to delete the Cluster at once, which a tenant cannot do. Its Pods would otherwise keep running.
-/// Returns the changed request. After a failure, the Cluster only lasts longer.
-async fn waive_idle_grace(scope: &Scope, request: &ClusterRequest) -> Option<ClusterRequest> {
-    let patch = Patch::Merge(json!({"metadata": {"uid": request.uid(), "annotations": {SKIP_IDLE_GRACE: "true"}}}));
-    let params = PatchParams { field_manager: post_params().field_manager, ..PatchParams::default() };
-    scope.api().patch(&request.name_any(), &params, &patch).await.ok()
 }
 
 /// Deletes the request's access. Returns `false` if the user may not find or delete all of it.
@@ -94,7 +79,10 @@ async fn release(
         return Ok(format!("Released cluster {name}. The platform deletes it as soon as it is idle.{caveat}"));
     }
     let grace = &resolved.idle_grace;
-    Ok(format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.{caveat}"))
+    Ok(format!(
+        "Released cluster {name}. The platform deletes it after it has been idle for {grace}. Until then, it remains, \
+         and so do its Pods if it runs any.{caveat}"
+    ))
 }
 
 /// Says what happens to a former tenant's data. `is_last` is false if the user cannot read the Cluster.

@@ -181,7 +181,7 @@ async fn requester_shares_a_renewing_kubeconfig() {
     check("admin", "share cluster dev --with alice --revoke", 0, "Revoked");
     assert_eq!(can_list(&alice).await, [401; 3]);
     plugin(1, "was revoked");
-    check("edit", "delete cluster dev shop", 0, "as soon as it is idle");
+    check("edit", "delete cluster dev shop", 0, "idle for 5m. Until then, it remains");
 }
 
 #[tokio::test]
