@@ -104,11 +104,14 @@ impl VirtualProvider {
         }
     }
 
-    /// Returns whether the Cluster is a copy that has never been healthy. Afterwards, its webhooks are up to its users.
+    /// Returns whether the Cluster is a recent copy that has never been healthy. Later, webhooks are up to its users.
     fn is_new_copy(&self, context: &ClusterContext) -> bool {
         let controllers = self.hosts.leader.controllers.get().and_then(Weak::upgrade);
         let cluster = controllers.and_then(|it| it.cluster(&ObjectKey::new(&context.namespace, &context.name)));
-        cluster.is_some_and(|cluster| copied_snapshot(&cluster).is_some() && !is_provisioned(&cluster))
+        cluster
+            .filter(|cluster| copied_snapshot(cluster).is_some() && !is_provisioned(cluster))
+            .and_then(|cluster| cluster.creation_timestamp())
+            .is_some_and(|created| webhook_pods::may_wait(created.0, self.hosts.leader.env.now()))
     }
 
     /// Starts the deletion of a cluster's namespace. The host finishes it.
