@@ -145,9 +145,11 @@ async fn ensure_namespace(scope: &Scope) {
     }
 }
 
-pub async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
+/// Like [`wait_with_hint`], for a command that the user can run again.
+pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result<ClusterRequest, Failure> {
     let cancel = format!("`allot delete cluster {}` to cancel", scope.arguments(name));
-    let result = wait_with_hint(scope, name, &format!("run this command again to keep waiting, or {cancel}")).await;
+    let result =
+        wait_with_hint(scope, name, is_new, &format!("run this command again to keep waiting, or {cancel}")).await;
     if let Err(Failure { code: Code::Denied, error }) = &result
         && let Ok(Some(request)) = scope.get::<ClusterRequest>(name).await
         && request.status.as_ref().and_then(Denial::of).is_some()
@@ -158,8 +160,10 @@ pub async fn wait_until_ready(scope: &Scope, name: &str) -> Result<ClusterReques
     result
 }
 
-/// Waits until the request is ready. The error for a timeout ends with `hint`. A request with a typo is deleted.
-pub async fn wait_with_hint(scope: &Scope, name: &str, hint: &str) -> Result<ClusterRequest, Failure> {
+/// Waits until the request is ready. The error for a timeout ends with `hint`.
+///
+/// A request with a typo is deleted if it `is_new`, which means that this command submitted it.
+pub async fn wait_with_hint(scope: &Scope, name: &str, is_new: bool, hint: &str) -> Result<ClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
         let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
@@ -178,7 +182,7 @@ pub async fn wait_with_hint(scope: &Scope, name: &str, hint: &str) -> Result<Clu
         return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
     }
     if let Some(typo) = request_status::denial(&request).and_then(Denial::of).filter(|denial| denial.is_typo)
-        && is_managed(&request)
+        && is_new
         && withdraw(scope, &request).await.is_ok()
     {
         return Err(Failure::new(

@@ -3,7 +3,7 @@
 use allotment_api::requests::{ClusterProvider, ClusterRequest, ExtendedPurpose, Purpose};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::config::Kubeconfig;
 use serde_json::json;
 
@@ -44,6 +44,11 @@ async fn project_member_discovers_and_requests_clusters() {
     }
     check_offers(&env, &garden).await;
 
+    let earlier = json!({"metadata": {"name": "dev", "labels": {"app.kubernetes.io/managed-by": "allot"}},
+        "spec": {"purposes": ["mcps"]}});
+    let earlier = serde_json::from_value(earlier).expect("a request");
+    requests.create(&PostParams::default(), &earlier).await.expect("the request is stored");
+    check(&env, "create cluster dev -p mcps", 2, "The request stays");
     check(&env, "create cluster dev -p workloads", 2, "Did you mean \"workload\"?");
     check(&env, "create cluster dev --trait workerless", 2, "Did you mean \"cluster.openmcp.cloud/workerless\"?");
     check(&env, "create cluster dev -p workload --prefix ab", 1, "--prefix abc-");

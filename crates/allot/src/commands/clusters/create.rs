@@ -48,7 +48,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         merge::check(&scope.context_name(name))?;
     }
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
-    let request = wait_until_ready(&scope, name).await?;
+    let request = wait_until_ready(&scope, name, is_submitted).await?;
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
     let (access, stored) = tokio::join!(ensure_access(&scope, &request, flags), requests::get(&scope, name));
     let (granted, notes) = access?;

@@ -98,9 +98,10 @@ impl TemporaryCluster {
 
     async fn create(&self, installation: Option<Installation>, kubeconfig: &Path) -> Outcome {
         let (scope, name, flags, started) = (&self.scope, &self.name, &self.arguments.flags, Instant::now());
-        create::submit(scope, name, flags, Some(self.lifetime_at(Duration::ZERO)), &[(SKIP_IDLE_GRACE, "true")])
-            .await?;
-        let request = wait_with_hint(scope, name, "to wait longer, raise --timeout").await?;
+        let is_new =
+            create::submit(scope, name, flags, Some(self.lifetime_at(Duration::ZERO)), &[(SKIP_IDLE_GRACE, "true")])
+                .await?;
+        let request = wait_with_hint(scope, name, is_new, "to wait longer, raise --timeout").await?;
         let (granted, notes) = create::ensure_access(scope, &request, flags).await?;
         write_private(kubeconfig, create::render_kubeconfig(scope, name, flags, &granted)?.as_bytes())?;
         note(&format!("Created cluster {name} in {} ({}).", duration::human(started.elapsed()), granted.describe()));

@@ -46,8 +46,8 @@ pub(crate) async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> 
     let nodes = existing.and_then(|request| requested_nodes(&request.metadata)).unwrap_or(1);
     let mut extensions = RequestExtensions::default();
     extensions.nodes = Some(nodes);
-    ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions, &[]).await?;
-    let request = wait_until_ready(&scope, REQUEST).await?;
+    let is_new = ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions, &[]).await?;
+    let request = wait_until_ready(&scope, REQUEST, is_new).await?;
     Ok(request.status.and_then(|status| status.cluster_ref).context("the granted request names no Cluster")?)
 }
 
