@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use crate::lifetime::{self, EXPIRED, age, deadline, format, has_expired, parse};
-use crate::metadata::{annotate, annotation};
+use crate::metadata::{annotate, annotation, whole_seconds};
 use crate::requests::Snapshot;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
@@ -29,7 +29,7 @@ const MAX_RECORD_INTERVAL: Duration = Duration::from_secs(900);
 /// A controller's own measure of one request's age, which excludes downtime and jumps of the wall clock.
 #[derive(Clone, Debug, Default)]
 pub struct Countdown {
-    /// The counted age when the controller first saw the request.
+    /// The counted age when the controller first saw the request, plus the downtime that a new lifetime includes.
     initial_age: Option<Duration>,
     /// The lifetime that `warn_at` refers to.
     lifetime: Duration,
@@ -74,6 +74,10 @@ pub fn decide_expiry(
     let status = RequestStatusExtensions::of(request);
     let recorded = status.counted_age.map(|text| parse(&text).unwrap_or_default());
     let initial_age = countdown.initial_age.get_or_insert_with(|| recorded.unwrap_or_else(|| first_age(request, now)));
+    if status.expires_at.as_ref().zip(deadline).is_some_and(|(old, new)| old.0 != new && new > now) {
+        // The user chose the new deadline by the wall clock, so the new lifetime includes any earlier downtime.
+        *initial_age = wall_age.saturating_sub(watched).max(*initial_age);
+    }
     let age = wall_age.min(*initial_age + watched);
     let interval =
         lifetime::of(request).map(|lifetime| (lifetime / 10).clamp(MIN_RECORD_INTERVAL, MAX_RECORD_INTERVAL));
@@ -102,6 +106,7 @@ pub fn decide_expiry(
     let remaining = (lifetime + PRECISION).saturating_sub(age).max(grace);
     match countdown.warn_at {
         Some(due) if age < due => ExpiryPlan::Wait(Some(until_record.min(due - age))),
+        Some(_) if deadline < now => ExpiryPlan::Warn(now.checked_add(remaining).map_or(deadline, whole_seconds)),
         Some(_) => ExpiryPlan::Warn(deadline),
         None if !remaining.is_zero() => ExpiryPlan::Wait(Some(until_record.min(remaining))),
         None => ExpiryPlan::Write(annotate(Kind::ClusterRequest, metadata, &[(EXPIRED, metadata.uid.clone())].into())),
@@ -166,7 +171,8 @@ mod tests {
             let (elapsed, time) = (Duration::from_secs(watched), Timestamp::from_second(now).unwrap());
             match decide_expiry(&self.snapshot, &request, &mut self.countdown, elapsed, time) {
                 ExpiryPlan::Wait(delay) => delay.map_or("idle".to_owned(), |delay| format!("wait {}", delay.as_secs())),
-                ExpiryPlan::Warn(_) => {
+                ExpiryPlan::Warn(announced) => {
+                    assert!(announced >= time, "{announced} has passed");
                     self.countdown.mark_warned();
                     format!("warn, {}", self.at(watched, now))
                 }
@@ -238,7 +244,7 @@ mod tests {
         fixture.request["status"]["countedAge"] = json!("1000s");
         assert_eq!(fixture.at(0, 5000), "warn, wait 60");
         fixture.request["spec"]["lifetime"] = json!("5460s");
-        assert_eq!(fixture.at(60, 5060), "write, wait 546");
+        assert_eq!(fixture.at(60, 5060), "write, wait 300");
     }
 
     #[test]
@@ -251,5 +257,17 @@ mod tests {
         }
         fixture.request["spec"]["lifetime"] = Value::Null;
         assert_eq!(fixture.at(5000, 5000), "write, idle");
+    }
+
+    #[test]
+    fn only_a_new_deadline_in_the_future_counts_earlier_downtime() {
+        for (lifetime, age, is_deleted) in [("74h", "73h", true), ("3h", "1h", false)] {
+            let mut fixture = Fixture::new();
+            fixture.request["status"] = json!({"expiresAt": "1970-01-01T02:00:00Z", "countedAge": "3599s"});
+            fixture.request["spec"]["lifetime"] = json!(lifetime);
+            fixture.at(1, 73 * 3600);
+            assert_eq!(fixture.request["status"]["countedAge"], age);
+            assert_eq!(fixture.at(3602, 74 * 3600 + 1).ends_with("delete a"), is_deleted);
+        }
     }
 }

@@ -195,7 +195,8 @@ async fn expiring(
     for (key, request) in cx.list::<RequestRow>().await.iter().flat_map(Objects::entries) {
         let Some(at) = request.deadline.filter(|at| *at <= until) else { continue };
         let subject = links::request(&key.namespace, &key.name);
-        all.push(Expiry { at, subject, event: "The cluster's lifetime ends".to_owned() });
+        let event = if at > cx.now { "The cluster's lifetime ends" } else { "The cluster's expiry is overdue" };
+        all.push(Expiry { at, subject, event: event.to_owned() });
     }
     for (key, cluster) in clusters.iter().flat_map(Objects::entries) {
         let Some(at) = cluster.deleted_at.filter(|at| *at <= until) else { continue };
