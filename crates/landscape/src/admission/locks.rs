@@ -31,6 +31,10 @@ impl<K: Eq + Hash> KeyedLocks<K> {
         Box::new(self.get(key).write_owned().await)
     }
 
+    pub(crate) fn try_exclusive(&self, key: K) -> Option<AdmissionGuard> {
+        Some(Box::new(self.get(key).try_write_owned().ok()?))
+    }
+
     pub(super) async fn shared(&self, key: K) -> AdmissionGuard {
         Box::new(self.get(key).read_owned().await)
     }

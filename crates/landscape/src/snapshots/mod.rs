@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use allotment_apiserver::server::{AdmissionGuard, ApiServer, TenantState};
+use allotment_apiserver::server::{ApiServer, TenantState};
 use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 use allotment_core::snapshot_signatures::copy_message;
@@ -32,6 +32,8 @@ use marker::Marker;
 
 /// How often the leader retries dropping the bases without a marker.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// The time until the next sweep if a namespace was taking a snapshot.
+const BUSY_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The limits of a batch of objects. Other requests get the thread and the store's writer between two batches.
 const MAX_BATCH_OBJECTS: usize = 128;
 const MAX_BATCH_BYTES: usize = 2 << 20;
@@ -70,21 +72,33 @@ impl StoredSnapshots {
     /// Erases unfinished and released snapshots. The leader runs it until its term ends.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
+            let delay = self.sweep_all().await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "failed to list unused snapshots, retrying");
+                SWEEP_INTERVAL
+            });
+            // Both a request and the timeout start the next sweep.
+            let _ = tokio::time::timeout(delay, self.sweep_requested.notified()).await;
+        }
+    }
+
+    /// Sweeps the namespaces that are not busy, and returns the time until the next sweep.
+    async fn sweep_all(&self) -> Result<Duration, StoreError> {
+        let (bases, mut delay) = (self.unmarked().await?, SWEEP_INTERVAL);
+        let namespaces: BTreeSet<&str> = bases.iter().filter_map(namespace_of).collect();
+        for namespace in namespaces {
+            let Some(_local) = self.namespaces.try_exclusive(namespace.to_owned()) else {
+                delay = BUSY_RETRY_DELAY;
+                continue;
+            };
             let sweep = async {
-                let bases = self.unmarked().await?;
-                let namespaces: BTreeSet<&str> = bases.iter().filter_map(namespace_of).collect();
-                for namespace in namespaces {
-                    let _locks = self.lock(namespace).await?;
-                    self.sweep(namespace).await?;
-                }
-                Ok::<_, StoreError>(())
+                let _fence = self.fence(namespace).await?;
+                self.sweep(namespace).await
             };
             if let Err(error) = sweep.await {
-                tracing::warn!(%error, "failed to erase unused snapshots, retrying");
+                tracing::warn!(%error, namespace, "failed to erase unused snapshots, retrying");
             }
-            // Both a request and the timeout start the next sweep.
-            let _ = tokio::time::timeout(SWEEP_INTERVAL, self.sweep_requested.notified()).await;
         }
+        Ok(delay)
     }
 
     /// Reports that a snapshot may have lost its last copy.
@@ -97,9 +111,8 @@ impl StoredSnapshots {
     }
 
     /// The store's lock fences off a former leader.
-    async fn lock(&self, namespace: &str) -> Result<(LockGuard, AdmissionGuard), StoreError> {
-        let local = self.namespaces.exclusive(namespace.to_owned()).await;
-        Ok((self.store().lock(&format!("snapshots/{namespace}"), LockMode::Exclusive).await?, local))
+    async fn fence(&self, namespace: &str) -> Result<LockGuard, StoreError> {
+        self.store().lock(&format!("snapshots/{namespace}"), LockMode::Exclusive).await
     }
 
     async fn unmarked(&self) -> Result<Vec<Tenant>, StoreError> {
@@ -215,7 +228,8 @@ impl StoredSnapshots {
 #[async_impl]
 impl Snapshots for StoredSnapshots {
     async fn take(&self, request: &SnapshotRequest) -> Result<SnapshotInfo, SnapshotError> {
-        let _locks = self.lock(&request.namespace).await.map_err(unavailable)?;
+        let _local = self.namespaces.exclusive(request.namespace.clone()).await;
+        let _fence = self.fence(&request.namespace).await.map_err(unavailable)?;
         if let Some(marker) = self.read(&request.id).await? {
             return Ok(marker.into_info());
         }

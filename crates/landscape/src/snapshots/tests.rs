@@ -191,3 +191,22 @@ async fn damaged_or_newer_snapshot_is_not_copied() {
         assert!(matches!(&error, SnapshotError::Unreadable(text) if text.contains(cause)), "{error}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn sweep_continues_after_busy_and_failing_namespaces() {
+    let Fixture { store, snapshots, _landscape } = Fixture::new().await;
+    let bases: Vec<_> = (10..50).map(|index| Tenant::base(&format!("n{index}"), "s")).collect();
+    for tenant in bases.iter().cloned().chain([marker::tenant()]) {
+        store.commit(Write::Instantiate { tenant, template: Arc::new(Template::empty()) }).await.unwrap();
+    }
+    let busy = snapshots.namespaces.exclusive("n10".to_owned()).await;
+    store.set_faults(Faults { lost_requests: 500, ..Faults::default() });
+    assert_eq!(timeout(SWEEP_INTERVAL, snapshots.sweep_all()).await.unwrap().unwrap(), BUSY_RETRY_DELAY);
+    let remains: Vec<_> = bases.iter().map(|base| store.bases().contains(base)).collect();
+    assert!(remains[0], "the busy namespace is spared");
+    assert!(remains[1..].windows(2).any(|pair| pair == [true, false]), "a success follows a failure: {remains:?}");
+    drop(busy);
+    store.set_faults(Faults::default());
+    assert_eq!(snapshots.sweep_all().await.unwrap(), SWEEP_INTERVAL);
+    assert!(store.bases().is_empty());
+}
