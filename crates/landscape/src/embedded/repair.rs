@@ -17,10 +17,13 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of waiting changes that one repair covers. It exceeds the events of deleting every CRD.
 const MAX_BATCH: usize = 1024;
 
-/// Repairs the CRDs until the future is dropped. If they were `just_installed`, it first waits for a change.
+/// Repairs the CRDs until the future is dropped. If they were `just_installed`, the first check waits, to spare the startup.
 pub(super) async fn repair_crds(client: Client, env: Env, just_installed: bool) {
+    if just_installed {
+        sleep(REPAIR_INTERVAL).await;
+    }
     let throttle = LogThrottle::default();
-    let mut changes = crd_changes(&client, areas::ALL, &throttle).skip(just_installed.into()).ready_chunks(MAX_BATCH);
+    let mut changes = crd_changes(&client, areas::ALL, &throttle).ready_chunks(MAX_BATCH);
     let installer = Installer::new(client, FIELD_MANAGER, areas::ALL).reporting_repairs(env);
     while changes.next().await.is_some() {
         while let Err(error) = installer.crds().await {

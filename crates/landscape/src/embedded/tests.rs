@@ -10,6 +10,7 @@ use allotment_machinery::env::{Clock, Entropy};
 use allotment_pki::RandomKeys;
 use allotment_store::{HistoryLimits, Memory};
 use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
 use serde_json::{Value, json};
@@ -181,7 +182,6 @@ async fn tenants_keep_their_quotas_while_the_controllers_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn delayed_apply_does_not_replace_the_crd_of_a_newer_version() {
-    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
     use kube::api::{Patch, PatchParams};
 
     use crate::install::manifests::Installer;
@@ -222,18 +222,29 @@ async fn delayed_apply_does_not_replace_the_crd_of_a_newer_version() {
 
 #[tokio::test(start_paused = true)]
 async fn recreates_a_deleted_crd() {
-    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-
     const NAME: &str = "traitequivalences.cluster.openmcp.cloud";
     let (landscape, tasks) = (landscape().await, Tasks::default());
     let (crds, server) = (Api::<CustomResourceDefinition>::all(landscape.client().clone()), landscape.server().clone());
     landscape.supervise_controllers(&tasks, settings()).await;
-    // The paused clock advances only when the controllers are idle.
-    sleep(Duration::from_secs(1)).await;
+    // The paused clock advances only when the controllers are idle. The first check is over by then.
+    sleep(Duration::from_secs(10)).await;
     let before = crds.get(NAME).await.unwrap().metadata.uid;
     crds.delete(NAME, &Default::default()).await.unwrap();
     sleep(Duration::from_secs(10)).await;
     assert_ne!(crds.get(NAME).await.unwrap().metadata.uid, before);
     tasks.stop().await;
     server.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn crd_that_changes_during_startup_is_repaired() {
+    let landscape = landscape().await;
+    let (crds, name) =
+        (Api::<CustomResourceDefinition>::all(landscape.client().clone()), "purposes.cluster.openmcp.cloud");
+    let mut crd = crds.get(name).await.expect("the CRD");
+    crd.spec.versions[0].served = false;
+    crds.replace(name, &PostParams::default(), &crd).await.expect("the update succeeds");
+    let repairs = repair::repair_crds(landscape.client().clone(), landscape.clusters().env().clone(), true);
+    tokio::time::timeout(Duration::from_secs(10), repairs).await.expect_err("the repairs never end");
+    assert!(crds.get(name).await.expect("the CRD").spec.versions[0].served);
 }
