@@ -14,7 +14,7 @@ pub enum SnapshotUse {
     Take(ObjectKey),
     /// A ClusterRequest that starts to name this snapshot.
     Request(ObjectKey),
-    /// A new spec of a Purpose that names this snapshot. Any change can offer it to more users.
+    /// A new spec or `generateName` of a Purpose that names this snapshot. Any change can offer it to more users.
     Purpose(ObjectKey),
     /// A new Cluster that is a copy of this snapshot.
     Cluster(ObjectKey),
@@ -51,7 +51,10 @@ pub fn snapshot_use(kind: &str, namespace: &str, new: &Value, old: &Value) -> Re
         "ClusterRequest" if changes(&["spec"]) => {
             Ok(reference(new, namespace)?.filter(|_| changes(&["spec", "snapshotRef"])).map(SnapshotUse::Request))
         }
-        "Purpose" if changes(&["spec"]) => Ok(reference(new, "")?.map(SnapshotUse::Purpose)),
+        // The signature covers both fields.
+        "Purpose" if changes(&["spec"]) || changes(&["metadata", "generateName"]) => {
+            Ok(reference(new, "")?.map(SnapshotUse::Purpose))
+        }
         "Cluster" if protected_annotations(kind).iter().any(|key| annotation(new, key).is_some()) => {
             check_dedicated(new)?;
             let written = annotation(new, ClusterSnapshot::COPY_OF).unwrap_or_default();
@@ -155,6 +158,8 @@ mod tests {
         check("ClusterRequest", edited, plain, "None");
         check("Purpose", edited, plain, "Some(Purpose(");
         check("Purpose", plain, plain, "None");
+        let generated = plain.replacen('{', r#"{"metadata": {"generateName": "p-"}, "#, 1);
+        check("Purpose", plain, &generated, "Some(Purpose(");
     }
 
     #[test]
