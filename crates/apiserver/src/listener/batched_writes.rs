@@ -14,14 +14,14 @@ use tokio_rustls::server::TlsStream;
 const FULL_FRAME_BYTES: usize = 16 * 1024;
 
 /// A TLS stream that leaves full frames in the send buffer of rustls, which holds 64 KiB.
-pub(super) struct BatchedWrites<S> {
+pub(crate) struct BatchedWrites<S> {
     stream: TlsStream<S>,
     is_http2: bool,
     skips_flush: bool,
 }
 
 impl<S> BatchedWrites<S> {
-    pub(super) fn new(stream: TlsStream<S>) -> Self {
+    pub(crate) fn new(stream: TlsStream<S>) -> Self {
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2".as_slice()) && !super::experiment(1);
         BatchedWrites { stream, is_http2, skips_flush: false }
     }

@@ -44,10 +44,10 @@ use crate::body::ResponseBody;
 use crate::service::{ApiService, ConnectionTenant};
 use crate::tls::{Peer, tenant_of_server_name};
 
+pub(crate) use batched_writes::BatchedWrites;
 pub use connection::ConnectionState;
 pub use limits::Limits;
 
-use batched_writes::BatchedWrites;
 use connection::{EvictionRank, TimeoutCheck, TrackedBody};
 use slots::{Slot, Slots};
 use write_timeout::WriteTimeout;

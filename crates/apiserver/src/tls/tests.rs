@@ -1,8 +1,10 @@
-//! In-memory handshake tests for certificate selection and client certificates.
+//! In-memory tests of certificate selection, client certificates and batched writes.
 
 use std::sync::Arc;
 
 use allotment_pki::{CertificateAuthority, CertificatePair, KeySource as _, Leaf, LeafUsage, RandomKeys};
+use http_body_util::BodyExt as _;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -10,6 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::{Peer, ServingCertificates, server_config, tenant_of_server_name};
+use crate::listener::BatchedWrites;
 
 /// Returns the real time, because the rustls client checks certificates against the system clock.
 #[expect(clippy::disallowed_methods, reason = "the client under test has no other clock")]
@@ -200,5 +203,35 @@ fn parses_tenant_from_server_name() {
         ("localhost", None),
     ] {
         assert_eq!(tenant_of_server_name(name).as_deref(), expect, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn batched_writes_deliver_a_response_that_ends_with_a_full_frame() {
+    let ca = new_ca("platform");
+    let mut config = client(&ca, None, Versions::Tls13);
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    // The pipe is smaller than a frame, so the writes also block.
+    let (client_io, server_io) = tokio::io::duplex(10_000);
+    let (accepted, connected) = tokio::join!(
+        TlsAcceptor::from(server_config(serving(&ca)).unwrap()).accept(server_io),
+        TlsConnector::from(Arc::new(config)).connect(ServerName::try_from("localhost").unwrap(), client_io),
+    );
+    let echo = hyper::service::service_fn(|request: http::Request<hyper::body::Incoming>| async {
+        let body = request.into_body().collect().await;
+        body.map(|body| http::Response::new(http_body_util::Full::new(body.to_bytes())))
+    });
+    let mut tasks = tokio::task::JoinSet::new();
+    let stream = TokioIo::new(BatchedWrites::new(accepted.unwrap()));
+    tasks.spawn(hyper::server::conn::http2::Builder::new(TokioExecutor::new()).serve_connection(stream, echo));
+    let stream = TokioIo::new(connected.unwrap());
+    let (mut sender, connection) = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+    tasks.spawn(connection);
+    for len in [1, 16 << 10, 64 << 10, 160 << 10, 200_000] {
+        let sent: String = ('a'..='z').cycle().take(len).collect();
+        let request = http::Request::post("https://localhost/").body(sent.clone()).unwrap();
+        let exchange = async { sender.send_request(request).await.unwrap().into_body().collect().await.unwrap() };
+        let received = tokio::time::timeout(std::time::Duration::from_secs(1), exchange).await.expect("no stall");
+        assert!(received.to_bytes() == sent, "{len} bytes");
     }
 }
