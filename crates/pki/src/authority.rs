@@ -6,12 +6,12 @@ use std::time::Duration;
 use aws_lc_rs::digest::{Context, SHA256};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyUsagePurpose, SanType, SerialNumber,
+    KeyUsagePurpose, SanType, SerialNumber, SubjectPublicKeyInfo,
 };
 use rustls_pki_types::CertificateDer;
 
 use crate::issuer::with_exact_issuer;
-use crate::{CaBundle, Certificate, CertificatePair, PkiError, PrivateKey};
+use crate::{CaBundle, Certificate, CertificatePair, PkiError, PrivateKey, PublicKey};
 
 /// Number of seconds by which `notBefore` is backdated, to tolerate clock skew.
 pub const BACKDATE_SECS: i64 = 300;
@@ -75,7 +75,7 @@ impl CertificateAuthority {
         params.key_usages =
             vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         set_validity(&mut params, now - BACKDATE_SECS, now.saturating_add(lifetime_secs))?;
-        params.serial_number = Some(serial(&params, &key, &[], common_name));
+        params.serial_number = Some(serial(&params, key.public_key(), &[], common_name));
         let signed = params.self_signed(&key).map_err(crypto_error("signing a CA certificate"))?;
         let pair = CertificatePair::new(vec![Certificate::from_der(signed.der())?], key)?;
         Ok(CertificateAuthority { pair })
@@ -114,6 +114,12 @@ impl CertificateAuthority {
 
     /// Issues a leaf certificate for `key` at `now` (Unix seconds).
     pub fn issue(&self, leaf: &Leaf, key: PrivateKey, now: i64) -> Result<CertificatePair, PkiError> {
+        CertificatePair::new(vec![self.certify(leaf, key.public_key(), now)?], key)
+    }
+
+    /// Like [`Self::issue`], for a subject that keeps its private key.
+    pub fn certify(&self, leaf: &Leaf, key: &PublicKey, now: i64) -> Result<Certificate, PkiError> {
+        let subject = SubjectPublicKeyInfo::from_der(key.der()).map_err(|_| PkiError::UnsupportedKey)?;
         let ca = self.certificate();
         let mut params = CertificateParams::default();
         params.distinguished_name = distinguished_name(&leaf.common_name, leaf.organization.as_deref());
@@ -129,14 +135,14 @@ impl CertificateAuthority {
         let not_before = (now - BACKDATE_SECS).max(ca.not_before());
         let not_after = now.saturating_add(leaf.lifetime_secs).min(ca.not_after());
         set_validity(&mut params, not_before, not_after)?;
-        params.serial_number = Some(serial(&params, &key, ca.public_key().der(), &format!("{leaf:?}")));
+        params.serial_number = Some(serial(&params, key, ca.public_key().der(), &format!("{leaf:?}")));
         let issuer_der = CertificateDer::from(ca.der());
         let issuer = Issuer::from_ca_cert_der(&issuer_der, self.pair.key())
             .map_err(crypto_error("reading the CA certificate"))?;
-        let signed = params.signed_by(&key, &issuer).map_err(crypto_error("signing a certificate"))?;
+        let signed = params.signed_by(&subject, &issuer).map_err(crypto_error("signing a certificate"))?;
         let der =
             with_exact_issuer(signed.der(), &self.pair).ok_or(PkiError::Crypto { operation: "encoding the issuer" })?;
-        CertificatePair::new(vec![Certificate::from_der(&der)?], key)
+        Certificate::from_der(&der)
     }
 }
 
@@ -178,10 +184,10 @@ fn set_validity(params: &mut CertificateParams, not_before: i64, not_after: i64)
 
 /// Derives a 160-bit serial number from a hash of the issuer, key, validity and content. This needs no random source,
 /// and only identical requests get the same serial number.
-fn serial(params: &CertificateParams, key: &PrivateKey, issuer: &[u8], content: &str) -> SerialNumber {
+fn serial(params: &CertificateParams, key: &PublicKey, issuer: &[u8], content: &str) -> SerialNumber {
     let mut context = Context::new(&SHA256);
     let validity = format!("{}-{}", params.not_before.unix_timestamp(), params.not_after.unix_timestamp());
-    for part in [issuer, key.public_key().der(), validity.as_bytes(), content.as_bytes()] {
+    for part in [issuer, key.der(), validity.as_bytes(), content.as_bytes()] {
         context.update(&(part.len() as u64).to_be_bytes());
         context.update(part);
     }

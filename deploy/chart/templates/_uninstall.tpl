@@ -65,7 +65,7 @@ from controller-gen.
 {{- $_ := set $groups (print . "cluster.openmcp.cloud") (list "*/*") }}
 {{- end }}
 {{- $catalog := list "cloudprofiles" "privatecloudprofiles" "shoots" }}
-{{- $tenancy := list "projectgroups" "projects" "seedbindings" "seeds" }}
+{{- $tenancy := list "projectgroups" "projects" "seedbindings" "seeds" "shootcertificates" }}
 {{- $controlPlanes := list "nestedapiservers" "nestedcontrollermanagers" "nestedcontrolplanes" "nestedetcds" "nestedschedulers" "nodepools" }}
 {{- range list
   (list $features.catalog "core.gardener.cloud" $catalog)

@@ -63,8 +63,8 @@ pub(crate) enum ShootCommand {
 Examples:
   allot shoot kubeconfig web -n garden-shop > web.kubeconfig
 
-Requires permission to create shoots/adminkubeconfig, which a project's owners and admins have. A platform in \
-external mode does not serve it.")]
+Requires permission to create shoots/adminkubeconfig. In external mode, it also reads the Shoot, and creates, reads and \
+deletes a ShootCertificate. A project's owners and admins have these permissions.")]
 pub(crate) struct ShootKubeconfig {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,

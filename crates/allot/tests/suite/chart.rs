@@ -200,10 +200,10 @@ fn uninstall_hooks_cover_the_crds_of_enabled_features() {
     for (values, omitted) in [
         ("", ""),
         ("features.gardener=false", "clusterconfigs providerconfigs"),
-        ("features.projects=false", "projectgroups projects seedbindings seeds"),
+        ("features.projects=false", "projectgroups projects seedbindings seeds shootcertificates"),
         (
             "features.catalog=false",
-            "cloudprofiles privatecloudprofiles projectgroups projects seedbindings seeds shoots",
+            "cloudprofiles privatecloudprofiles projectgroups projects seedbindings seeds shootcertificates shoots",
         ),
     ] {
         for result in helm(&["template", "--show-only=templates/uninstall.yaml"], values) {

@@ -5,16 +5,18 @@
 mod machines;
 mod seed;
 mod shoot;
+mod shoot_certificate;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{accepting_exported_status, extended_crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, extended_crd, without_defaults};
 
 pub use machines::{ExtendedSeed, ExtendedSeedSpec, SeedMachines};
 pub use seed::{
     Seed, SeedProvider, SeedResources, SeedScheduling, SeedSettings, SeedSpec, SeedStatus, Taint, ZoneSelection,
 };
 pub use shoot::{AdvertisedAddress, FailureTolerance, HighAvailability, LastOperation, ShootControlPlane, ShootStatus};
+pub use shoot_certificate::{ShootCertificate, ShootCertificateSpec, ShootCertificateStatus};
 
 pub use crate::tenancy::Toleration;
 
@@ -50,5 +52,8 @@ pub const SEED_FINALIZER: &str = "allotment.dev/placement";
 
 /// Returns the CRDs of this area. The catalog defines Shoot.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![without_defaults(accepting_exported_status(extended_crd::<Seed, ExtendedSeed>()))]
+    vec![
+        without_defaults(accepting_exported_status(extended_crd::<Seed, ExtendedSeed>())),
+        without_defaults(crd::<ShootCertificate>()),
+    ]
 }

@@ -78,4 +78,12 @@ string_enums! {
         /// The operation is blocked and is retried. The description gives the cause.
         Error,
     }
+
+    /// Reasons for the `Ready` condition of a ShootCertificate.
+    ShootCertificateReason [non_exhaustive] {
+        /// The status has the certificate.
+        Issued,
+        /// The platform issued no certificate, and does not retry. Remove the cause in the message, then request another.
+        NotIssued,
+    }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, ShootSpec, Stored};
-use allotment_api::placement::{Seed, SeedMachines};
+use allotment_api::placement::{Seed, SeedMachines, ShootCertificate};
 use allotment_api::tenancy::Project;
 use allotment_core::agent::{Hosting, Record, Site};
 use allotment_core::metadata::has_finalizer;
@@ -25,6 +25,7 @@ pub(crate) struct State {
     pub(super) projects: ObjectCache<Project>,
     /// The Shoots, as reduced by [`binding_of`].
     pub(super) shoots: ObjectCache<Shoot>,
+    pub(super) certificates: ObjectCache<ShootCertificate>,
     pub(super) secrets: ObjectCache<Secret>,
     /// The decoded `secrets`, by Shoot.
     pub(super) records: BTreeMap<ObjectKey, Record>,
@@ -36,6 +37,7 @@ pub(crate) struct State {
 pub(crate) struct Queues {
     pub(super) seeds: Arc<Queue<ObjectKey>>,
     pub(super) shoots: Arc<Queue<ObjectKey>>,
+    pub(super) certificates: Arc<Queue<ObjectKey>>,
 }
 
 /// The connection to a Seed.
@@ -146,6 +148,16 @@ impl Cached<State> for Shoot {
         {
             queues.shoots.add(key.clone());
         }
+    }
+}
+
+impl Cached<State> for ShootCertificate {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.certificates
+    }
+
+    fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
+        Some(&queues.certificates)
     }
 }
 

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use allotment_core::agent::Record;
 use allotment_core::controlplanes::SecretKind;
-use allotment_pki::{CertificateAuthority, Kubeconfig, KubeconfigUser, Leaf, LeafUsage};
+use allotment_pki::{
+    Certificate, CertificateAuthority, CertificatePair, Kubeconfig, KubeconfigUser, Leaf, LeafUsage, PkiError,
+    PublicKey,
+};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
@@ -49,26 +52,18 @@ impl Controllers {
         lifetime_secs: i64,
     ) -> Result<AdminKubeconfig, AdminKubeconfigError> {
         let cache = self.cache::<State>().ok_or(AdminKubeconfigError::NoControlPlane)?;
-        let (host, record) = cache.locate(shoot, uid)?;
-        let stored = UntrustedKubeconfig::read(&cache.stored_kubeconfig(shoot, uid).await?).map_err(unavailable)?;
-        let ca = read_secret(&host, &record, SecretKind::Ca).await?;
-        let [bundle, key] = ["tls.crt", "tls.key"].map(|name| entry(&ca, name).unwrap_or_default());
-        let ca = CertificateAuthority::from_pem(bundle, key).map_err(unavailable)?;
-        let leaf = Leaf {
-            common_name: user.to_owned(),
-            organization: Some("system:masters".to_owned()),
-            usage: LeafUsage::Client,
-            names: Vec::new(),
-            lifetime_secs,
-        };
-        let now = host.context.env.now().as_second();
-        let pair = host.context.keys.generate().and_then(|key| ca.issue(&leaf, key, now)).map_err(unavailable)?;
+        let issuer = cache.admin_issuer(shoot, uid).await?;
+        let context = &issuer.host.context;
+        let key = context.keys.generate().map_err(unavailable)?;
+        let certificate =
+            issuer.certify(user, key.public_key(), context.env.now(), lifetime_secs).map_err(unavailable)?;
+        let pair = CertificatePair::new(vec![certificate], key).map_err(unavailable)?;
         let expires = Timestamp::from_second(pair.certificate().not_after()).map_err(unavailable)?;
         let kubeconfig = Kubeconfig {
             name: format!("{}--{}", shoot.namespace, shoot.name),
-            server: stored.server,
-            ca_pem: Some(stored.certificate_authority),
-            tls_server_name: stored.tls_server_name,
+            server: issuer.stored.server,
+            ca_pem: Some(issuer.stored.certificate_authority),
+            tls_server_name: issuer.stored.tls_server_name,
             namespace: None,
             user: KubeconfigUser::ClientCertificate(pair),
         };
@@ -76,7 +71,42 @@ impl Controllers {
     }
 }
 
+/// The CA and the endpoint of a Shoot's control plane.
+pub(super) struct AdminIssuer {
+    host: Arc<Host>,
+    ca: CertificateAuthority,
+    pub(super) stored: UntrustedKubeconfig,
+}
+
+impl AdminIssuer {
+    /// Signs a client certificate in the group `system:masters` that expires `lifetime_secs` after `start`.
+    pub(super) fn certify(
+        &self,
+        user: &str,
+        key: &PublicKey,
+        start: Timestamp,
+        lifetime_secs: i64,
+    ) -> Result<Certificate, PkiError> {
+        let leaf = Leaf {
+            common_name: user.to_owned(),
+            organization: Some("system:masters".to_owned()),
+            usage: LeafUsage::Client,
+            names: Vec::new(),
+            lifetime_secs,
+        };
+        self.ca.certify(&leaf, key, start.as_second())
+    }
+}
+
 impl AgentCache {
+    pub(super) async fn admin_issuer(&self, shoot: &ObjectKey, uid: &str) -> Result<AdminIssuer, AdminKubeconfigError> {
+        let (host, record) = self.locate(shoot, uid)?;
+        let stored = UntrustedKubeconfig::read(&self.stored_kubeconfig(shoot, uid).await?).map_err(unavailable)?;
+        let ca = read_secret(&host, &record, SecretKind::Ca).await?;
+        let [bundle, key] = ["tls.crt", "tls.key"].map(|name| entry(&ca, name).unwrap_or_default());
+        Ok(AdminIssuer { host, ca: CertificateAuthority::from_pem(bundle, key).map_err(unavailable)?, stored })
+    }
+
     /// Returns the control plane's own admin kubeconfig, which must not leave the platform.
     pub(crate) async fn stored_kubeconfig(&self, shoot: &ObjectKey, uid: &str) -> Result<String, AdminKubeconfigError> {
         let (host, record) = self.locate(shoot, uid)?;

@@ -6,6 +6,7 @@
 //! - The agent deletes data only with its Shoot, or after a copy of it has been ready.
 
 mod cache;
+mod certificates;
 mod credentials;
 mod deletion;
 mod host;

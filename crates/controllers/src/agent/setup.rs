@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_api::placement::Seed;
+use allotment_api::placement::{Seed, ShootCertificate};
 use allotment_api::tenancy::Project;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::cache::{AgentCache, State, binding_of};
+use super::certificates::CertificateController;
 use super::host::HostContext;
 use super::seeds::SeedController;
 use super::shoots::ShootController;
@@ -35,6 +36,7 @@ pub(crate) fn register(
     let (cache, client) = (shared_cache(registry), registry.client.clone());
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Project, _>(&cache);
+    registry.watch::<ShootCertificate, _>(&cache);
     registry.watch_with(&cache, WatchOptions::<Stored<Shoot>>::default().page_size(500), binding_of);
     let records = WatchOptions::default().namespace(PLANES_NAMESPACE).labels(SHOOT_UID_LABEL);
     registry.watch_with(&cache, records, |record: Secret| record);
@@ -50,6 +52,14 @@ pub(crate) fn register(
     });
     let seeds = SeedController { cache: cache.clone(), executor: executor(), requests, providers, context };
     registry.controller(&cache, &cache.queues.seeds, seeds);
+    let certificates = CertificateController {
+        cache: cache.clone(),
+        executor: executor(),
+        client: client.clone(),
+        env: env.clone(),
+        trust: trust.clone(),
+    };
+    registry.controller(&cache, &cache.queues.certificates, certificates);
     let shoots = ShootController { cache: cache.clone(), executor: executor(), client: client.clone(), env, trust };
     registry.controller(&cache, &cache.queues.shoots, shoots);
 }

@@ -29,6 +29,7 @@ pub(crate) mod request_limits;
 pub(crate) mod requests;
 mod runtime_warnings;
 pub(crate) mod secret_formats;
+pub(crate) mod shoot_certificates;
 pub(crate) mod signatures;
 pub(crate) mod signer;
 pub(crate) mod snapshots;

@@ -7,6 +7,7 @@
 use allotment_api::catalog::{PrivateCloudProfileSpec, ShootSpec};
 use allotment_api::names::ADMISSION_SIGNATURE;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
+use allotment_api::placement::ShootCertificate;
 use allotment_api::requests::{AccessExtensions, AccessRequest, AccessRequestSpec, Extensions as _};
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
@@ -27,7 +28,7 @@ pub(crate) const SIGNED_KINDS: [(&str, &str, &str); 5] = [
     ("privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
 ];
 
-/// Returns the signed fields of an object of [`SIGNED_KINDS`], or `None` if it needs no signature.
+/// Returns the signed fields of a ShootCertificate or one of [`SIGNED_KINDS`], or `None` if it needs no signature.
 pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
     let spec = &object["spec"];
     // The controllers check objects after decoding them, which drops empty and unknown fields.
@@ -45,6 +46,7 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
             json!([binding.is_tainting(), binding.is_locked(), binding.selector()])
         }
         "shoots" => ShootSpec::deserialize(spec).map_or_else(|_| spec.clone(), |spec| json!(spec)),
+        ShootCertificate::RESOURCE => spec.clone(),
         "privatecloudprofiles" => {
             let protected = ["kubernetes", "machineImages"].map(|name| Some((name, spec.get(name)?.clone())));
             let protected = Value::from_iter(protected.into_iter().flatten());

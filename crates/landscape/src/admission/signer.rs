@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use allotment_api::catalog;
 use allotment_api::names::{ADMISSION_SIGNATURE, GROUP};
+use allotment_api::placement::ShootCertificate;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_machinery::json::{Map, Value};
@@ -37,6 +38,7 @@ pub(crate) struct SignatureCheck(pub(crate) CurrentKey);
 /// Returns whether objects of the resource are signed.
 pub(crate) fn is_signed_resource(group: &str, resource: &str) -> bool {
     (group, resource) == (GROUP, ACCESS_REQUESTS)
+        || (group, resource) == (catalog::GROUP, ShootCertificate::RESOURCE)
         || (group == catalog::GROUP && SIGNED_KINDS.iter().any(|(signed, ..)| *signed == resource))
 }
 

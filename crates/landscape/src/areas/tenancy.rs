@@ -2,7 +2,7 @@
 
 use allotment_api::catalog::GROUP;
 use allotment_api::names::GROUP as REQUESTS_GROUP;
-use allotment_api::placement::GARDEN_NAMESPACE;
+use allotment_api::placement::{GARDEN_NAMESPACE, ShootCertificate};
 use allotment_api::requests::ClusterSnapshot;
 use allotment_api::tenancy::names;
 use k8s_openapi::api::rbac::v1::ClusterRole;
@@ -13,6 +13,7 @@ use super::rbac::{bind_to_authenticated, cluster_role, policy_rule};
 use super::{Area, Ownership, Roles, catalog};
 use crate::admission::Chain;
 use crate::admission::placement::PlacementAdmission;
+use crate::admission::shoot_certificates::ShootCertificateAdmission;
 use crate::admission::team_creation::TeamCreation;
 use crate::admission::tenancy::TenancyAdmission;
 use crate::error::LandscapeError;
@@ -67,7 +68,8 @@ pub(crate) const AREA: Area = Area {
     admission: |context| {
         let tenancy = Box::new(TenancyAdmission::new(context.clone()));
         let creation = Box::new(TeamCreation::new(context.clone()));
-        Box::new(Chain::new(vec![tenancy, creation, Box::new(PlacementAdmission::new(context))]))
+        let certificates = Box::new(ShootCertificateAdmission(context.clone()));
+        Box::new(Chain::new(vec![tenancy, creation, certificates, Box::new(PlacementAdmission::new(context))]))
     },
     extra_webhooks: |_| Vec::new(),
 };
@@ -77,7 +79,10 @@ fn roles() -> Roles {
         &[(GROUP, PROJECT_RESOURCES, MANAGE), ("", &["secrets", "configmaps", "serviceaccounts"], MANAGE)];
     let viewer: &[Rule] = &[(GROUP, PROJECT_RESOURCES, READ), ("", &["configmaps", "serviceaccounts"], READ)];
     let events: &[Rule] = &[("", &["events"], READ)];
-    let kubeconfigs: &[Rule] = &[(GROUP, &["shoots/adminkubeconfig"], &["create"])];
+    let kubeconfigs: &[Rule] = &[
+        (GROUP, &["shoots/adminkubeconfig"], &["create"]),
+        (GROUP, &[ShootCertificate::RESOURCE], &["create", "get", "list", "watch", "delete"]),
+    ];
     let requester: &[Rule] = &[
         (REQUESTS_GROUP, REQUESTS, MANAGE),
         (REQUESTS_GROUP, OUTCOMES, READ),

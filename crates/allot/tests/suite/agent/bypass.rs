@@ -3,6 +3,7 @@
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use serde_json::{Value, json};
 
+use super::certificates::{check_members, check_refusal, request_certificate};
 use super::fixture::{Garden, example, wait_until_on};
 use crate::garden::Verb::{Create, Delete, Get, Merge};
 use crate::garden::{User, binding, items, manifest};
@@ -40,12 +41,14 @@ async fn unsigned_changes_are_held_until_they_are_reverted_or_accepted() {
     let taints = admin.wait_for(&annex, |seed| seed["spec"]["taints"].is_array()).await["spec"]["taints"].take();
     let blog = admin.can(Get, &manifest("Project", "blog", json!({}))).await;
     wait_for_signed_objects(&garden.admin).await;
+    check_members(&env, &garden, &web["metadata"]["uid"]).await;
 
     assert!(server.interrupt().await.success());
     delete_webhooks(&garden.admin).await;
     let on_annex = json!({"seedName": "annex"});
     let intruder = shoot("garden-blog", "intruder", &on_annex);
     eventually(async || admin.send(&Create, &intruder).await).await;
+    request_certificate(&garden.admin, "unsigned", &web["metadata"]["uid"]).await.expect("nothing checks it");
     admin.can(Merge(json!({"spec": {"seedName": "annex", "kubernetes": {"version": "1.36.3"}}})), &web).await;
     let grab = binding("garden-blog/grab", true, json!({"department": "finance"}));
     admin.can(Create, &grab).await;
@@ -67,6 +70,7 @@ async fn unsigned_changes_are_held_until_they_are_reverted_or_accepted() {
         let status = admin.wait_for_reason(object, condition, BYPASSED).await["status"].take();
         assert!(status.to_string().contains("admission-signature=accept") && status["cloudProfile"].is_null());
     }
+    check_refusal(&garden.admin, "unsigned", "the request was written without").await;
     let is_held = |shoot: &Value| shoot["status"]["lastOperation"]["description"].to_string().contains("not created");
     let status = admin.wait_for(&web, is_held).await["status"].take();
     assert_eq!([&status["seedName"], &status["kubernetes"]["version"]], ["vault", "1.35.4"]);

@@ -40,6 +40,15 @@ impl Garden {
         }
     }
 
+    /// Gives the users `admin` and `viewer` those roles in the project `blog`.
+    pub(super) async fn add_members(&self) {
+        let member =
+            |role| json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": role, "role": role});
+        let project = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Project", "metadata": {"name": "blog"},
+            "spec": {"members": [member("admin"), member("viewer")]}});
+        apply(&self.admin, project).await;
+    }
+
     pub(super) async fn add_second_seed(&self) {
         self.apply_example("second-seed").await;
         wait_for(&self.seeds(), "annex", Seed::is_ready).await;

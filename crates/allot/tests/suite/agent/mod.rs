@@ -1,6 +1,7 @@
 //! The seed agent and the provider `gardener`, on logical Seeds.
 
 mod bypass;
+mod certificates;
 pub(crate) mod fixture;
 mod migration;
 mod provider;

@@ -66,10 +66,7 @@ async fn add_remote_seed(garden: &Garden, kubeconfig: &str) {
 }
 
 async fn check_member_permissions(env: &TestEnv, garden: &Garden) {
-    let member = |role| json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": role, "role": role});
-    let project = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Project", "metadata": {"name": "blog"},
-        "spec": {"members": [member("admin"), member("viewer")]}});
-    apply(&garden.admin, project).await;
+    garden.add_members().await;
     let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
     let shoots_as = async |user| Api::<Shoot>::namespaced(impersonate(&kubeconfig, user).await, "garden-blog");
     let (admin, viewer) = (shoots_as("admin").await, shoots_as("viewer").await);

@@ -13,6 +13,7 @@ use kube::{Api, Client, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::certificates::request_certificate;
 use super::fixture::{Garden, apply, condition, example, migrate, request_kubeconfig, secret_text, wait_until_on};
 use crate::access::is_granted;
 use crate::commands::post_for_warnings;
@@ -82,12 +83,13 @@ async fn local_machines_need_the_verb() {
     let add_workers = json!({"provider": {"workers": [worker("a", 1)]}});
     let verb = "use-local-nodes";
     assert_denied(patch(&seeds, "vault", json!({"machines": {"source": {"local": {}}}})).await, verb);
-    assert_denied(patch(&Api::<GardenerConfig>::all(user), "blog", json!({"optIn": false})).await, verb);
+    assert_denied(patch(&Api::<GardenerConfig>::all(user.clone()), "blog", json!({"optIn": false})).await, verb);
     assert_denied(patch(&shoots, "web", select("local")).await, verb);
     patch(&garden.shoots("blog"), "web", select("local")).await.expect("an administrator has the verb");
     for change in [add_workers.clone(), json!({"seedName": "workshop"}), select("manual")] {
         assert_denied(patch(&shoots, "web", change).await, verb);
     }
+    assert_denied(request_certificate(&user, "local", &json!("any")).await, verb);
     if !is_external() {
         assert_denied(request_kubeconfig(&shoots, "web", 600).await, verb);
     }
