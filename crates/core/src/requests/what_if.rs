@@ -16,6 +16,7 @@ use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
     ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ExtendedClusterRequestSpec, Extensions as _,
+    RequestStatusExtensions,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -409,6 +410,10 @@ impl WhatIf {
         if metadata.get("deletionTimestamp").is_some_and(|time| !time.is_null()) && !has_finalizers {
             self.snapshot.delete(object_kind(kind), key);
             return Ok(());
+        }
+        if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
+            // A simulated status has no later fields, and no write would otherwise remove the folded ones.
+            annotations.remove(RequestStatusExtensions::KEY);
         }
         object["metadata"]["resourceVersion"] = json!(self.next("revision"));
         let undecodable = |source| WhatIfWriteError::Unreadable { kind: kind.as_str(), key: key.clone(), source };
