@@ -185,7 +185,6 @@ fn timeout(cx: &Context, options: &ListOptions) -> Duration {
 /// that its writers need. An event that follows a quiet period is not delayed.
 fn pause_after_frame(fan_out: usize) -> Option<Duration> {
     let pause = PAUSE_PER_WATCH.saturating_mul(u32::try_from(fan_out).unwrap_or(u32::MAX));
-    let pause = if crate::listener::experiment(64) { pause * 2 } else { pause };
     (pause >= MIN_PAUSE).then(|| pause.min(MAX_PAUSE))
 }
 

@@ -22,7 +22,7 @@ pub(crate) struct BatchedWrites<S> {
 
 impl<S> BatchedWrites<S> {
     pub(crate) fn new(stream: TlsStream<S>) -> Self {
-        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2".as_slice()) && !super::experiment(1);
+        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2".as_slice());
         BatchedWrites { stream, is_http2, skips_flush: false }
     }
 }

@@ -170,13 +170,6 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     fn execute(&self, future: F) {
-        if experiment(2) {
-            let mut future = Box::pin(future);
-            if futures::FutureExt::now_or_never(future.as_mut()).is_none() {
-                self.0.spawn(future);
-            }
-            return;
-        }
         self.0.spawn(future);
     }
 }
@@ -203,26 +196,6 @@ impl Server {
                     slot = slots.acquire(&self.limits) => slot,
                 };
                 let shared = self.clone();
-                if experiment(4) {
-                    static CORES: std::sync::LazyLock<[tokio::runtime::Runtime; 2]> = std::sync::LazyLock::new(|| {
-                        [0, 1].map(|_| {
-                            tokio::runtime::Builder::new_multi_thread()
-                                .worker_threads(1)
-                                .enable_all()
-                                .build()
-                                .expect("a runtime")
-                        })
-                    });
-                    static NEXT: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
-                    let stream = stream.into_std().expect("a socket");
-                    self.tasks.spawn_on(
-                        async move {
-                            shared.serve_connection(TcpStream::from_std(stream).expect("a socket"), from, slot).await
-                        },
-                        CORES[NEXT.fetch_add(1, Ordering::Relaxed) % 2].handle(),
-                    );
-                    continue;
-                }
                 self.tasks.spawn(async move { shared.serve_connection(stream, from, slot).await });
             }
             self.tasks.close();
@@ -402,10 +375,4 @@ impl ConnectionService {
 #[derive(Clone)]
 struct StreamPermit {
     _permit: Arc<OwnedSemaphorePermit>,
-}
-
-pub(crate) fn experiment(bit: u32) -> bool {
-    static BITS: std::sync::LazyLock<u32> =
-        std::sync::LazyLock::new(|| std::env::var("ALLOT_EXPERIMENT").ok().and_then(|it| it.parse().ok()).unwrap_or(0));
-    *BITS & bit != 0
 }

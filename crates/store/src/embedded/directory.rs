@@ -159,7 +159,7 @@ impl FileWriter for DiskFile {
 
     async fn reserve(&mut self, len: u64) -> io::Result<()> {
         while self.len < self.end + len {
-            let zeros = (self.end + len - self.len).min(if super::experiment(32) { 4096 } else { ZEROS.len() as u64 });
+            let zeros = (self.end + len - self.len).min(ZEROS.len() as u64);
             self.file.write_all_at(&ZEROS[..zeros as usize], self.len)?;
             self.len += zeros;
         }

@@ -395,7 +395,7 @@ impl Embedded {
         let mut writer = Writer::new(writer, shared.clone(), read_only_reason.clone(), space.clone());
         writer.measure_space().await;
         let task = writer.run(queue);
-        spawn(files.blocks() && !experiment(8), &mut tasks, "store-writer", task).map_err(|source| OpenError::Io {
+        spawn(files.blocks(), &mut tasks, "store-writer", task).map_err(|source| OpenError::Io {
             action: "start a thread for",
             path: files.path(""),
             source,
@@ -557,10 +557,4 @@ async fn run_io<T: Send + 'static>(
     };
     spawn(true, &mut tasks, "store-open", task).map_err(io.clone())?;
     result.await.unwrap_or_else(|_| Err(io(io::Error::other("the loader thread exited unexpectedly"))))
-}
-
-fn experiment(bit: u32) -> bool {
-    static BITS: std::sync::LazyLock<u32> =
-        std::sync::LazyLock::new(|| std::env::var("ALLOT_EXPERIMENT").ok().and_then(|it| it.parse().ok()).unwrap_or(0));
-    *BITS & bit != 0
 }

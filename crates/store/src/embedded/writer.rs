@@ -191,7 +191,6 @@ pub(super) struct Writer {
     space: Arc<SpaceGauge>,
     /// Whether space was low at the last check.
     low_space: bool,
-    runtime: Option<tokio::runtime::Handle>,
 }
 
 impl Writer {
@@ -221,7 +220,6 @@ impl Writer {
             tasks: JoinSet::new(),
             space,
             low_space: false,
-            runtime: super::experiment(16).then(tokio::runtime::Handle::current),
         }
     }
 
@@ -345,24 +343,6 @@ impl Writer {
             match self.append(&mut batch).await {
                 Ok(()) => {
                     self.templates.append(&mut batch.templates.into_iter().collect());
-                    if let Some(runtime) = &self.runtime {
-                        let (shared, changes, responses) = (self.shared.clone(), batch.changes, batch.responses);
-                        {
-                            let mut state = shared.write();
-                            for change in &changes {
-                                let revision = state.revision + 1;
-                                state.apply(revision, change.clone());
-                            }
-                        }
-                        runtime.spawn(async move {
-                            for (responder, response) in responses {
-                                let _ = responder.send(response);
-                            }
-                            shared.read().notify_watchers(&changes);
-                        });
-                        self.buffer = batch.frame;
-                        return;
-                    }
                     self.shared.publish(batch.changes);
                 }
                 Err(error) => failed = Some(error),
