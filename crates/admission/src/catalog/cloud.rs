@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::catalog::{ACCEPT_CHILD_ERRORS, CachedProfile, CloudProfileSpec};
 use allotment_core::catalog::{
     CachedShoot, Effect, Parent, Part, ProfileKey, VersionKey, dropped_in_use, dropped_versions, effects,
-    errors_from_parent_change, is_self_contained, size_limit_error, validate_cloud_profile, withdraws,
+    errors_from_parent_change, is_self_contained, render, size_limit_error, validate_cloud_profile, version_matches,
+    withdraws, withdraws_runnable_image,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
@@ -146,21 +147,60 @@ fn child_warnings(before: &Parent, after: &Parent, dependents: &Dependents, now:
 
 /// Rejects the removal of versions that live Shoots use.
 fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, now: Timestamp) -> Vec<FieldError> {
-    if dropped_versions(old.spec(), new.spec()).is_empty() {
+    let dropped = dropped_versions(old.spec(), new.spec());
+    if dropped.is_empty() {
         return Vec::new();
     }
     let live = || dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live());
     let used: BTreeSet<VersionKey<'_>> = live().flat_map(|(_, shoot)| shoot.versions()).collect();
+    let loses_match = |key: &VersionKey<'_>| {
+        matches!(key, VersionKey::Image(..))
+            && old.date(key).is_none()
+            && dropped.iter().any(|removed| version_matches(key, removed))
+    };
+    let narrowed: BTreeSet<VersionKey<'_>> = used.iter().copied().filter(loses_match).collect();
     let lost: BTreeSet<VersionKey<'_>> =
         used.into_iter().filter(|key| withdraws(old.spec(), new.spec(), key)).collect();
     let mut users: BTreeMap<VersionKey<'_>, Vec<&ObjectKey>> = BTreeMap::new();
+    let mut stranded: BTreeMap<VersionKey<'_>, Vec<&ObjectKey>> = BTreeMap::new();
     for (shoot, uses) in live().flat_map(|(key, shoot)| shoot.versions().map(move |uses| ((key, shoot), uses))) {
         let (key, shoot) = shoot;
         if lost.contains(&uses) && !is_provided_by_child(shoot, &uses, old, dependents, now) {
             users.entry(uses).or_default().push(key);
+        } else if narrowed.contains(&uses) && loses_runnable_image(shoot, &uses, old, new, dependents) {
+            stranded.entry(uses).or_default().push(key);
         }
     }
-    users.into_iter().take(MAX_ERRORS).map(|(key, users)| in_use(&key, old.date(&key).is_some(), users)).collect()
+    let errors = users.into_iter().map(|(key, users)| in_use(&key, old.date(&key).is_some(), users));
+    let stranded = stranded.into_iter().filter_map(|(key, users)| no_runnable_image(&key, users));
+    errors.chain(stranded).take(MAX_ERRORS).collect()
+}
+
+/// Returns whether the Shoot's profile loses the last match of a partial image version that one of its pools can run.
+fn loses_runnable_image(
+    shoot: &CachedShoot,
+    key: &VersionKey<'_>,
+    old: &Parent,
+    new: &Parent,
+    dependents: &Dependents,
+) -> bool {
+    let Some(ProfileKey::Private(profile)) = &shoot.profile else {
+        return withdraws_runnable_image(old.spec(), new.spec(), shoot, key);
+    };
+    child(dependents, profile).is_some_and(|child| {
+        withdraws_runnable_image(&render(old, &child.spec).spec, &render(new, &child.spec).spec, shoot, key)
+    })
+}
+
+/// Builds the error for Shoots that can run none of the remaining matches. Returns `None` unless `key` is an image.
+fn no_runnable_image(key: &VersionKey<'_>, users: Vec<&ObjectKey>) -> Option<FieldError> {
+    let VersionKey::Image(image, _) = key else { return None };
+    let detail = format!(
+        "would no longer offer a matching version that runs on the machines of Shoots {}: add one, or update or \
+         delete the Shoots first",
+        list(users)
+    );
+    Some(FieldError::forbidden(&Path::new("spec").child("machineImages").key(image).child("versions"), detail))
 }
 
 /// Builds the error for a version in use. `is_exact` is false if the Shoots specify a partial version or none.

@@ -1,13 +1,14 @@
 //! Admission rules for PrivateCloudProfiles.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use allotment_api::catalog::{PrivateCloudProfileStatus, RemovedVersion};
 use allotment_core::catalog::{
-    CachedShoot, IndexedCloudProfile, NoParent, PrivateView, PrivateWrite, ValidationResult, Verb, VersionKey, denial,
-    dropped_in_use, expired_entries, missing_parent_error, private_status, removed_by_write, render, required_verbs,
-    size_limit_error, validate_private_profile, without_expired,
+    CachedShoot, IndexedCloudProfile, NoParent, PrivateView, PrivateWrite, ResolvedImages, ValidationResult, Verb,
+    VersionKey, denial, dropped_in_use, expired_entries, missing_parent_error, private_status, removed_by_write,
+    render, required_verbs, size_limit_error, validate_private_profile, without_expired,
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
@@ -89,8 +90,12 @@ impl Private {
         read: impl FnOnce(&PrivateWrite<'_>, &IndexedCloudProfile) -> T,
     ) -> Option<T> {
         let profile = results.profile(&self.specs.new.parent.name)?;
+        let shoots = || results.users(request.name()).iter().map(|(_, shoot)| &**shoot);
+        // The controller also resolves against the stored spec, so both keep the same versions.
+        let resolved = LazyCell::new(|| ResolvedImages::new(&profile.parent, self.specs.old.as_ref(), shoots()));
         let in_use = |image: &str, version: &str| {
-            consider_shoots && results.users(request.name()).iter().any(|(_, shoot)| shoot.keeps_image(image, version))
+            consider_shoots
+                && (shoots().any(|shoot| shoot.keeps_image(image, version)) || resolved.users(image, version).is_some())
         };
         let write = PrivateWrite {
             parent: &profile.parent,

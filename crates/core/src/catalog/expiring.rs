@@ -113,7 +113,7 @@ fn versions(catalog: &Catalog, parent: &Parent, now: Timestamp, until: Option<Ti
 /// The live Shoots of a profile, grouped by the versions that they use.
 type ShootsByVersion<'a> = BTreeMap<VersionKey<'a>, BTreeSet<&'a ObjectKey>>;
 
-/// The same Shoots, grouped by the versions that they specify and the machines that run them.
+/// The live Shoots of a profile, grouped by the version that they specify and, for an image, the pool's machine.
 type Requested<'a> = BTreeMap<(VersionKey<'a>, Option<&'a PoolMachine>), BTreeSet<&'a ObjectKey>>;
 
 fn shoots_by_version<'a>(catalog: &'a Catalog, profile: &ProfileKey) -> Requested<'a> {

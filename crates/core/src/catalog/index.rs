@@ -169,7 +169,7 @@ impl CachedShoot {
     pub fn has_same_usage(&self, other: &Self) -> bool {
         (&self.profile, &self.unclear, &self.kubernetes, self.is_live(), &self.metadata.uid)
             == (&other.profile, &other.unclear, &other.kubernetes, other.is_live(), &other.metadata.uid)
-            && self.images.keys().eq(other.images.keys())
+            && self.images == other.images
     }
 
     /// Returns the versions that the Shoot is known to use.

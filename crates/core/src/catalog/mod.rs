@@ -26,6 +26,7 @@ mod name_list;
 mod namespaced;
 mod node_limit;
 mod parent;
+mod partial_images;
 mod parts;
 mod plan;
 mod private;
@@ -53,6 +54,7 @@ pub use lineage::{NoParent, missing_parent_error};
 pub use name_list::join_truncated;
 pub use node_limit::node_limit_warnings;
 pub use parent::Parent;
+pub use partial_images::{ResolvedImages, withdraws_runnable_image};
 pub use parts::{Part, dropped_in_use};
 pub use plan::{PendingEvent, ProfilePlan, ProfileWrite, StatusBody, StatusWrite, decide_profile};
 pub use private::{

@@ -8,6 +8,7 @@ use std::fmt;
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec, Worker};
 
 use super::index::CachedShoot;
+use super::partial_images::withdraws_runnable_image;
 use super::usage::withdraws;
 use super::versions::VersionKey;
 
@@ -85,7 +86,7 @@ where
             }
         }
         let images = shoot.versions().filter(|key| include_images && matches!(key, VersionKey::Image(..)));
-        for key in images.filter(|key| withdraws(old, new, key)) {
+        for key in images.filter(|key| withdraws(old, new, key) || withdraws_runnable_image(old, new, shoot, key)) {
             let path = match key {
                 VersionKey::Image(image, "") => format!("spec.machineImages[{image}]"),
                 key => key.to_string(),

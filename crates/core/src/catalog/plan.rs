@@ -3,6 +3,7 @@
 //! A plan contains at most one conditional write. The controller applies it and decides again until nothing is left to
 //! do.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use allotment_api::catalog::{
@@ -16,9 +17,10 @@ use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::expiry::{Expiry, expire_cloud_profile, expire_private_profile, removed_within};
+use super::expiry::{Expiry, expire_cloud_profile, removed_within};
 use super::index::{CachedShoot, Catalog, DependentCounts, IndexedCloudProfile, ProfileKey};
 use super::internal_refs::bastion_version;
+use super::partial_images::ResolvedImages;
 use super::status::{
     CloudView, ParentView, PrivateView, cached_status, cloud_status, held_private_status, private_status,
     recorded_removals, undecodable_private_status,
@@ -153,8 +155,7 @@ fn decide_private(catalog: &Catalog, key: &ObjectKey, now: Timestamp) -> Option<
     let is_held = catalog.unadmitted.contains(key);
     // Effective dates depend on the parent, so nothing expires without it.
     let parent = view.parent.filter(|_| view.refers_to_cloud_profile() && !is_held);
-    let shoots_using = |image: &str, version: &str| view.shoots_using_image(image, version);
-    let expiry = parent.map(|parent| expire_private_profile(view.spec, parent.parent, shoots_using, now));
+    let expiry = parent.map(|parent| view.expiry(parent.parent));
     if let Some((expiry, spec)) = expiry.as_ref().and_then(|expiry| Some((expiry, expiry.spec.as_ref()?))) {
         let removed = removed_within(
             annotation_budget(&profile.metadata),
@@ -314,7 +315,24 @@ fn expire_cloud(catalog: &Catalog, indexed: &IndexedCloudProfile, now: Timestamp
     // Removing the bastion's image would make the profile invalid.
     used.extend(bastion_version(indexed.parent.spec()));
     used.extend(last_matching_versions(indexed.parent.spec(), &used, now));
-    expire_cloud_profile(&indexed.parent, specs(), |key| has_undecodable || used.contains(key), now)
+    let resolved = LazyCell::new(|| resolve_images(catalog, indexed));
+    let is_resolved = |key: &VersionKey<'_>| match *key {
+        VersionKey::Image(image, version) => resolved.iter().any(|images| images.users(image, version).is_some()),
+        VersionKey::Kubernetes(_) => false,
+    };
+    expire_cloud_profile(&indexed.parent, specs(), |key| has_undecodable || used.contains(key) || is_resolved(key), now)
+}
+
+/// Resolves partial image versions for a CloudProfile and for each private profile, which can add machines and images.
+fn resolve_images(catalog: &Catalog, indexed: &IndexedCloudProfile) -> Vec<ResolvedImages> {
+    let name = indexed.parent.name();
+    let children = catalog.children(name).map(|(key, child)| (ProfileKey::Private(key.clone()), Some(&child.spec)));
+    let mut resolved = Vec::new();
+    for (profile, private) in children.chain([(ProfileKey::Cloud(name.to_owned()), None)]) {
+        let shoots = catalog.shoots_on(&profile).map(|(_, shoot)| &**shoot);
+        resolved.push(ResolvedImages::new(&indexed.parent, private, shoots));
+    }
+    resolved
 }
 
 fn decide_finalizer(profile: &ProfileKey, metadata: &ObjectMeta, is_unused: bool) -> Option<ProfilePlan> {

@@ -1,6 +1,8 @@
 //! Computes the desired status of profiles. Admission and the controller share this code, so they produce the same
 //! status.
 
+use std::cell::LazyCell;
+
 use allotment_api::catalog::{
     CachedStatus, CloudProfileStatus, Digest, ExpiredInUse, PrivateCloudProfileSpec, PrivateCloudProfileStatus,
     REMOVED_VERSIONS, RemovedVersion, RenderedProfile,
@@ -11,10 +13,11 @@ use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 
-use super::expiry::expire_private_profile;
+use super::expiry::{Expiry, expire_private_profile};
 use super::index::{CachedShoot, IndexedCloudProfile};
 use super::lineage::{refers_to_cloud_profile, unsupported_parent_message};
 use super::parent::Parent;
+use super::partial_images::ResolvedImages;
 use super::private::invalid_values;
 use super::render::render;
 use super::size_limit::{MAX_CONFLICTS, Size, fits_worst_case, json_size};
@@ -106,8 +109,7 @@ pub fn private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
             let condition = rendered_condition(result.conflicts.len(), &result.faults, view.spec);
             status.conflicts = result.conflicts;
             status.conflicts.truncate(MAX_CONFLICTS);
-            let shoots_using = |image: &str, version: &str| view.shoots_using_image(image, version);
-            status.expired_in_use = expire_private_profile(view.spec, parent, shoots_using, view.now).in_use;
+            status.expired_in_use = view.expiry(parent).in_use;
             status.expired_in_use.truncate(MAX_CONFLICTS);
             let name = view.metadata.name.clone().unwrap_or_default();
             let profile = RenderedProfile::new(name, result.spec);
@@ -228,10 +230,16 @@ impl PrivateView<'_> {
         }
     }
 
-    /// Returns the names of the live Shoots that use an image version.
-    pub(super) fn shoots_using_image(&self, image: &str, version: &str) -> Vec<String> {
-        let shoots = self.shoots.iter().filter(|shoot| shoot.keeps_image(image, version));
-        shoots.filter_map(|shoot| shoot.metadata.name.clone()).collect()
+    /// Computes the expired versions to remove and those to keep for live Shoots.
+    pub(super) fn expiry(&self, parent: &Parent) -> Expiry<PrivateCloudProfileSpec> {
+        let resolved = LazyCell::new(|| ResolvedImages::new(parent, Some(self.spec), self.shoots.iter().copied()));
+        let shoots_using = |image: &str, version: &str| -> Vec<String> {
+            let mut names = resolved.users(image, version).cloned().unwrap_or_default();
+            let pinned = self.shoots.iter().filter(|shoot| shoot.keeps_image(image, version));
+            names.extend(pinned.filter_map(|shoot| shoot.metadata.name.clone()));
+            names.into_iter().collect()
+        };
+        expire_private_profile(self.spec, parent, shoots_using, self.now)
     }
 }
 

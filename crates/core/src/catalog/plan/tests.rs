@@ -19,6 +19,7 @@ use super::*;
 use crate::write::merge_apply;
 
 mod events;
+mod partial_images;
 mod patches;
 mod undecodable;
 
@@ -212,9 +213,8 @@ impl Model {
 /// Asserts that the rendered profile has all images of a live Shoot, including expired ones.
 fn assert_used(shoot: &CachedShoot, spec: &CloudProfileSpec, now: Timestamp) {
     for used in shoot.versions().filter(|_| shoot.is_live()) {
-        if let VersionKey::Image(name, version) = used {
-            let image = spec.machine_images.iter().find(|image| image.name == name);
-            let found = image.is_some_and(|image| image.versions.iter().any(|entry| entry.version == version));
+        if let VersionKey::Image(..) = used {
+            let found = crate::catalog::offers(spec, &used);
             assert!(found, "{used} was removed at {now} while {:?} uses it", shoot.metadata.name);
         }
     }
