@@ -71,7 +71,7 @@ pub(crate) struct Benchmark {
     pub(crate) run: fn(&Path) -> Result<()>,
 }
 
-/// What `cargo xtask bench` must provide, beside kubectl, kubeload, kube-apiserver and etcd.
+/// A prerequisite that `cargo xtask bench` provides in addition to kubectl, kubeload, kube-apiserver and etcd.
 #[derive(Clone, Copy, Serialize)]
 enum Need {
     /// The upstream programs in the platform's search path.
@@ -84,7 +84,7 @@ enum Need {
     Node,
     /// The test node and kwok.
     Kwok,
-    /// The same, with the default rate limits of kube-controller-manager.
+    /// The test node and kwok, with the default rate limits of kube-controller-manager.
     RateLimitedKwok,
 }
 

@@ -1,6 +1,7 @@
 //! A measured number with its unit.
 
 use std::fmt;
+use std::ops::Sub;
 use std::time::Duration;
 
 #[derive(Clone, Copy)]
@@ -27,6 +28,11 @@ pub(crate) fn seconds(value: f64) -> Figure {
 
 pub(crate) fn kibibytes(value: u64) -> Figure {
     Figure { value: value as f64 * 1024.0, units: BINARY_SIZE }
+}
+
+/// Returns the difference between two sizes in KiB. It is negative if the size shrank.
+pub(crate) fn growth(before: u64, after: u64) -> Figure {
+    kibibytes(after) - kibibytes(before)
 }
 
 pub(crate) fn kilobytes(value: u64) -> Figure {
@@ -92,8 +98,19 @@ impl From<Duration> for Figure {
     }
 }
 
+impl Sub for Figure {
+    type Output = Figure;
+
+    fn sub(self, other: Figure) -> Figure {
+        Figure { value: self.value - other.value, ..self }
+    }
+}
+
 impl fmt::Display for Figure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.value < 0.0 {
+            return write!(f, "-{}", Figure { value: -self.value, ..*self });
+        }
         let (factor, suffix) = self.units.iter().rfind(|(factor, _)| self.value >= *factor).unwrap_or(&self.units[0]);
         let value = self.value / factor;
         if value >= 100.0 {

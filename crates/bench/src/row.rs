@@ -49,6 +49,16 @@ impl Row {
         self.target(format!("< {limit}"), |result| result < limit.value)
     }
 
+    /// Limits the growth for each item. A growth that is not positive misses the target: the process has freed other
+    /// memory meanwhile, so the cost of an item is unknown.
+    pub(crate) fn growth_under(mut self, limit: Figure) -> Row {
+        if self.result.value > 0.0 {
+            return self.under(limit);
+        }
+        self.result = self.result.in_units_of(limit);
+        self.target(format!("> 0 and < {limit}"), |_| false)
+    }
+
     pub(crate) fn at_least(self, limit: Figure) -> Row {
         self.target(format!("≥ {limit}"), |result| result >= limit.value)
     }

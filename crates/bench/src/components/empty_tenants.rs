@@ -11,7 +11,7 @@ use allotment_machinery::env::{Clock, Entropy};
 use allotment_store::{Embedded, Options, Resource, Store, Tenant};
 use anyhow::Result;
 
-use crate::figure::{grouped, kibibytes, millis, p50};
+use crate::figure::{grouped, growth, kibibytes, millis, p50, plain};
 use crate::procfs::resident;
 use crate::row::Row;
 use crate::scale::scaled;
@@ -53,7 +53,7 @@ pub(crate) async fn run() -> Result<()> {
         readiness: Vec::new(),
     });
     let template = Arc::new(bootstrap_template(WallClock.now()));
-    let (count, mut times, mut growth) = (scaled(CLUSTERS), Vec::new(), Vec::new());
+    let (count, mut times, mut batches) = (scaled(CLUSTERS), Vec::new(), Vec::new());
     // The first batch pays for what all clusters share, such as the event history.
     for (batch, version) in [OLDEST, NEWEST, OLDEST].into_iter().enumerate() {
         let before = resident(std::process::id())?;
@@ -78,14 +78,17 @@ pub(crate) async fn run() -> Result<()> {
         while !accounts(store.resources(&last).await?) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        growth.push(resident(std::process::id())?.saturating_sub(before));
+        batches.push(growth(before, resident(std::process::id())?).per(count));
     }
     server.stop().await;
     Row::new(format!("Creating an empty logical cluster, p50 of {}", grouped(times.len())), p50(&times))
         .under(millis(5))
         .report()?;
-    let extra = kibibytes(growth[2].saturating_sub(growth[1])).per(count);
+    let (newest, oldest) = (batches[1], batches[2]);
+    // The older version may well be the smaller one, but the difference means nothing unless both batches took memory.
+    let extra = if newest.value > 0.0 && oldest.value > 0.0 { oldest - newest } else { plain(f64::NAN) };
     Row::new(format!("Extra RSS of a cluster of version {OLDEST} over one of {NEWEST}"), extra)
         .under(kibibytes(10))
+        .beside(&format!("a whole cluster of {NEWEST}"), newest)
         .report()
 }

@@ -33,6 +33,8 @@ struct Workload {
     arguments: String,
     /// The location of the rate in kubeload's report.
     pointer: &'static str,
+    /// The operation by which kubeload divides the CPU time.
+    operation: &'static str,
     /// The embedded store's target, as a multiple of kube-apiserver's rate.
     target: f64,
 }
@@ -42,6 +44,7 @@ fn workloads() -> [Workload; 5] {
         name: name.to_owned(),
         arguments: arguments.to_owned(),
         pointer: "/ops_per_sec",
+        operation: "request",
         target: 10.0,
     };
     let objects = scaled(LISTED_OBJECTS);
@@ -50,7 +53,12 @@ fn workloads() -> [Workload; 5] {
         new("GETs", "get"),
         new("Updates", "update"),
         new(&format!("Lists of {}", grouped(objects)), &format!("list --objects {objects} --concurrency 4")),
-        Workload { pointer: "/extra/events delivered per sec", target: 5.0, ..watch },
+        Workload {
+            pointer: "/extra/events delivered per sec",
+            operation: "write with its 50 events",
+            target: 5.0,
+            ..watch
+        },
         new("Creates", "create"),
     ]
 }
@@ -70,15 +78,15 @@ pub(crate) async fn embedded(binary: &Path) -> Result<()> {
     let mut sides = vec![Side::Embedded(binary), Side::Upstream, Side::NoOp];
     sides.extend(baseline.as_deref().map(Side::Embedded));
     let results = in_turns(&sides, ROUNDS, measure).await?;
-    for (index, Workload { name, arguments, target, .. }) in workloads().into_iter().enumerate() {
+    for (index, Workload { name, arguments, operation, target, .. }) in workloads().into_iter().enumerate() {
         let [rates, cpu] = columns(&results, index);
         let row = Row::new(format!("{name}, embedded store"), rates[0])
             .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(target))
             .versus("a no-op server", rates[2], Ratio::AtLeast(0.6))
-            .beside(BASELINE, rates.get(3).copied());
+            .versus(BASELINE, rates.get(3).copied(), Ratio::AtLeast(0.95));
         let row = if arguments == "create" { row.headline() } else { row };
         row.report()?;
-        Row::new("CPU time for each request", cpu[0])
+        Row::new(format!("CPU time for each {operation}"), cpu[0])
             .beside(KUBE_APISERVER, cpu[1])
             .beside(BASELINE, cpu.get(3).copied())
             .report()?;
@@ -99,7 +107,7 @@ pub(crate) async fn on_etcd(binary: &Path) -> Result<()> {
             .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(2.0))
             .beside(BASELINE, rates.get(2).copied())
             .report()?;
-        Row::new("CPU time for each request", cpu[0])
+        Row::new(format!("CPU time for each {}", workload.operation), cpu[0])
             .beside(KUBE_APISERVER, cpu[1])
             .beside(BASELINE, cpu.get(2).copied())
             .report()?;

@@ -91,7 +91,7 @@ async fn measure_personal(binary: &Path, server: &Server, client: &Client, count
     }
     Row::new(format!("A change reaches an open view, p50 of {SAMPLES}"), p50(&times)).under(seconds(1.0)).report()?;
     let pid = console.id().context("the console has exited")?;
-    Row::new("Peak RSS", kibibytes(peak_resident(pid)?)).under(megabytes(200)).report()
+    Row::new("Peak RSS of the console", kibibytes(peak_resident(pid)?)).under(megabytes(200)).report()
 }
 
 /// Creates a namespace with clusters, which the user of the same name can edit.

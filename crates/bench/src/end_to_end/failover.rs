@@ -1,7 +1,6 @@
 //! Kills or stops the leader of three replicas on etcd. It needs `ALLOTMENT_KUBERNETES`.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -66,14 +65,12 @@ pub(crate) async fn handover(binary: &Path) -> Result<()> {
 async fn stop_leader(binary: &Path, etcd_url: &str) -> Result<[Figure; 1]> {
     let (dirs, prefix) = ([tempdir()?, tempdir()?, tempdir()?], format!("/{}", uuid::Uuid::new_v4()));
     let flags = ["--etcd-servers", etcd_url, "--etcd-prefix", &prefix];
-    let (mut leader, survivors) = start_replicas(binary, &dirs, &flags).await?;
+    let (leader, survivors) = start_replicas(binary, &dirs, &flags).await?;
     let admin = survivors[0].ready_client().await?;
     grant_all(&admin, DEDICATED, 0..1, 1).await?;
     let stopped = Instant::now();
-    let signal = format!("kill -TERM {}", leader.child.id());
-    ensure!(Command::new("sh").args(["-c", &signal]).status()?.success(), "cannot stop the leader");
     // The old leader could still grant a request that arrives before its exit.
-    ensure!(leader.child.wait()?.success(), "the leader did not stop cleanly");
+    ensure!(leader.terminate()?.success(), "the leader did not stop cleanly");
     grant_all(&admin, DEDICATED, 1..2, 0).await?;
     Ok([stopped.elapsed().into()])
 }

@@ -14,6 +14,7 @@ use tempfile::tempdir;
 use super::baseline::{BASELINE, with_baseline};
 use super::load::{Progress, create_request, grant_all};
 use super::platform::{DEDICATED, object, start_platform, wait_for_clusters};
+use super::rest::wait_for_last_write;
 use super::server::Server;
 use crate::figure::{Figure, grouped, millis, p50, p99, per_second, rate, seconds};
 use crate::row::{Ratio, Row};
@@ -41,7 +42,7 @@ pub(crate) async fn shared(binary: &Path) -> Result<()> {
         .versus(BASELINE, grants.1, SPEEDUP)
         .headline()
         .report()?;
-    Row::new("CPU time for each", cpu.0).beside(BASELINE, cpu.1).report()?;
+    Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()?;
 
     let count = scaled(CAPACITY);
     let [grants, _] = with_baseline(binary, 1, async |binary| measure_shared(binary, 1, count).await).await?;
@@ -58,7 +59,7 @@ pub(crate) async fn dedicated(binary: &Path) -> Result<()> {
         .versus(BASELINE, clusters.1, SPEEDUP)
         .headline()
         .report()?;
-    Row::new("CPU time for each", cpu.0).beside(BASELINE, cpu.1).report()
+    Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -77,6 +78,7 @@ async fn measure_shared(binary: &Path, clusters: usize, count: usize) -> Result<
     let (server, client) = start_shared(binary, dir.path(), clusters, CAPACITY).await?;
     let before = server.cpu_time()?;
     let time = grant_all(&client, SHARED, 0..count, 0).await?;
+    wait_for_last_write(&client).await?;
     Ok([rate(count, time), seconds(server.cpu_time()? - before).per(count)])
 }
 
@@ -85,6 +87,7 @@ async fn measure_dedicated(binary: &Path) -> Result<[Figure; 2]> {
     let (server, client) = start_platform(binary, dir.path()).await?;
     let before = server.cpu_time()?;
     let time = grant_all(&client, DEDICATED, 0..count, count).await?;
+    wait_for_last_write(&client).await?;
     Ok([rate(count, time), seconds(server.cpu_time()? - before).per(count)])
 }
 

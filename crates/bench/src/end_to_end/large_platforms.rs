@@ -11,7 +11,7 @@ use super::completion::measure_completion;
 use super::grants::{SHARED, start_shared};
 use super::load::{fetch, grant_all};
 use super::platform::{DEDICATED, NAMESPACE, SAMPLES, request_once, start_platform, watch_secrets};
-use super::rest::wait_until;
+use super::rest::{wait_for_last_write, wait_until};
 use super::server::Server;
 use crate::figure::{Figure, grouped, kibibytes, megabytes, millis, p50, seconds};
 use crate::procfs::peak_resident;
@@ -29,12 +29,14 @@ pub(crate) async fn clusters(binary: &Path) -> Result<()> {
     let (dir, batch) = (tempdir()?, scaled(BATCH));
     let (server, platform) = start_platform(binary, dir.path()).await?;
     let first_time = grant_all(&platform, DEDICATED, 0..batch, batch).await?;
+    wait_for_last_write(&platform).await?;
     let first_memory = kibibytes(server.anonymous()?);
     measure_completion(binary, &server, batch).await?;
     let mut time = first_time;
     for index in 1..10 {
         time += grant_all(&platform, DEDICATED, index * batch..(index + 1) * batch, batch).await?;
     }
+    wait_for_last_write(&platform).await?;
     let (all, first) = (format!("{} logical clusters", grouped(10 * batch)), format!("the first {}", grouped(batch)));
     Row::new(format!("Creating {all}"), time).versus(&first, Figure::from(first_time), Ratio::Linear(10.0)).report()?;
     Row::new(format!("Anonymous memory with {all}"), kibibytes(server.anonymous()?))
@@ -69,6 +71,7 @@ pub(crate) async fn landscape(binary: &Path) -> Result<()> {
     let time = grant_all(&platform, SHARED, 0..requests, clusters).await?;
     Row::new(format!("Granting {} requests on {} new Clusters", grouped(requests), grouped(clusters)), time)
         .report()?;
+    wait_for_last_write(&platform).await?;
     Row::new("RSS at that size", kibibytes(server.resident()?)).under(megabytes(2000)).report()?;
     measure_explain(binary, &server, requests)?;
     drop(server);

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use super::platform::{NAMESPACE, start_platform};
-use crate::figure::{grouped, kibibytes, kilobytes, millis, p50};
+use crate::figure::{grouped, growth, kilobytes, millis, p50};
 use crate::row::Row;
 use crate::scale::{scaled, shortened};
 
@@ -51,9 +51,12 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
             .under(millis(50))
             .report()?;
         tokio::time::sleep(shortened(QUIET_PERIOD)).await;
-        Row::new("RSS for each", kibibytes(server.resident()?.saturating_sub(before)).per(count))
-            .under(kilobytes(300))
-            .report()?;
+        Row::new(
+            format!("RSS per control plane, at {}", grouped(count)),
+            growth(before, server.resident()?).per(count),
+        )
+        .growth_under(kilobytes(300))
+        .report()?;
     }
     Ok(())
 }

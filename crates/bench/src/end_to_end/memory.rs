@@ -14,9 +14,9 @@ use tokio::time::sleep;
 
 use super::load::{create_request, fetch};
 use super::platform::{DEDICATED, NAMESPACE, SAMPLES, remove, sample_latency, start_platform, wait_for_clusters};
-use super::rest::http_get;
+use super::rest::{http_get, wait_for_last_write};
 use super::server::Server;
-use crate::figure::{Figure, grouped, kibibytes, kilobytes, p50};
+use crate::figure::{Figure, grouped, growth, kibibytes, kilobytes, p50};
 use crate::row::{Ratio, Row};
 use crate::scale::{scaled, shortened};
 
@@ -56,9 +56,10 @@ async fn churn_clusters(server: &Server, client: &Client) -> Result<Figure> {
         }
         wait_for_clusters(client, NAMESPACE, count).await?;
         if round == 0 {
-            let each = kibibytes(server.resident()?.saturating_sub(before)).per(count);
+            wait_for_last_write(client).await?;
+            let each = growth(before, server.resident()?).per(count);
             Row::new(format!("RSS per logical cluster, at {}", grouped(count)), each)
-                .under(kilobytes(100))
+                .growth_under(kilobytes(100))
                 .headline()
                 .report()?;
             let later = p50(&sample_latency(client, "later", SAMPLES).await?);
@@ -108,8 +109,8 @@ async fn measure_crds(binary: &Path) -> Result<Row> {
         create_crd(&client, &small_crd(index)?).await?;
     }
     sleep(shortened(SETTLE_TIME)).await;
-    let each = kibibytes(server.resident()?.saturating_sub(before)).per(count);
-    Ok(Row::new(format!("RSS per small CRD, at {}", grouped(count)), each).under(kilobytes(100)))
+    let each = growth(before, server.resident()?).per(count);
+    Ok(Row::new(format!("RSS per small CRD, at {}", grouped(count)), each).growth_under(kilobytes(100)))
 }
 
 /// Fetches the OpenAPI index and one document, as `kubectl explain` does.

@@ -60,7 +60,8 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         kubectl("delete ncp c")?;
         script.push(replay(&objects)?);
     }
-    Row::new("Kubernetes runtime, request to first call", p50(&first_call)).report()?;
+    Row::new(format!("Kubernetes runtime, request to first call, p50 of {}", first_call.len()), p50(&first_call))
+        .report()?;
     Row::new(format!("Kubernetes runtime, request to ready, p50 of {}", runtime.len()), p50(&runtime))
         .versus("a script", p50(&script), Ratio::AtMost(1.25))
         .report()

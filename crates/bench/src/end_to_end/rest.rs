@@ -8,6 +8,8 @@ use kube::Client;
 use serde_json::Value;
 
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
+/// The time without a write that ends a burst. It is shorter than the interval at which a leader renews its Lease.
+const QUIET_PERIOD: Duration = Duration::from_millis(250);
 
 pub(super) fn http_get(path: &str) -> Result<http::Request<Vec<u8>>> {
     Ok(http::Request::get(path).body(Vec::new())?)
@@ -28,6 +30,16 @@ pub(super) async fn send(client: &Client, method: Method, path: &str, body: &Val
 pub(super) async fn store_revision(client: &Client) -> Result<u64> {
     let list = get(client, "/api/v1/namespaces?limit=1").await?;
     Ok(list["metadata"]["resourceVersion"].as_str().context("the list has no version")?.parse()?)
+}
+
+/// Waits for the writes that trail a burst of requests, such as Events, so that their cost is measured too.
+pub(super) async fn wait_for_last_write(client: &Client) -> Result<()> {
+    wait_until("the last write", Duration::ZERO, async || {
+        let before = store_revision(client).await?;
+        tokio::time::sleep(QUIET_PERIOD).await;
+        Ok(store_revision(client).await? == before)
+    })
+    .await
 }
 
 pub(super) fn items(list: &Value) -> &[Value] {

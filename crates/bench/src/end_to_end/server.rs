@@ -1,10 +1,10 @@
 //! An `allot up` process on loopback.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 
@@ -59,6 +59,13 @@ impl Server {
         let is_ready = async || Ok(client.request_text(http_get("/readyz")?).await.is_ok());
         wait_until("the platform to be ready", Duration::from_millis(1), is_ready).await?;
         Ok(client)
+    }
+
+    /// Sends SIGTERM, and waits for the exit. Dropping a server sends SIGKILL instead.
+    pub(super) fn terminate(mut self) -> Result<ExitStatus> {
+        let signal = format!("kill -TERM {}", self.child.id());
+        ensure!(Command::new("sh").args(["-c", &signal]).status()?.success(), "cannot stop the server");
+        Ok(self.child.wait()?)
     }
 
     /// Returns the resident memory in KiB.

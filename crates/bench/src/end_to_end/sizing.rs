@@ -23,8 +23,9 @@ use super::load::{concurrently, create_config_map};
 use super::platform::{
     MAX_CONCURRENCY, Secrets, create_request_and_access, request_once, start_platform_with, watch_secrets,
 };
+use super::rest::wait_for_last_write;
 use super::server::Server;
-use crate::figure::{grouped, kibibytes, plain, rate};
+use crate::figure::{grouped, growth, plain, rate};
 use crate::procfs::resident;
 use crate::row::Row;
 use crate::scale::scaled;
@@ -47,7 +48,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
 
     let (empty, count, started) = (measure().await?, scaled(CLUSTERS), Instant::now());
     timeout(STEP_TIMEOUT, create_clusters(&client, &mut events, 0..count)).await.context("no access")??;
-    Row::new(format!("Creating {} clusters", grouped(count)), rate(count, started.elapsed())).report()?;
+    Row::new(format!("Creating {} clusters with access", grouped(count)), rate(count, started.elapsed())).report()?;
     let with_clusters = measure().await?;
     with_clusters.report_growth(&empty, "cluster", count)?;
 
@@ -96,10 +97,12 @@ struct Usage {
 impl Usage {
     /// Starts and stops a new replica, and compacts and defragments etcd.
     async fn measure(etcd: &Etcd, leader: &Server, binary: &Path, flags: &[&str]) -> Result<Usage> {
+        wait_for_last_write(&leader.client().await?).await?;
         let (dir, started) = (tempdir()?, Instant::now());
         let standby = Server::start_with(binary, dir.path(), flags).await?;
         let (startup, standby_memory) = (started.elapsed(), standby.anonymous()?);
-        drop(standby);
+        // A killed replica would keep the installation lock until its lease expires, and delay the next one.
+        standby.terminate()?;
         let (leader_memory, etcd_memory) = (leader.anonymous()?, resident(etcd.member.etcd_id())?);
         let with_history = etcd.database_size().await?;
         let listed = etcd.query(&["get", "--prefix", "/allotment/", "--limit=1"]).await?;
@@ -112,17 +115,16 @@ impl Usage {
 
     /// Reports the growth since `before` for each of `count` items.
     fn report_growth(&self, before: &Usage, item: &str, count: usize) -> Result<()> {
-        let size = |after: u64, before: u64| kibibytes(after.saturating_sub(before));
-        for (name, growth) in [
-            ("Keys in etcd", plain(self.keys.saturating_sub(before.keys) as f64)),
+        for (name, total) in [
+            ("Keys in etcd", plain(self.keys as f64 - before.keys as f64)),
             ("Writes", plain((self.revision - before.revision) as f64)),
-            ("Compacted database size", size(self.live, before.live)),
-            ("Database size with history", size(self.with_history, before.live)),
-            ("RSS of etcd", size(self.etcd_memory, before.etcd_memory)),
-            ("Anonymous memory of the leader", size(self.leader_memory, before.leader_memory)),
-            ("Anonymous memory of a new standby", size(self.standby_memory, before.standby_memory)),
+            ("Compacted database size", growth(before.live, self.live)),
+            ("Database size with history", growth(before.live, self.with_history)),
+            ("RSS of etcd", growth(before.etcd_memory, self.etcd_memory)),
+            ("Anonymous memory of the leader", growth(before.leader_memory, self.leader_memory)),
+            ("Anonymous memory of a new standby", growth(before.standby_memory, self.standby_memory)),
         ] {
-            Row::new(format!("{name}, per {item}"), growth.per(count)).report()?;
+            Row::new(format!("{name}, per {item}"), total.per(count)).report()?;
         }
         Row::new("Startup of a new replica afterwards", self.startup).report()
     }

@@ -22,7 +22,7 @@ use super::platform::{
 };
 use super::rest::http_get;
 use super::server::client;
-use crate::figure::{Figure, grouped, kibibytes, maximum, millis, p50};
+use crate::figure::{Figure, grouped, growth, kibibytes, maximum, millis, p50};
 use crate::row::{Ratio, Row};
 use crate::scale::{scaled, shortened};
 
@@ -61,7 +61,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         existing = count;
         let after = settled_memory().await?;
         let name = format!("Anonymous memory per unchanged copy with access, at {}", grouped(count));
-        Row::new(name, kibibytes(after.saturating_sub(before)).per(count)).under(kibibytes(300)).report()?;
+        Row::new(name, growth(before, after).per(count)).growth_under(kibibytes(300)).report()?;
     }
     drop(server);
 

@@ -12,7 +12,7 @@ use super::kwok::simulate_nodes;
 use crate::end_to_end::platform::{request_kubeconfig, watch_secrets};
 use crate::end_to_end::rest::{get, items, wait_until};
 use crate::end_to_end::server::client;
-use crate::figure::{Figure, grouped, kibibytes, plain};
+use crate::figure::{Figure, grouped, growth, kibibytes, plain};
 use crate::row::{Ratio, Row};
 use crate::scale::{scaled, shortened};
 
@@ -37,9 +37,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         pods += added * (replicas + 1);
         tokio::time::sleep(shortened(QUIET_PERIOD)).await;
         let name = format!("Anonymous memory per Pod, with {} in {} clusters", grouped(pods), grouped(clusters));
-        Row::new(name, kibibytes(bench.server.anonymous()?.saturating_sub(idle)).per(pods))
-            .under(kibibytes(50))
-            .report()?;
+        Row::new(name, growth(idle, bench.server.anonymous()?).per(pods)).growth_under(kibibytes(50)).report()?;
     }
     Ok(())
 }
@@ -58,9 +56,9 @@ async fn create_idle_clusters(bench: &Bench<'_>) -> Result<Vec<Kubeconfig>> {
             kubeconfigs.push(request_kubeconfig(&bench.platform, &mut secrets, &format!("c{number}")).await?);
         }
         let (memory, watches) = settled().await?;
-        let each = kibibytes(memory.saturating_sub(memory_before)).per(total);
+        let each = growth(memory_before, memory).per(total);
         Row::new(format!("Anonymous memory per idle cluster, at {}", grouped(total)), each)
-            .under(kibibytes(200))
+            .growth_under(kibibytes(200))
             .report()?;
         Row::new("Watches of all clients on the host", watches)
             .versus("no clusters", watches_before, Ratio::AtMost(1.0))

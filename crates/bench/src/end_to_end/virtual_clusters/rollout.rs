@@ -28,7 +28,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let cluster = bench.create_cluster("rollout", " --pods").await?;
     let started = Instant::now();
     run_deployment(&cluster, "web", pods, POLL_INTERVAL).await?;
-    Row::new(format!("A Deployment of {} Pods", grouped(pods)), started.elapsed())
+    Row::new(format!("From a new Deployment to {} Ready Pods on simulated nodes", grouped(pods)), started.elapsed())
         .versus("the host", direct, Ratio::AtMost(1.0))
         .report()
 }
