@@ -11,6 +11,7 @@ use crate::server::{Server, build};
 
 /// The clients that a script runs with.
 enum ClientSet {
+    /// Every version in a soak run. Otherwise, the oldest and the newest.
     EveryKubectl,
     OldestAndNewestKubectl,
     NewestKubectl,
@@ -70,8 +71,10 @@ impl ClientSet {
         let oldest = assets.kubectl.first().context("no kubectl is installed")?;
         let newest = assets.kubectl.last().context("no kubectl is installed")?;
         Ok(match self {
-            ClientSet::EveryKubectl => assets.kubectl.iter().map(kubectl).collect(),
-            ClientSet::OldestAndNewestKubectl => vec![kubectl(oldest), kubectl(newest)],
+            ClientSet::EveryKubectl if std::env::var_os("ALLOTMENT_SOAK").is_some() => {
+                assets.kubectl.iter().map(kubectl).collect()
+            }
+            ClientSet::EveryKubectl | ClientSet::OldestAndNewestKubectl => vec![kubectl(oldest), kubectl(newest)],
             ClientSet::NewestKubectl => vec![kubectl(newest)],
             ClientSet::EveryHelm => {
                 let helm = |(version, path): &(&str, PathBuf)| {

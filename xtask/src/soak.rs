@@ -47,7 +47,7 @@ pub(crate) enum Part {
     Faults,
     /// Compares 10,000 request sequences and 4,000 CEL rules with kube-apiserver
     Comparison,
-    /// Compares the API of each minor version with that of its kube-apiserver
+    /// Compares the API of each minor version with that of its kube-apiserver, and runs each kubectl
     Versions,
     /// Deeply nested input on small stacks, in a release build
     Stacks,
@@ -144,6 +144,7 @@ fn version_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
         }
     }
     jobs.push(task("generated versions", Weight::Normal, &["generate", "versions", "--check"])?);
+    jobs.push(task("clients kubectl.sh", Weight::Normal, &["clients", "--only", "kubectl.sh"])?);
     Ok(jobs)
 }
 
