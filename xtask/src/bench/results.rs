@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::run::info;
 
-/// What one benchmark contributes to the pages.
+/// The outcome of one benchmark, and the table that shows it.
 pub(super) struct Report<'a> {
     pub(super) name: &'a str,
     pub(super) table: &'a str,

@@ -29,8 +29,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(295);
 /// A function that decodes one object of the watched kind.
 pub(super) type Decode = fn(&str) -> serde_json::Result<AnyObject>;
 
-/// A function that is told the key and version of an added or modified object. It returns whether the consumer of the
-/// watch has that state already, usually from the response to its own write.
+/// Returns whether the consumer of a watch already has a version of an object, usually from the response to its own write.
 pub(super) type IsKnown = Box<dyn Fn(&ObjectKey, u64) -> bool + Send + Sync>;
 
 /// A decoded object with its type erased.
