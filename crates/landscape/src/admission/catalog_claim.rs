@@ -95,8 +95,11 @@ impl Effect {
 
     /// Returns whether this write and another one could each be valid, but not both.
     pub(super) fn conflicts_with(&self, other: &Claim) -> bool {
-        // Another match can replace a partial version.
-        let is_lost = |key: &VersionKey<'_>| self.specs.as_ref().is_none_or(|(old, new)| withdraws(old, new, key));
+        // Another match can replace a partial Kubernetes version. For an image, that depends on the pool's machines.
+        let is_lost = |key: &VersionKey<'_>| {
+            matches!(key, VersionKey::Image(..))
+                || self.specs.as_ref().is_none_or(|(old, new)| withdraws(old, new, key))
+        };
         self.claim.takes_from(other, is_lost) || other.takes_from(&self.claim, |_| true)
     }
 }

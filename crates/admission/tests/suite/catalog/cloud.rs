@@ -223,6 +223,26 @@ fn partial_version_protects_last_match() {
 }
 
 #[test]
+fn partial_version_protects_last_match_that_the_pool_can_run() {
+    let with_versions = |versions: &[serde_json::Value]| {
+        let mut spec = parent_spec();
+        spec["machineImages"] = serde_json::json!([{"name": "linux", "versions": versions}]);
+        object("CloudProfile", "", "central", spec)
+    };
+    let versions =
+        [serde_json::json!({"version": "1.0.0"}), serde_json::json!({"version": "1.1.0", "architectures": ["arm64"]})];
+    let both = with_versions(&versions);
+    for profile in [on_central(), on_mine()] {
+        let text = shoot("s", profile, "1.31.0").to_string().replace(r#","version":"1.0.0""#, "");
+        let fixture = Fixture::default().profile(both.clone()).private(private(serde_json::json!({})));
+        let fixture = fixture.shoot(json::parse(text.as_bytes()).expect("JSON"));
+        assert!(fixture.write("root", "CloudProfile", &both, &with_versions(&versions[..1])).is_ok());
+        let expect = ["spec.machineImages[linux].versions: Forbidden", "runs on the machines of Shoots team/s"];
+        fixture.assert_denied("root", "CloudProfile", &both, &with_versions(&versions[1..]), &expect);
+    }
+}
+
+#[test]
 fn validates_spec_of_terminating_profile() {
     let user = shoot("s", on_central(), "1.30.1");
     let mut spec = parent_spec();
