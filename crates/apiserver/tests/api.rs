@@ -366,6 +366,18 @@ async fn watch_list_from_future_revision_gets_error_event() {
     assert!(fixture::next(&mut watch).await.is_none(), "the watch ends");
 }
 
+#[tokio::test(start_paused = true)]
+async fn quiet_watch_gets_a_current_bookmark_before_its_timeout() {
+    let fixture = Fixture::new().await;
+    let mut watch = fixture.watch("/api/v1/secrets?watch=1&allowWatchBookmarks=true&timeoutSeconds=3").await;
+    fixture.create(CONFIG_MAPS, config_map("other", "")).await;
+    let frame = fixture::next(&mut watch).await.expect("a frame");
+    assert_eq!(frame.at(&["type"]), Some(&Value::from("BOOKMARK")));
+    let current = fixture.revision().await.0.to_string();
+    assert_eq!(frame.at(&["object", "metadata", "resourceVersion"]), Some(&Value::from(current.as_str())));
+    assert!(fixture::next(&mut watch).await.is_none(), "the watch ends");
+}
+
 #[tokio::test]
 async fn continue_token_is_bound_to_its_tenant() {
     let fixture = Fixture::new().await;

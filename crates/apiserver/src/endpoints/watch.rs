@@ -31,6 +31,8 @@ use crate::status::ApiError;
 const MIN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The interval between bookmarks, for clients that allow them.
 const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
+/// The time between a watch's last bookmark and its timeout, as in kube-apiserver.
+const LAST_BOOKMARK_LEAD: Duration = Duration::from_secs(2);
 /// The pause after a frame, for each watch on the same collection. See [`pause_after_frame`].
 const PAUSE_PER_WATCH: Duration = Duration::from_micros(100);
 /// The resolution of the timer. Shorter pauses are skipped.
@@ -137,6 +139,7 @@ async fn open(
     let as_stored = renderer
         .is_as_stored(call.resource)
         .then(|| type_prefix(&call.resource.api_version(), &call.resource.kind.kind));
+    let deadline = now + timeout(call.cx, options);
     // Boxed, because `unfold` moves its state for every frame.
     let stream = Box::new(WatchStream {
         tenant: Arc::clone(&call.cx.tenant),
@@ -147,8 +150,8 @@ async fn open(
         source,
         initial: Snapshot::new(call.cx, initial)?,
         initial_end: ends_initial.then_some(from),
-        bookmark: options.bookmarks.then(|| Box::pin(sleep_until(now + BOOKMARK_INTERVAL))),
-        deadline: Box::pin(sleep_until(now + timeout(call.cx, options))),
+        bookmark: options.bookmarks.then(|| next_bookmark(now, deadline)),
+        deadline: Box::pin(sleep_until(deadline)),
         // Use a child token, so watches do not contend on the lock of the tenant's token.
         stopped: Box::pin(call.cx.tenant.stop_watches.child_token().cancelled_owned()),
         ended: false,
@@ -186,6 +189,14 @@ fn timeout(cx: &Context, options: &ListOptions) -> Duration {
 fn pause_after_frame(fan_out: usize) -> Option<Duration> {
     let pause = PAUSE_PER_WATCH.saturating_mul(u32::try_from(fan_out).unwrap_or(u32::MAX));
     (pause >= MIN_PAUSE).then(|| pause.min(MAX_PAUSE))
+}
+
+/// Starts the timer for the next bookmark. One is due just before `deadline`, because a busy server may have dropped the
+/// revision of an earlier one when the client resumes.
+fn next_bookmark(now: Instant, deadline: Instant) -> Pin<Box<Sleep>> {
+    let until_last = deadline.saturating_duration_since(now).saturating_sub(LAST_BOOKMARK_LEAD);
+    let delay = if until_last.is_zero() { BOOKMARK_INTERVAL } else { until_last.min(BOOKMARK_INTERVAL) };
+    Box::pin(sleep_until(now + delay))
 }
 
 /// Waits for the bookmark timer. Never completes if bookmarks are disabled.
@@ -262,7 +273,7 @@ impl WatchStream {
                 () = self.stopped.as_mut() => return None,
                 () = self.deadline.as_mut() => return None,
                 () = bookmark_timer(&mut self.bookmark) => {
-                    self.bookmark = Some(Box::pin(sleep_until(Instant::now() + BOOKMARK_INTERVAL)));
+                    self.bookmark = Some(next_bookmark(Instant::now(), self.deadline.deadline()));
                     self.write_bookmark(self.source.progress(), false, &mut out);
                 }
                 event = self.source.next() => match event {
