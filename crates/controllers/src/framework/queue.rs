@@ -85,6 +85,13 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         ready.take(limit).map(|(_, key)| key.clone()).collect()
     }
 
+    /// Returns the ranks of the keys that [`Self::ready_within`] returns.
+    pub(crate) fn ranks_within(&self, ranks: Range<R>, limit: usize) -> Vec<R> {
+        let state = self.lock();
+        let ready = state.ready.range((ranks.start, 0)..(ranks.end, 0));
+        ready.take(limit).map(|((rank, _), _)| rank.clone()).collect()
+    }
+
     /// Enqueues `key`.
     pub fn add(&self, key: K) {
         self.lock().add(key);

@@ -87,6 +87,17 @@ pub fn schedule_batch(
 ) -> Vec<Step> {
     let mut queue: Vec<ObjectKey> = requests.into_iter().collect();
     queue.sort_by_cached_key(|key| snapshot.request(key).map(QueueOrder::of));
+    schedule_in_order(snapshot, &mut queue.into_iter(), now, proposals)
+}
+
+/// Works like [`schedule_batch`] for distinct requests that are sorted by [`QueueOrder`]. It reads only as many as the
+/// batch takes, which can be very few if each needs a new Cluster.
+pub fn schedule_in_order(
+    snapshot: &mut Snapshot,
+    queue: &mut dyn Iterator<Item = ObjectKey>,
+    now: Timestamp,
+    proposals: &mut dyn Iterator<Item = String>,
+) -> Vec<Step> {
     let mut steps = Vec::new();
     // Per Cluster: the original tenant count and the requests that join. `None` is a request without a finalizer.
     let mut joined: BTreeMap<ObjectKey, (usize, Vec<Option<ObjectKey>>)> = BTreeMap::new();

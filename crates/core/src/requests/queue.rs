@@ -69,6 +69,11 @@ impl Rank {
         Rank { class, order: QueueOrder::of(request) }
     }
 
+    /// Returns the request's position in the scheduling queue.
+    pub fn into_order(self) -> QueueOrder {
+        self.order
+    }
+
     /// Returns the ranks of waiting requests that precede `order`.
     pub fn waiting_before(order: &QueueOrder) -> std::ops::Range<Self> {
         Rank::first(Class::Waiting)..Rank { class: Class::Waiting, order: order.clone() }

@@ -12,6 +12,7 @@ mod snapshots;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, RwLockWriteGuard, Weak};
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
 };
-use allotment_core::requests::{Rank, Snapshot, Step, schedule_batch};
+use allotment_core::requests::{QueueOrder, Rank, Snapshot, Step, schedule_in_order};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -229,19 +230,20 @@ impl RequestsCache {
     ) -> Vec<Step> {
         // Scheduling modifies the snapshot temporarily and restores it before returning.
         let mut state = self.write();
-        let requests: BTreeSet<ObjectKey> = requests.into_iter().collect();
-        let is_further = |key: &ObjectKey| !excluded.contains(key) && !requests.contains(key);
-        let new = Rank::undecided();
-        let mut queued = self.queues.requests.ready_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
-        queued.retain(is_further);
-        let order = |key| state.snapshot.queue_order(key);
-        if let Some(last) = requests.iter().map(order).max().flatten().max(queued.iter().rev().find_map(order)) {
-            let before = Rank::waiting_before(&last);
-            let before = Some(before.start)..Some(before.end);
-            let due = self.queues.requests.ready_within(before, 2 * MAX_CONCURRENCY);
-            queued.extend(due.into_iter().filter(is_further));
+        // A rank holds the request's position, which saves a lookup for each of the many queued requests.
+        let queued = |ranks: Range<Rank>, limit: usize| {
+            let ranks = self.queues.requests.ranks_within(Some(ranks.start)..Some(ranks.end), limit);
+            ranks.into_iter().flatten().map(Rank::into_order).filter(|order| !excluded.contains(order.key()))
+        };
+        let mut batch: Vec<QueueOrder> = queued(Rank::undecided(), MAX_NEW_PER_BATCH).collect();
+        batch.extend(requests.into_iter().filter_map(|key| state.snapshot.queue_order(&key)));
+        if let Some(before) = batch.iter().max().map(Rank::waiting_before) {
+            batch.extend(queued(before, 2 * MAX_CONCURRENCY));
         }
-        schedule_batch(&mut state.snapshot, queued.into_iter().chain(requests), now, proposals)
+        batch.sort();
+        let mut seen = BTreeSet::new();
+        let mut keys = batch.iter().map(QueueOrder::key).filter(|key| seen.insert(*key)).cloned();
+        schedule_in_order(&mut state.snapshot, &mut keys, now, proposals)
     }
 
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents
