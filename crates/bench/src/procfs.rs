@@ -1,4 +1,4 @@
-//! Reads a process's memory from `/proc`.
+//! Reads a process's memory and the machine's CPU time from `/proc`.
 
 use anyhow::{Context as _, Result};
 
@@ -16,4 +16,12 @@ pub(crate) fn status_field(pid: u32, field: &str) -> Result<u64> {
 /// Returns a process's highest resident memory so far in KiB.
 pub(crate) fn peak_resident(pid: u32) -> Result<u64> {
     status_field(pid, "VmHWM:")
+}
+
+/// Returns the clock ticks of all cores that the hypervisor has given to other machines, and the total ticks.
+pub(crate) fn steal_ticks() -> Result<(u64, u64)> {
+    let stat = std::fs::read_to_string("/proc/stat")?;
+    // Steal time is the eighth number. The later ones repeat parts of the first two.
+    let ticks = stat.split_whitespace().skip(1).take(8).map(str::parse).collect::<Result<Vec<u64>, _>>()?;
+    Ok((*ticks.last().context("/proc/stat has no CPU times")?, ticks.iter().sum()))
 }
