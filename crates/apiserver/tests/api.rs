@@ -369,7 +369,8 @@ async fn watch_list_from_future_revision_gets_error_event() {
 #[tokio::test(start_paused = true)]
 async fn quiet_watch_gets_a_current_bookmark_before_its_timeout() {
     let fixture = Fixture::new().await;
-    let mut watch = fixture.watch("/api/v1/secrets?watch=1&allowWatchBookmarks=true&timeoutSeconds=3").await;
+    let query = format!("watch=1&allowWatchBookmarks=true&resourceVersion={}", fixture.revision().await.0);
+    let mut watch = fixture.watch(&format!("/api/v1/secrets?{query}&timeoutSeconds=3")).await;
     fixture.create(CONFIG_MAPS, config_map("other", "")).await;
     let frame = fixture::next(&mut watch).await.expect("a frame");
     assert_eq!(frame.at(&["type"]), Some(&Value::from("BOOKMARK")));
