@@ -1000,6 +1000,7 @@ scenarios:
   - name: impersonation-rights
     area: rbac
     why: "Each right that it takes to be somebody else, and what is answered without."
+    serial: true
     steps:
       - do:
           method: POST

@@ -86,7 +86,8 @@ pub(super) fn node_name(user: &str) -> Option<&str> {
 }
 
 /// The last successful mode for each requestor. It is tried first, so a user with the legacy verb skips the constrained
-/// checks. The cache affects which error is returned, but never the decision.
+/// checks. As in kube-apiserver, the cache affects which error is returned, and whether a requestor with both kinds of
+/// verbs impersonates a node with `system:nodes`.
 #[derive(Debug, Default)]
 pub(crate) struct ModeCache(Mutex<BTreeMap<String, Mode>>);
 
