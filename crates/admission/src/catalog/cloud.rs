@@ -159,6 +159,7 @@ fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, n
             && dropped.iter().any(|removed| version_matches(key, removed))
     };
     let narrowed: BTreeSet<VersionKey<'_>> = used.iter().copied().filter(loses_match).collect();
+    let unrunnable = unrunnable_images(&narrowed, old, new, dependents);
     let lost: BTreeSet<VersionKey<'_>> =
         used.into_iter().filter(|key| withdraws(old.spec(), new.spec(), key)).collect();
     let mut users: BTreeMap<VersionKey<'_>, Vec<&ObjectKey>> = BTreeMap::new();
@@ -167,7 +168,7 @@ fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, n
         let (key, shoot) = shoot;
         if lost.contains(&uses) && !is_provided_by_child(shoot, &uses, old, dependents, now) {
             users.entry(uses).or_default().push(key);
-        } else if narrowed.contains(&uses) && loses_runnable_image(shoot, &uses, old, new, dependents) {
+        } else if unrunnable.contains(&(key, uses)) {
             stranded.entry(uses).or_default().push(key);
         }
     }
@@ -176,20 +177,37 @@ fn check_removed_versions(old: &Parent, new: &Parent, dependents: &Dependents, n
     errors.chain(stranded).take(MAX_ERRORS).collect()
 }
 
-/// Returns whether the Shoot's profile loses the last match of a partial image version that one of its pools can run.
-fn loses_runnable_image(
-    shoot: &CachedShoot,
-    key: &VersionKey<'_>,
+/// Pairs each live Shoot with the `narrowed` image versions that lose the last match that one of its pools can run.
+fn unrunnable_images<'a>(
+    narrowed: &BTreeSet<VersionKey<'a>>,
     old: &Parent,
     new: &Parent,
-    dependents: &Dependents,
-) -> bool {
-    let Some(ProfileKey::Private(profile)) = &shoot.profile else {
-        return withdraws_runnable_image(old.spec(), new.spec(), shoot, key);
-    };
-    child(dependents, profile).is_some_and(|child| {
-        withdraws_runnable_image(&render(old, &child.spec).spec, &render(new, &child.spec).spec, shoot, key)
-    })
+    dependents: &'a Dependents,
+) -> BTreeSet<(&'a ObjectKey, VersionKey<'a>)> {
+    // The Shoots of a private profile share its rendered specs.
+    let mut by_profile: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (key, shoot) in dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live()) {
+        for image in shoot.versions().filter(|image| narrowed.contains(image)) {
+            by_profile.entry(shoot.profile.as_ref()).or_default().push((key, shoot, image));
+        }
+    }
+    let mut unrunnable = BTreeSet::new();
+    for (profile, users) in by_profile {
+        let rendered;
+        let (before, after) = if let Some(ProfileKey::Private(profile)) = profile {
+            let Some(child) = child(dependents, profile) else { continue };
+            rendered = (render(old, &child.spec).spec, render(new, &child.spec).spec);
+            (&rendered.0, &rendered.1)
+        } else {
+            (old.spec(), new.spec())
+        };
+        for (key, shoot, image) in users {
+            if withdraws_runnable_image(before, after, shoot, &image) {
+                unrunnable.insert((key, image));
+            }
+        }
+    }
+    unrunnable
 }
 
 /// Builds the error for Shoots that can run none of the remaining matches. Returns `None` unless `key` is an image.

@@ -240,6 +240,16 @@ fn partial_version_protects_last_match_that_the_pool_can_run() {
         let expect = ["spec.machineImages[linux].versions: Forbidden", "runs on the machines of Shoots team/s"];
         fixture.assert_denied("root", "CloudProfile", &both, &with_versions(&versions[1..]), &expect);
     }
+
+    // Only the Shoots of the private profile have another match.
+    let own = serde_json::json!({"machineImages": [{"name": "linux", "versions": [{"version": "2.0.0"}]}]});
+    let mut fixture = Fixture::default().profile(both.clone()).private(private(own));
+    for (name, profile) in [("a", on_central()), ("b", on_mine()), ("c", on_central()), ("d", on_mine())] {
+        let text = shoot(name, profile, "1.31.0").to_string().replace(r#","version":"1.0.0""#, "");
+        fixture = fixture.shoot(json::parse(text.as_bytes()).expect("JSON"));
+    }
+    let expect = ["runs on the machines of Shoots team/a, team/c: add one"];
+    fixture.assert_denied("root", "CloudProfile", &both, &with_versions(&versions[1..]), &expect);
 }
 
 #[test]
