@@ -12,7 +12,7 @@ use super::image_request;
 use super::index::{CachedShoot, PoolMachine};
 use super::parent::Parent;
 use super::render::render;
-use super::usage::resolve_version;
+use super::usage::{lists, resolve_version};
 use super::versions::{VersionKey, versions_with_dates};
 
 /// The image versions that Shoots need because their machines cannot run every match of a partial version.
@@ -72,9 +72,16 @@ pub fn withdraws_runnable_image(
     shoot: &CachedShoot,
     requested: &VersionKey<'_>,
 ) -> bool {
-    if versions_with_dates(None, &old.machine_images).any(|(key, _)| key == *requested) {
-        return false;
-    }
+    !lists(old, requested) && withdraws_runnable_match(old, new, shoot, requested)
+}
+
+/// Decides like [`withdraws_runnable_image`], for a version that is known to be partial.
+pub(super) fn withdraws_runnable_match(
+    old: &CloudProfileSpec,
+    new: &CloudProfileSpec,
+    shoot: &CachedShoot,
+    requested: &VersionKey<'_>,
+) -> bool {
     let mut machines = shoot.versions_by_machine().filter_map(|(key, machine)| machine.filter(|_| key == *requested));
     machines.any(|(machine_type, architecture)| {
         // The pool keeps its machines even if the change drops their type.

@@ -8,8 +8,8 @@ use std::fmt;
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec, Worker};
 
 use super::index::CachedShoot;
-use super::partial_images::withdraws_runnable_image;
-use super::usage::withdraws;
+use super::partial_images::withdraws_runnable_match;
+use super::usage::{lists, withdraws};
 use super::versions::VersionKey;
 
 /// A list in a profile that Shoots select entries from.
@@ -77,6 +77,8 @@ where
         })
         .into();
     let mut dependents: BTreeMap<String, Vec<T>> = BTreeMap::new();
+    // Many Shoots use the same version, so each version is looked up only for the first.
+    let mut checked: BTreeMap<VersionKey<'s>, (bool, bool)> = BTreeMap::new();
     for (id, shoot) in shoots.into_iter().filter(|(_, shoot)| shoot.is_live()) {
         for (part, name) in shoot.parts() {
             if dropped.get(&part).is_some_and(|dropped| dropped.contains(name))
@@ -85,13 +87,16 @@ where
                 dependents.entry(format!("{part}[{name}]")).or_default().push(id);
             }
         }
-        let images = shoot.versions().filter(|key| include_images && matches!(key, VersionKey::Image(..)));
-        for key in images.filter(|key| withdraws(old, new, key) || withdraws_runnable_image(old, new, shoot, key)) {
-            let path = match key {
-                VersionKey::Image(image, "") => format!("spec.machineImages[{image}]"),
-                key => key.to_string(),
-            };
-            dependents.entry(path).or_default().push(id);
+        for key in shoot.versions().filter(|key| include_images && matches!(key, VersionKey::Image(..))) {
+            let (is_withdrawn, is_partial) =
+                *checked.entry(key).or_insert_with(|| (withdraws(old, new, &key), !lists(old, &key)));
+            if is_withdrawn || (is_partial && withdraws_runnable_match(old, new, shoot, &key)) {
+                let path = match key {
+                    VersionKey::Image(image, "") => format!("spec.machineImages[{image}]"),
+                    key => key.to_string(),
+                };
+                dependents.entry(path).or_default().push(id);
+            }
         }
     }
     dependents

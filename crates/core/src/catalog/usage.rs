@@ -116,10 +116,12 @@ pub fn offers(profile: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
 /// Returns whether a change from `old` to `new` takes away the version of a Shoot that specifies `requested`. Another
 /// match can replace a partial version, but not an exact one.
 pub fn withdraws(old: &CloudProfileSpec, new: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
-    let lists = |profile: &CloudProfileSpec| {
-        versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images).any(|(key, _)| key == *requested)
-    };
-    if lists(old) { !lists(new) } else { offers(old, requested) && !offers(new, requested) }
+    if lists(old, requested) { !lists(new, requested) } else { offers(old, requested) && !offers(new, requested) }
+}
+
+/// Returns whether the profile has exactly this version.
+pub(super) fn lists(profile: &CloudProfileSpec, requested: &VersionKey<'_>) -> bool {
+    versions_with_dates(profile.kubernetes.as_ref(), &profile.machine_images).any(|(key, _)| key == *requested)
 }
 
 /// A version prefix such as `1.30`.

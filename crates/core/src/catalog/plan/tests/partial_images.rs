@@ -1,7 +1,7 @@
 //! Tests that a pool with a partial image version keeps a match that its machines can run.
 
 use super::*;
-use crate::catalog::withdraws_runnable_image;
+use crate::catalog::{dropped_in_use, withdraws_runnable_image};
 
 fn entry(name: &str, architecture: &str, day: Option<i64>) -> Value {
     let mut entry = version(name, day);
@@ -62,4 +62,12 @@ fn detects_removal_of_last_runnable_match() {
     let (all, requested) = (mixed_versions(), VersionKey::Image("suse", "15"));
     assert!(!withdraws_runnable_image(&profile(&all), &profile(&all[1..]), &shoot, &requested));
     assert!(withdraws_runnable_image(&profile(&all), &profile(&all[2..]), &shoot, &requested));
+
+    let users = |remaining: &[Value]| {
+        let lost =
+            dropped_in_use(&profile(&all), &profile(remaining), [("a", &shoot), ("b", &shoot)], |_, _, _| false, true);
+        Vec::from_iter(lost.into_values().flatten())
+    };
+    assert!(users(&all[1..]).is_empty());
+    assert_eq!(users(&all[2..]), ["a", "b"]);
 }
