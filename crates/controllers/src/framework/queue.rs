@@ -80,16 +80,18 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
 
     /// Returns up to `limit` ready keys whose rank is in `ranks`, without dequeuing them.
     pub fn ready_within(&self, ranks: Range<R>, limit: usize) -> Vec<K> {
-        let state = self.lock();
-        let ready = state.ready.range((ranks.start, 0)..(ranks.end, 0));
-        ready.take(limit).map(|(_, key)| key.clone()).collect()
+        self.map_ready(ranks, limit, |_, key| key.clone())
     }
 
     /// Returns the ranks of the keys that [`Self::ready_within`] returns.
     pub(crate) fn ranks_within(&self, ranks: Range<R>, limit: usize) -> Vec<R> {
+        self.map_ready(ranks, limit, |rank, _| rank.clone())
+    }
+
+    fn map_ready<T>(&self, ranks: Range<R>, limit: usize, select: impl Fn(&R, &K) -> T) -> Vec<T> {
         let state = self.lock();
         let ready = state.ready.range((ranks.start, 0)..(ranks.end, 0));
-        ready.take(limit).map(|((rank, _), _)| rank.clone()).collect()
+        ready.take(limit).map(|((rank, _), key)| select(rank, key)).collect()
     }
 
     /// Enqueues `key`.
