@@ -21,6 +21,25 @@ pub(super) fn decode_for_cache<K: DeserializeOwned>(json: &str) -> serde_json::R
     decode(&without_managed_fields(json))
 }
 
+/// Decodes like [`decode_for_cache`], unless `is_watched` returns true for the object's numeric resource version.
+pub(super) fn decode_unless_watched<K: DeserializeOwned>(
+    json: &str,
+    is_watched: impl FnOnce(u64) -> bool,
+) -> serde_json::Result<Option<K>> {
+    let (mut version, mut managed_fields) = (None, None);
+    for (field, value) in scan::fields(scan::seek(json, "metadata").unwrap_or_default()) {
+        match field {
+            "resourceVersion" => version = parse_version(value),
+            "managedFields" => managed_fields = Some(value),
+            _ => {}
+        }
+    }
+    if version.is_some_and(is_watched) {
+        return Ok(None);
+    }
+    decode(&replace_with_null(json, managed_fields)).map(Some)
+}
+
 /// Returns an object's key and numeric resource version, without decoding it.
 pub(super) fn identify(json: &str) -> Option<(ObjectKey, u64)> {
     let (mut namespace, mut name, mut version) = ("", None, None);
@@ -29,25 +48,43 @@ pub(super) fn identify(json: &str) -> Option<(ObjectKey, u64)> {
         match field {
             "namespace" => namespace = text(json)?,
             "name" => name = text(json),
-            "resourceVersion" => version = text(json)?.parse().ok(),
+            "resourceVersion" => version = parse_version(json),
             _ => {}
         }
     }
-    Some((ObjectKey::new(namespace, name?), version.filter(|version| *version > 0)?))
+    Some((ObjectKey::new(namespace, name?), version?))
+}
+
+fn parse_version(json: &str) -> Option<u64> {
+    scan::unquote(json)?.parse::<u64>().ok().filter(|version| *version > 0)
 }
 
 fn without_managed_fields(json: &str) -> Cow<'_, str> {
-    let Some(fields) = scan::seek(json, "metadata").and_then(|metadata| scan::field(metadata, "managedFields")) else {
-        return Cow::Borrowed(json);
-    };
-    // `fields` is a slice of `json`.
-    let start = fields.as_ptr().addr() - json.as_ptr().addr();
-    Cow::Owned([&json[..start], "null", &json[start + fields.len()..]].concat())
+    replace_with_null(json, scan::seek(json, "metadata").and_then(|metadata| scan::field(metadata, "managedFields")))
+}
+
+/// Replaces `value`, which must be a slice of `json`.
+fn replace_with_null<'a>(json: &'a str, value: Option<&str>) -> Cow<'a, str> {
+    let Some(value) = value else { return Cow::Borrowed(json) };
+    let start = value.as_ptr().addr() - json.as_ptr().addr();
+    Cow::Owned([&json[..start], "null", &json[start + value.len()..]].concat())
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    #[test]
+    fn skips_only_versions_that_the_watch_has_delivered() {
+        for (version, is_decoded) in [("7", false), ("8", true), ("0", true), ("opaque", true)] {
+            let object = |fields: Value| json!({"metadata": {"managedFields": fields, "resourceVersion": version}});
+            let decoded = decode_unless_watched::<Value>(&object(json!([{}])).to_string(), |version| version <= 7);
+            assert_eq!(decoded.unwrap(), is_decoded.then(|| object(Value::Null)), "{version}");
+        }
+        assert!(decode_unless_watched::<Value>("{", |_| true).is_err());
+    }
 
     #[test]
     fn identifies_an_object_by_its_own_metadata() {

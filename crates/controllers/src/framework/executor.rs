@@ -6,7 +6,7 @@ use kube::api::{ObjectMeta, PartialObjectMeta};
 use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 
-use super::decode::{decode_for_cache, identify};
+use super::decode::decode_unless_watched;
 use super::operation::Target;
 use super::{Cache, CacheState, Cached, ObjectKey, Operation};
 
@@ -46,8 +46,9 @@ impl<S: CacheState> Executor<S> {
     {
         let response = operation.send_raw(&self.client, self.field_manager, Target::of::<K>(key)).await?;
         let Some(json) = response else { return Ok(false) };
-        if !identify(&json).is_some_and(|(_, version)| C::objects(&mut self.cache.write()).has_watched(version)) {
-            self.cache.apply_response(convert(decode_for_cache(&json).map_err(kube::Error::SerdeError)?));
+        let is_watched = |version| C::objects(&mut self.cache.write()).has_watched(version);
+        if let Some(object) = decode_unless_watched(&json, is_watched).map_err(kube::Error::SerdeError)? {
+            self.cache.apply_response(convert(object));
         }
         Ok(true)
     }
