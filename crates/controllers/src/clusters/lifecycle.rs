@@ -98,3 +98,55 @@ impl Reconcile for LifecycleController {
         run_steps(MAX_STEPS, (), |()| self.step(key)).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use allotment_api::requests::Cluster;
+    use http::{Request, Response};
+    use jiff::Timestamp;
+    use kube::client::Body;
+    use kube::runtime::watcher::Event;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::framework::{FailureSignal, fixed_env};
+
+    /// Returns a controller whose requests fail, and the key of a Cluster that is queued for provisioning.
+    fn fixture(age_secs: i64, status: Value) -> (LifecycleController, ObjectKey) {
+        let env = fixed_env();
+        let created = Timestamp::from_second(env.now().as_second() - age_secs).unwrap().to_string();
+        let cluster = json!({
+            "metadata": {"namespace": "n", "name": "c", "uid": "u", "resourceVersion": "1",
+                "creationTimestamp": created},
+            "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}}, "status": status});
+        let cache = Arc::new(RequestsCache::new(State::new(Duration::from_secs(1800)), FailureSignal::default()));
+        cache.apply_event(Event::Apply(serde_json::from_value::<Cluster>(cluster).unwrap()));
+        let service = tower::service_fn(|_: Request<Body>| async {
+            Err::<Response<Body>, _>(std::io::Error::other("unexpected request"))
+        });
+        (LifecycleController::new(Client::new(service, "default"), cache, env), ObjectKey::new("n", "c"))
+    }
+
+    #[tokio::test]
+    async fn waits_only_for_a_new_cluster_without_status() {
+        for (age_secs, status, waits) in [
+            (FIRST_STATUS_TIMEOUT_SECS - 1, Value::Null, true),
+            (FIRST_STATUS_TIMEOUT_SECS, Value::Null, false),
+            (0, json!({}), false),
+        ] {
+            let (controller, key) = fixture(age_secs, status);
+            assert_eq!(controller.awaits_first_report(&key), waits, "after {age_secs} seconds");
+        }
+    }
+
+    #[tokio::test]
+    async fn writes_nothing_until_provisioning_has_run() {
+        let (controller, key) = fixture(0, Value::Null);
+        assert_eq!(controller.reconcile(&key).await.unwrap(), Next::After(FIRST_STATUS_DELAY));
+        let provisioning = &controller.cache.queues.provisioning;
+        assert_eq!(provisioning.take().await, key);
+        assert!(controller.awaits_first_report(&key), "provisioning is in progress");
+        provisioning.done(&key);
+        assert!(!controller.awaits_first_report(&key));
+    }
+}
