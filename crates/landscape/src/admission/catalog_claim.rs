@@ -154,3 +154,70 @@ fn has_finalizer(object: &Value) -> bool {
     let finalizers = object.at(&["metadata", "finalizers"]).and_then(Value::as_array).unwrap_or_default();
     finalizers.iter().any(|entry| entry.as_str() == Some(FINALIZER))
 }
+
+#[cfg(test)]
+mod tests {
+    use allotment_apiserver::auth::UserInfo;
+    use allotment_apiserver::server::AdmissionOperation;
+    use allotment_machinery::json;
+    use allotment_store::Tenant;
+
+    use super::*;
+
+    /// Returns the effect of removing Kubernetes 1.30.1 and the only arm64 image from the CloudProfile `central`.
+    fn removal() -> Effect {
+        let old = json!({"spec": {"type": "local",
+            "kubernetes": {"versions": [{"version": "1.30.1"}, {"version": "1.30.2"}]},
+            "machineImages": [{"name": "linux",
+                "versions": [{"version": "1.0.0", "architectures": ["arm64"]}, {"version": "1.1.0"}]}]}});
+        let mut new = json!({"spec": {"type": "local",
+            "kubernetes": {"versions": [{"version": "1.30.2"}]},
+            "machineImages": [{"name": "linux", "versions": [{"version": "1.1.0"}]}]}});
+        let request = AdmissionRequest {
+            tenant: &Tenant::platform(),
+            user: &UserInfo::default(),
+            operation: AdmissionOperation::Update,
+            group: "core.gardener.cloud",
+            version: "v1beta1",
+            kind: "CloudProfile",
+            resource: "cloudprofiles",
+            subresource: "",
+            namespace: "",
+            name: "central",
+            dry_run: false,
+            object: &mut new,
+            old: &old,
+        };
+        Effect::of(&request).unwrap()
+    }
+
+    fn shoot(profile: &str, version: VersionKey<'_>) -> Effect {
+        Effect::using(ProfileKey::Cloud(profile.to_owned()), vec![version.into()])
+    }
+
+    #[test]
+    fn image_removal_conflicts_with_every_shoot_that_matches_it() {
+        let removal = removal();
+        for (profile, image, version, conflicts) in [
+            ("central", "linux", "1.0.0", true),
+            // Version 1.1.0 also matches these two, but the pool might not be able to run it.
+            ("central", "linux", "1", true),
+            ("central", "linux", "", true),
+            ("central", "linux", "1.1", false),
+            ("central", "other", "1", false),
+            ("other", "linux", "1", false),
+        ] {
+            let shoot = shoot(profile, VersionKey::Image(image, version));
+            assert_eq!(removal.conflicts_with(&shoot.claim), conflicts, "{shoot:?}");
+            assert_eq!(shoot.conflicts_with(&removal.claim), conflicts, "{shoot:?}");
+        }
+    }
+
+    #[test]
+    fn another_match_replaces_a_partial_kubernetes_version() {
+        for (version, conflicts) in [("1.30.1", true), ("1.30", false)] {
+            let shoot = shoot("central", VersionKey::Kubernetes(version));
+            assert_eq!(removal().conflicts_with(&shoot.claim), conflicts, "{version}");
+        }
+    }
+}
