@@ -1,5 +1,6 @@
 //! Tests on an in-process API server.
 
 mod catalog;
+mod grants;
 mod lease;
 mod provider_events;
