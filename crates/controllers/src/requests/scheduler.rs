@@ -8,7 +8,7 @@
 
 mod batch;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_core::requests::{Plan, decide_request, proposals};
@@ -17,7 +17,7 @@ use futures::{StreamExt, stream};
 use kube::Client;
 
 use super::cache::{RequestsCache, State};
-use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
+use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, is_conflict, run_steps};
 use batch::Batch;
 
 const MANAGER: &str = "allot-scheduler";
@@ -25,6 +25,8 @@ const MANAGER: &str = "allot-scheduler";
 const MAX_STEPS: usize = 16;
 /// Maximum writes of a batch that are in flight at once.
 const MAX_CONCURRENT_WRITES: usize = 64;
+/// Maximum retries of another request's write after a conflict. A request that keeps changing must not block the rest.
+const MAX_CONFLICT_RETRIES: usize = 3;
 
 /// A lock held while a Cluster is selected or created, so that each decision sees the result of the previous one.
 pub(crate) type SchedulingLock = Arc<tokio::sync::Mutex<()>>;
@@ -55,6 +57,12 @@ impl Scheduler {
         let _membership = self.batch.join(key);
         let _guard = self.scheduling_lock.lock().await;
         let mut failed = BTreeSet::new();
+        let mut conflicts: BTreeMap<Option<ObjectKey>, usize> = BTreeMap::new();
+        let mut may_retry = |requests: &[ObjectKey]| {
+            let count = conflicts.entry(requests.first().cloned()).or_default();
+            *count += 1;
+            *count <= MAX_CONFLICT_RETRIES
+        };
         for _ in 0..MAX_STEPS {
             // An earlier batch may have changed the outcome or already scheduled this request.
             if !self.decide(key).is_scheduling() {
@@ -76,6 +84,8 @@ impl Scheduler {
                 match written {
                     Ok(true) => {}
                     written if step.requests().contains(key) => own = written,
+                    // A concurrent status write must not cost these requests their position.
+                    Err(error) if is_conflict(&error) && may_retry(step.requests()) => {}
                     // The same write would probably fail again, so continue without these requests. Each will see the
                     // error in its own reconcile.
                     Ok(false) | Err(_) => {

@@ -5,7 +5,7 @@
 //! The placements are the same as if each request were scheduled and stored before the next. Requests are processed in
 //! queue order: by priority, then by age.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 
@@ -14,7 +14,7 @@ use super::forecast::{Destination, destination};
 use super::plan::Plan;
 use super::queue::QueueOrder;
 use super::request::{adopt, decide_placed, patch_tenants, prefix_for, tenant};
-use super::snapshot::{PlannedCluster, Snapshot};
+use super::snapshot::{BatchQueue, PlannedCluster, Snapshot};
 use crate::metadata::{annotation, has_finalizer};
 use crate::write::{ObjectKey, Write};
 use allotment_api::names;
@@ -85,16 +85,25 @@ pub fn schedule_batch(
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Vec<Step> {
-    let mut queue: Vec<ObjectKey> = requests.into_iter().collect();
-    queue.sort_by_cached_key(|key| snapshot.request(key).map(QueueOrder::of));
-    schedule_in_order(snapshot, &mut queue.into_iter(), now, proposals)
+    let requests = requests.into_iter().filter_map(|key| snapshot.queue_order(&key)).collect();
+    schedule(snapshot, BatchQueue::new(requests, None), now, proposals)
 }
 
-/// Works like [`schedule_batch`] for distinct requests that are sorted by [`QueueOrder`]. It reads only as many as the
-/// batch takes, which can be very few if each needs a new Cluster.
-pub fn schedule_in_order(
+/// Works like [`schedule_batch`], but also schedules the waiting requests that precede one of `requests` and are not
+/// `excluded`. Call [`Snapshot::take_dirty`] after each change, because it finds the waiting requests that may fit.
+pub fn schedule_with_waiting(
     snapshot: &mut Snapshot,
-    queue: &mut dyn Iterator<Item = ObjectKey>,
+    requests: Vec<QueueOrder>,
+    excluded: &BTreeSet<ObjectKey>,
+    now: Timestamp,
+    proposals: &mut dyn Iterator<Item = String>,
+) -> Vec<Step> {
+    schedule(snapshot, BatchQueue::new(requests, Some(excluded)), now, proposals)
+}
+
+fn schedule(
+    snapshot: &mut Snapshot,
+    mut queue: BatchQueue<'_>,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Vec<Step> {
@@ -102,14 +111,15 @@ pub fn schedule_in_order(
     // Per Cluster: the original tenant count and the requests that join. `None` is a request without a finalizer.
     let mut joined: BTreeMap<ObjectKey, (usize, Vec<Option<ObjectKey>>)> = BTreeMap::new();
     let mut created = Vec::new();
-    for request in queue {
-        match classify(snapshot, &request, now, proposals) {
+    while let Some(request) = queue.pop(snapshot) {
+        let is_placed = match classify(snapshot, &request, now, proposals) {
             Batchability::Batched(placement) => {
                 let finalizer_present = placement.add_finalizer.is_none();
                 steps.extend(placement.add_finalizer.map(|write| Step::TakeOver { request: request.clone(), write }));
                 let old_count = snapshot.assume(&placement.cluster, placement.tenant);
                 let (_, joins) = joined.entry(placement.cluster).or_insert_with(|| (old_count, Vec::new()));
                 joins.push(finalizer_present.then_some(request));
+                true
             }
             Batchability::Dedicated(..) if created.len() == MAX_NEW_CLUSTERS => break,
             Batchability::Dedicated(destination, cluster) => {
@@ -120,19 +130,21 @@ pub fn schedule_in_order(
                 });
                 snapshot.count_planned(&cluster, true);
                 created.push(cluster);
+                true
             }
             Batchability::Individual(destination) => {
                 let plan = decide_placed(snapshot, &request, *destination, now, proposals);
-                if !plan.is_scheduling() {
-                    continue;
+                if plan.is_scheduling() {
+                    if steps.is_empty() && joined.is_empty() {
+                        steps.extend(plan.write().map(|write| Step::Alone { request, write: write.clone() }));
+                    }
+                    break;
                 }
-                if steps.is_empty() && joined.is_empty() {
-                    steps.extend(plan.write().map(|write| Step::Alone { request, write: write.clone() }));
-                }
-                break;
+                false
             }
-            Batchability::NotSchedulable => {}
-        }
+            Batchability::NotSchedulable => false,
+        };
+        queue.record(snapshot, is_placed);
     }
     for cluster in &created {
         snapshot.count_planned(cluster, false);

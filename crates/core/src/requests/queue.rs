@@ -59,9 +59,7 @@ enum Class {
 impl Rank {
     /// Returns the request's rank.
     pub fn of(request: &ClusterRequest) -> Self {
-        let current_status =
-            request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation);
-        let class = match current_status.and_then(|status| status.status) {
+        let class = match current_verdict(request) {
             None => Class::New,
             Some(Verdict::Granted) => Class::Bound,
             Some(_) => Class::Waiting,
@@ -88,4 +86,9 @@ impl Rank {
         let order = QueueOrder { effective_time: i64::MIN, created: i64::MIN, key: ObjectKey::new("", "") };
         Rank { class, order }
     }
+}
+
+/// Returns the verdict for the request's current generation.
+pub(super) fn current_verdict(request: &ClusterRequest) -> Option<Verdict> {
+    request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation)?.status
 }

@@ -4,6 +4,7 @@
 //! therefore examines a few dozen groups, regardless of the number of Clusters. All Clusters are also grouped by
 //! [`ClusterClass`], to compute findings. The `select` module queries these indexes.
 
+mod batch_queue;
 mod change;
 mod cluster_classes;
 mod clusters;
@@ -32,6 +33,7 @@ use crate::conditions::is_true;
 use crate::selectors::selects;
 use crate::write::ObjectKey;
 
+pub(crate) use batch_queue::BatchQueue;
 pub(crate) use cluster_classes::{ClusterClass, Origin};
 pub(crate) use clusters::PlannedCluster;
 pub use clusters::same_for_provider;
@@ -300,6 +302,9 @@ impl Snapshot {
         }
         let mut requests: Vec<ObjectKey> = std::mem::take(&mut self.dirty_requests).into_iter().collect();
         requests.sort_by_cached_key(|key| self.requests.get(key).map(|request| QueueOrder::of(request)));
+        for key in &requests {
+            self.waiting.add_contender_for(key);
+        }
         DirtyKeys {
             requests,
             clusters: std::mem::take(&mut self.dirty_clusters).into_iter().collect(),

@@ -12,7 +12,6 @@ mod snapshots;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::{Arc, RwLockWriteGuard, Weak};
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
 };
-use allotment_core::requests::{QueueOrder, Rank, Snapshot, Step, schedule_in_order};
+use allotment_core::requests::{QueueOrder, Rank, Snapshot, Step, schedule_with_waiting};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -219,8 +218,8 @@ pub(crate) type RequestsCache = Cache<State>;
 impl RequestsCache {
     /// Returns the next writes that schedule `requests`.
     ///
-    /// The batch also takes queued requests that are not `excluded`: new ones, so that one Cluster update serves
-    /// several, and those that rank ahead of a request in the batch.
+    /// The batch also takes other requests that are not `excluded`: queued new ones, so that one Cluster update serves
+    /// several, and waiting ones that rank ahead of a request in the batch.
     pub fn schedule(
         &self,
         requests: impl IntoIterator<Item = ObjectKey>,
@@ -231,19 +230,12 @@ impl RequestsCache {
         // Scheduling modifies the snapshot temporarily and restores it before returning.
         let mut state = self.write();
         // A rank holds the request's position, which saves a lookup for each of the many queued requests.
-        let queued = |ranks: Range<Rank>, limit: usize| {
-            let ranks = self.queues.requests.ranks_within(Some(ranks.start)..Some(ranks.end), limit);
-            ranks.into_iter().flatten().map(Rank::into_order).filter(|order| !excluded.contains(order.key()))
-        };
-        let mut batch: Vec<QueueOrder> = queued(Rank::undecided(), MAX_NEW_PER_BATCH).collect();
+        let new = Rank::undecided();
+        let ranks = self.queues.requests.ranks_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
+        let queued = ranks.into_iter().flatten().map(Rank::into_order);
+        let mut batch: Vec<QueueOrder> = queued.filter(|order| !excluded.contains(order.key())).collect();
         batch.extend(requests.into_iter().filter_map(|key| state.snapshot.queue_order(&key)));
-        if let Some(before) = batch.iter().max().map(Rank::waiting_before) {
-            batch.extend(queued(before, 2 * MAX_CONCURRENCY));
-        }
-        batch.sort();
-        let mut seen = BTreeSet::new();
-        let mut keys = batch.iter().map(QueueOrder::key).filter(|key| seen.insert(*key)).cloned();
-        schedule_in_order(&mut state.snapshot, &mut keys, now, proposals)
+        schedule_with_waiting(&mut state.snapshot, batch, excluded, now, proposals)
     }
 
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents

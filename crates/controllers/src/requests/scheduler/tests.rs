@@ -48,6 +48,8 @@ struct Server {
     objects: Mutex<BTreeMap<String, Value>>,
     written: Mutex<Vec<String>>,
     rejected: Mutex<usize>,
+    /// The number of writes to the request `r00` that will fail with a conflict.
+    conflicts: Mutex<usize>,
 }
 
 impl Server {
@@ -63,6 +65,13 @@ impl Server {
         let body = body.collect().await?.to_bytes();
         let body: Value = serde_json::from_slice(&body).map_err(kube::Error::SerdeError)?;
         let mut path = parts.uri.path().trim_end_matches("/status").to_owned();
+        let mut conflicts = self.conflicts.lock().ignore_poison();
+        if path.ends_with("/clusterrequests/r00") && *conflicts > 0 {
+            *conflicts -= 1;
+            let status = json!({"kind": "Status", "status": "Failure", "code": 409, "reason": "Conflict",
+                "message": "the object has been modified"});
+            return Ok(response(409, &status));
+        }
         let mut objects = self.objects.lock().ignore_poison();
         let mut object = json!({"metadata": {"uid": format!("uid-{path}")}});
         if parts.method == Method::POST {
@@ -205,6 +214,39 @@ async fn reserves_capacity_for_higher_ranked_queued_requests() {
     let clusters: Vec<Arc<Cluster>> = cache.read().clusters.iter().map(|(_, cluster)| cluster.clone()).collect();
     let tenants: Vec<&str> = clusters[0].spec.tenants.iter().map(|tenant| &*tenant.name).collect();
     assert_eq!((clusters.len(), tenants), (1, vec!["first", "high"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_requests_keep_their_position_while_they_are_reconciled() {
+    // The added capacity, the conflicts of the first waiting request, and the waiting requests that get capacity.
+    // Forty exceeds the number of representatives.
+    for (capacity, conflicts, expected) in [(1, 0, 0..1), (40, 0, 0..40), (1, 1, 0..1), (1, usize::MAX, 49..50)] {
+        let (cache, server) = fixture();
+        let mut purpose = json!({"metadata": {"name": "one"}, "spec": {"maxTenants": 1, "maxClusters": 1}});
+        put::<Purpose>(&cache, &server, purpose.clone());
+        let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+        let name = |index: usize| format!("r{index:02}");
+        for request in std::iter::once("first".to_owned()).chain((0..50).map(name)) {
+            let key = add_request(&cache, &server, "team", &request, json!({"purposes": ["one"]}));
+            // The key is never marked as done, as if its worker were still writing the status.
+            dequeue_all(&cache).await;
+            scheduler.reconcile(&key).await.expect("reconcile succeeds");
+        }
+        // This batch finds that the waiting requests do not fit yet.
+        let unrelated = add_request(&cache, &server, "team", "unrelated", json!({"purposes": ["own"]}));
+        scheduler.reconcile(&unrelated).await.expect("reconcile succeeds");
+
+        purpose["metadata"]["resourceVersion"] = json!("7");
+        purpose["spec"]["maxTenants"] = json!(1 + capacity);
+        cache.apply_event(Event::Apply(serde_json::from_value::<Purpose>(purpose).expect("a Purpose")));
+        *server.conflicts.lock().ignore_poison() = conflicts;
+        scheduler.reconcile(&ObjectKey::new("team", name(49))).await.expect("reconcile succeeds");
+
+        let state = cache.read();
+        let tenants = state.clusters.iter().flat_map(|(_, cluster)| cluster.spec.tenants.iter().skip(1));
+        let joined: Vec<String> = tenants.map(|tenant| tenant.name.clone()).collect();
+        assert_eq!(joined, Vec::from_iter(expected.map(name)), "capacity {capacity}, {conflicts} conflicts");
+    }
 }
 
 #[tokio::test(start_paused = true)]

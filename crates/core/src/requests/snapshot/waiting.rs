@@ -5,6 +5,7 @@
 //! of how many requests wait.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use allotment_api::names;
@@ -17,7 +18,7 @@ use crate::metadata::annotation;
 use crate::requests::copies::named_snapshot;
 use crate::requests::limits::{is_from_operator, is_from_tenant};
 use crate::requests::local_nodes::{may_use_local_nodes, requested_nodes};
-use crate::requests::queue::QueueOrder;
+use crate::requests::queue::{QueueOrder, current_verdict};
 use crate::write::ObjectKey;
 
 /// Requests that have no Cluster.
@@ -31,12 +32,16 @@ pub(super) struct Waiting {
     by_purpose: BTreeMap<String, BTreeSet<Arc<str>>>,
     /// The groups whose status reports that a `maxClusters` limit is reached.
     at_limit: BTreeSet<Arc<str>>,
+    /// The first request of each group that was refused and may fit now. A batch removes those that still do not.
+    contenders: BTreeSet<QueueOrder>,
 }
 
 #[derive(Clone, Debug)]
 struct Position {
     group: Arc<str>,
     order: QueueOrder,
+    /// Whether the status reports a decision for the current generation.
+    is_decided: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -55,12 +60,15 @@ impl Waiting {
             groups: BTreeMap::new(),
             by_purpose: BTreeMap::new(),
             at_limit: BTreeSet::new(),
+            contenders: BTreeSet::new(),
         }
     }
 
     /// Adds or updates a request. Returns the request that was promoted in its previous group, if any.
     pub(super) fn insert(&mut self, key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Option<ObjectKey> {
-        let mut position = Position { group: group_of(key, request, alone), order: QueueOrder::of(request) };
+        let is_decided = current_verdict(request).is_some();
+        let mut position =
+            Position { group: group_of(key, request, alone), order: QueueOrder::of(request), is_decided };
         if let Some(before) = self.positions.get(key)
             && before.group == position.group
             && before.order == position.order
@@ -92,10 +100,14 @@ impl Waiting {
 
     /// Removes a request. Returns the request that was promoted in its place, if any.
     pub(super) fn remove(&mut self, key: &ObjectKey) -> Option<ObjectKey> {
-        let Position { group: name, order } = self.positions.remove(key)?;
+        let Position { group: name, order, is_decided } = self.positions.remove(key)?;
         let group = self.groups.get_mut(&name)?;
         let was_representative = group.members.iter().nth(self.representatives - 1).is_none_or(|last| order <= *last);
         group.members.remove(&order);
+        if is_decided {
+            self.contenders.remove(&order);
+            self.contenders.extend(group.members.first().filter(|first| order < **first).cloned());
+        }
         let next = group
             .members
             .iter()
@@ -111,6 +123,31 @@ impl Waiting {
             }
         }
         next
+    }
+
+    /// Records that the outcome for a request's group may have changed. Ignores bound and undecided requests.
+    pub(super) fn add_contender_for(&mut self, key: &ObjectKey) {
+        if let Some(position) = self.positions.get(key).filter(|position| position.is_decided)
+            && let Some(first) = self.groups.get(&position.group).and_then(|group| group.members.first())
+            && !self.contenders.contains(first)
+        {
+            self.contenders.insert(first.clone());
+        }
+    }
+
+    pub(super) fn remove_contender(&mut self, order: &QueueOrder) {
+        self.contenders.remove(order);
+    }
+
+    /// Returns the first contender after `order`, or the first of all.
+    pub(super) fn contender_after(&self, order: Option<&QueueOrder>) -> Option<&QueueOrder> {
+        self.contenders.range::<QueueOrder, _>((order.map_or(Unbounded, Excluded), Unbounded)).next()
+    }
+
+    /// Returns the next request of the same group.
+    pub(super) fn successor(&self, order: &QueueOrder) -> Option<&QueueOrder> {
+        let group = self.groups.get(&self.positions.get(order.key())?.group)?;
+        group.members.range::<QueueOrder, _>((Excluded(order), Unbounded)).next()
     }
 
     pub(super) fn len(&self) -> usize {

@@ -1,0 +1,88 @@
+//! The requests of one scheduling batch, merged in queue order with the waiting requests that precede them.
+//!
+//! A work queue cannot supply the waiting requests. It holds only the representatives of each group, and omits those
+//! that are being reconciled or are backing off.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::Snapshot;
+use crate::requests::queue::QueueOrder;
+use crate::write::ObjectKey;
+
+/// Maximum waiting requests that a batch reads after its first placement. This limits the delay of the first grant.
+const MAX_WAITING_PER_BATCH: usize = 256;
+
+/// A cursor that reads only as many requests as the batch takes, which can be very few if each needs a new Cluster.
+pub(crate) struct BatchQueue<'a> {
+    /// The caller's remaining requests, in order. The batch ends with the last one.
+    requests: VecDeque<QueueOrder>,
+    /// The waiting requests to skip. `None` skips all of them.
+    excluded: Option<&'a BTreeSet<ObjectKey>>,
+    /// The next member of each group whose previous member was placed.
+    successors: BTreeSet<QueueOrder>,
+    current: Option<QueueOrder>,
+    is_current_waiting: bool,
+    has_placed: bool,
+    waiting_read: usize,
+}
+
+impl<'a> BatchQueue<'a> {
+    pub(crate) fn new(mut requests: Vec<QueueOrder>, excluded: Option<&'a BTreeSet<ObjectKey>>) -> Self {
+        requests.sort();
+        requests.dedup();
+        BatchQueue {
+            requests: requests.into(),
+            excluded,
+            successors: BTreeSet::new(),
+            current: None,
+            is_current_waiting: false,
+            has_placed: false,
+            waiting_read: 0,
+        }
+    }
+
+    /// Returns the next request. The caller reports its outcome with [`Self::record`].
+    pub(crate) fn pop(&mut self, snapshot: &mut Snapshot) -> Option<ObjectKey> {
+        if self.waiting_read == MAX_WAITING_PER_BATCH {
+            return None;
+        }
+        let waiting = self.pop_waiting(snapshot);
+        self.is_current_waiting = waiting.is_some();
+        self.current = waiting.filter(|order| Some(order) != self.requests.front());
+        if self.current.is_none() {
+            self.current = self.requests.pop_front();
+        }
+        self.current.as_ref().map(|order| order.key().clone())
+    }
+
+    /// Records whether the batch placed the current request.
+    pub(crate) fn record(&mut self, snapshot: &mut Snapshot, is_placed: bool) {
+        self.has_placed |= is_placed;
+        let Some(order) = self.current.as_ref().filter(|_| self.is_current_waiting) else { return };
+        if is_placed {
+            self.successors.extend(snapshot.waiting.successor(order).cloned());
+        }
+        if self.has_placed {
+            // A refusal proves nothing here, because it assumes writes that can still fail.
+            self.waiting_read += 1;
+        } else {
+            snapshot.waiting.remove_contender(order);
+        }
+    }
+
+    /// Returns the next waiting request, unless the caller's next request precedes it.
+    fn pop_waiting(&mut self, snapshot: &mut Snapshot) -> Option<QueueOrder> {
+        let (excluded, limit) = (self.excluded?, self.requests.front()?);
+        loop {
+            let contender = snapshot.waiting.contender_after(self.current.as_ref());
+            let first = contender.into_iter().chain(self.successors.first()).min();
+            let order = first.filter(|order| *order <= limit)?.clone();
+            self.successors.remove(&order);
+            if !excluded.contains(order.key()) && !snapshot.rejected.contains(order.key()) {
+                return Some(order);
+            }
+            // Writes for the rest of the group would probably fail too, and must not block other requests.
+            snapshot.waiting.remove_contender(&order);
+        }
+    }
+}
