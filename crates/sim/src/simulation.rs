@@ -128,8 +128,6 @@ async fn run_scenario(platform: &mut SimulatedPlatform, mut rng: Rng) -> Vec<Str
     let before = grants(platform);
     workload::wipe_all(platform).await;
     platform.kill();
-    // Without a status, an old Cluster counts as overdue until its provider probes it. That can create an extra spare,
-    // which is deleted after its grace period.
     violations = check_converged(platform, "after every status was wiped", false).await;
     if grants(platform) != before {
         violations.push("Grants changed after wiping statuses and restarting".to_owned());

@@ -18,7 +18,7 @@ use super::copies::starts_from;
 use super::findings::{Audience, Findings, Unmet};
 use super::limits::is_from_operator;
 use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
-use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, running_version};
+use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, provisioning_start, running_version};
 use super::versions::{ChosenVersion, Version};
 use super::virtual_clusters::{Author, has_trait};
 use crate::conditions::is_true;
@@ -260,8 +260,8 @@ impl Snapshot {
 
     /// Returns the provisioning deadline of a Cluster that has never been healthy.
     pub(crate) fn provisioning_deadline(&self, cluster: &Cluster) -> Option<Timestamp> {
-        let created = cluster.metadata.creation_timestamp.as_ref().filter(|_| !is_provisioned(cluster))?;
-        let deadline = created.0.as_second().saturating_add(self.provisioning_deadline_secs).saturating_add(1);
+        let start = provisioning_start(cluster)?;
+        let deadline = start.as_second().saturating_add(self.provisioning_deadline_secs).saturating_add(1);
         Some(Timestamp::from_second(deadline).unwrap_or(Timestamp::MAX))
     }
 

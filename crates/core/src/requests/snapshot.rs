@@ -17,19 +17,20 @@ mod waiting;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use allotment_api::reasons::ConditionType;
+use allotment_api::reasons::{ClusterConditionReason, ConditionType};
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Extensions as _,
     Profile, Purpose, PurposeExtensions, PurposeSpec, Tenant,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::jiff::Timestamp;
 
 use super::copies::CopyInputs;
 use super::expressions::Equivalences;
 use super::findings::Members;
 use super::queue::{QueueOrder, Rank};
 use super::versions::{SupportedVersions, Version};
-use crate::conditions::is_true;
+use crate::conditions::{find, is_true};
 use crate::selectors::selects;
 use crate::write::ObjectKey;
 
@@ -495,6 +496,20 @@ pub(crate) fn running_version(cluster: &Cluster) -> &str {
 /// Returns whether a Cluster has been healthy at least once.
 pub fn is_provisioned(cluster: &Cluster) -> bool {
     is_true(cluster, ConditionType::Provisioned) || is_true(cluster, ConditionType::ClusterHealthy)
+}
+
+/// Returns the time from which a Cluster's provisioning deadline counts, if one applies.
+///
+/// An old Cluster that lost its status may be healthy, so its age counts only if its provider reports a failure.
+pub(crate) fn provisioning_start(cluster: &Cluster) -> Option<Timestamp> {
+    let conditions = &cluster.status.as_ref().filter(|_| !is_provisioned(cluster))?.conditions;
+    let has_failed = find(conditions, ConditionType::ClusterHealthy).is_some_and(|health| {
+        health.status == "False" && health.reason != ClusterConditionReason::NotReported.as_str()
+    });
+    match has_failed {
+        true => cluster.metadata.creation_timestamp.as_ref().map(|created| created.0),
+        false => find(conditions, ConditionType::Provisioned).map(|condition| condition.last_transition_time.0),
+    }
 }
 
 pub(super) fn in_namespace<'a>(

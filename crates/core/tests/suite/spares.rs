@@ -199,6 +199,33 @@ fn replaces_spare_after_provisioning_deadline() {
 }
 
 #[test]
+fn old_spare_that_lost_its_status_is_replaced_only_if_it_fails() {
+    // The provider's first report, the seconds that pass after it, and the resulting number of spares.
+    for (reason, waited, expected) in
+        [(None, 1800, 1), (None, 1801, 2), (Some("NotReported"), 0, 1), (Some("Unreachable"), 0, 2)]
+    {
+        let mut fixture = fixture(json!({"dedicated": true, "warm": 1}));
+        let key = fixture.store.all("Cluster").next().expect("a spare").0.clone();
+        fixture.advance(3600);
+        fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"status": null}));
+        fixture.scheduler.observe(&fixture.store, usize::MAX);
+        let plan = decide_purpose(&fixture.scheduler.snapshot, "mcp", fixture.store.time(), &mut fixture.names);
+        assert!(matches!(plan, PurposePlan::Done { .. } | PurposePlan::WriteStatus(_)), "{plan:?}");
+
+        if let Some(reason) = reason {
+            let health = json!({"type": "ClusterHealthy", "status": "False", "reason": reason, "message": "",
+                "lastTransitionTime": fixture.store.time().to_string()});
+            fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"status": {"conditions": [health]}}));
+        }
+        fixture.converge();
+        fixture.store.now += waited;
+        fixture.scheduler = Scheduler::default();
+        fixture.converge();
+        assert_eq!(fixture.clusters().1.len(), expected, "{reason:?} after {waited} s");
+    }
+}
+
+#[test]
 fn overdue_spare_in_use_is_not_requeued() {
     let mut store = landscape();
     store.put(purpose("mcp", json!({"dedicated": true, "warm": 1})));

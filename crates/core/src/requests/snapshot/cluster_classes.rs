@@ -125,6 +125,9 @@ mod tests {
         if bit(8) {
             object["status"]["conditions"] = json!([{"type": "ClusterHealthy", "status": "True", "reason": "AllGood",
                 "message": "", "lastTransitionTime": "2027-01-01T00:00:00Z"}]);
+        } else {
+            object["status"]["conditions"] = json!([{"type": "Provisioned", "status": "False", "reason": "NotReported",
+                "message": "", "lastTransitionTime": object["metadata"]["creationTimestamp"]}]);
         }
         read(object)
     }

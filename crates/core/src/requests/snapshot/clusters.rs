@@ -8,7 +8,7 @@ use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{MAX_DELETED_CLUSTERS, Snapshot, set_member, tenant_key};
+use super::{MAX_DELETED_CLUSTERS, Snapshot, provisioning_start, set_member, tenant_key};
 use crate::conditions::find;
 use crate::fleet;
 use crate::providers::node_pool::node_problem;
@@ -183,7 +183,7 @@ impl Snapshot {
     /// Returns whether the change affects which requests the Cluster accepts.
     fn eligibility_changed(&self, change: &Change<'_>) -> bool {
         let eligibility = |cluster: &Cluster| (self.unschedulable_reason(cluster), cluster.spec.purposes.clone());
-        change.old.map(eligibility) != change.new.map(eligibility)
+        change.old.map(eligibility) != change.new.map(eligibility) || change.postpones_deadline()
     }
 
     /// Returns whether the Cluster joins or leaves a profile with `maxClusters`, which affects any waiting request.
@@ -200,7 +200,7 @@ impl Snapshot {
             counted_for(cluster).map(|purpose| (purpose.clone(), health, self.unschedulable_reason(cluster)))
         };
         let (before, after) = (change.old.and_then(spare_state), change.new.and_then(spare_state));
-        let differs = before != after;
+        let differs = before != after || (before.is_some() && change.postpones_deadline());
         [before, after].into_iter().flatten().map(|(purpose, ..)| purpose).filter(|_| differs).collect()
     }
 }
@@ -236,6 +236,12 @@ impl<'a> Change<'a> {
             (removed, added) = (&removed[..removed.len() - back], &added[..added.len() - back]);
         }
         Change { old, new, only_tenants, removed, added }
+    }
+
+    /// Returns whether the provisioning deadline is lifted or moves later, which can reopen an overdue Cluster.
+    fn postpones_deadline(&self) -> bool {
+        let before = self.old.and_then(provisioning_start);
+        before.is_some_and(|before| self.new.and_then(provisioning_start).is_none_or(|after| before < after))
     }
 
     fn both(&self) -> impl Iterator<Item = &'a Cluster> {
@@ -295,6 +301,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && same_status(old.status.as_ref(), new.status.as_ref())
         && fleet::waiting_message(old) == fleet::waiting_message(new)
         && fleet::lacks_payload(old) == fleet::lacks_payload(new)
+        && provisioning_start(old) == provisioning_start(new)
         && node_problem(old) == node_problem(new)
         && copy_failure(old) == copy_failure(new)
         && copy_progress(old) == copy_progress(new)
