@@ -44,7 +44,8 @@ pub(super) async fn ensure(client: &Client) -> Result<(), ReconcileError> {
 /// Repairs the objects after an edit, unless servers with different URLs could keep reverting each other's repairs.
 pub(super) async fn revert_edits(client: &Client) -> Result<(), ReconcileError> {
     let server = &client.context().server;
-    let has_one_address = server.pod_host(&client.tenant().tenant).is_some() || !server.store().is_shared();
+    let is_only_writer = server.options().leader_elected || !server.store().is_shared();
+    let has_one_address = is_only_writer || server.pod_host(&client.tenant().tenant).is_some();
     if has_one_address { ensure(client).await } else { Ok(()) }
 }
 

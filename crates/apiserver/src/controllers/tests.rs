@@ -15,7 +15,7 @@ use allotment_store::{
 use crate::auth::AccessConfig;
 use crate::builtin;
 use crate::registry::Registry;
-use crate::server::{ApiServer, ServerConfig, TenantConfig};
+use crate::server::{ApiServer, ServerConfig, ServerOptions, TenantConfig};
 
 /// A fixed clock and a counting random source whose next `panics` calls panic.
 #[derive(Debug, Default)]
@@ -53,14 +53,16 @@ async fn start_with(store: &Arc<dyn Store>, url: &str, env: Arc<TestEnv>) -> Api
 }
 
 fn start_without_tenants(store: &Arc<dyn Store>, env: Arc<TestEnv>) -> ApiServer {
-    ApiServer::start(ServerConfig {
+    let options = ServerOptions { leader_elected: store.is_shared(), ..ServerOptions::default() };
+    let config = ServerConfig {
         store: Arc::clone(store),
         clock: env.clone(),
         entropy: env,
         builtin: Registry::new(builtin::kinds()),
         admission: Vec::new(),
         readiness: Vec::new(),
-    })
+    };
+    ApiServer::start_with(config, options)
 }
 
 async fn serve(server: ApiServer, url: &str) -> ApiServer {
@@ -201,6 +203,22 @@ async fn repairs_kubernetes_service_at_startup() {
     }
     check("https://192.0.2.8:443", "192.0.2.8", 443, "IPv4").await;
     check("https://[2001:db8::1]:6443", "2001:db8::1", 6443, "IPv6").await;
+}
+
+#[tokio::test]
+async fn leader_reverts_edited_kubernetes_endpoints_on_a_shared_store() {
+    let store: Arc<dyn Store> = Arc::new(Memory::new(0, HistoryLimits::default()).into_shared());
+    let server = start_at(&store, "https://192.0.2.7:7443").await;
+    tokio::spawn(server.clone().run_controllers());
+    put(&store, key("namespaces", "", "default"), &NAMESPACE.replace("\"n\"", "\"default\"")).await;
+    let endpoints = key("endpoints", "default", "kubernetes");
+    wait_for_existence(&store, &endpoints, true).await;
+    // The work from startup could repair the first edit.
+    for _ in 0..3 {
+        put(&store, endpoints.clone(), r#"{"metadata":{"name":"kubernetes","namespace":"default","uid":"e"}}"#).await;
+        wait_for(&store, &endpoints, |object| object.is_some_and(|object| object.get("subsets").is_some())).await;
+    }
+    server.stop().await;
 }
 
 #[tokio::test]
