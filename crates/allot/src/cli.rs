@@ -214,7 +214,7 @@ pub(crate) enum Command {
     /// Check, repair or migrate the store of a stopped server, or create an encryption key
     #[command(subcommand)]
     Store(Store),
-    /// List, reattach or delete the logical clusters whose Cluster lost its finalizers
+    /// List, reattach or delete the logical clusters whose owner lost its finalizers
     #[command(subcommand)]
     Orphan(Orphan),
     /// Manage nested control planes

@@ -1,6 +1,7 @@
-//! Lists, reattaches and deletes the logical clusters whose Cluster lost its finalizers.
+//! Lists, reattaches and deletes the logical clusters whose owner lost its finalizers.
 
 use allotment_api::hosts;
+use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterProviderRef};
 use allotment_controllers::providers::LOCAL;
@@ -38,18 +39,25 @@ pub async fn reattach(scope: &Scope, id: &str, profile: Option<&str>) -> Result<
     wait::until(scope.api(), &name, scope.remaining(), is_ready).await
 }
 
-/// Gives an orphan a Cluster and deletes that, so that its provider cleans up as usual.
-pub async fn delete(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Cluster, Failure> {
+/// Deletes an orphan, and waits until its data is gone.
+pub async fn delete(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Orphan, Failure> {
     let orphan = find(scope, id).await?;
+    if orphan.nested {
+        let record = orphan.request_deletion(&scope.platform.client).await;
+        let record = record.map_err(|error| anyhow!("cannot delete orphan {id}: {}", errors::explain(&error)))?;
+        scope.with_namespace(PLANES_NAMESPACE).wait_for_deletion(&record).await?;
+        return Ok(orphan);
+    }
+    // The orphan gets a Cluster to delete, so that its provider cleans up as usual.
     check_unreferenced(scope, &orphan).await?;
-    let (scope, name) = create_cluster(scope, orphan, profile).await?;
+    let (scope, name) = create_cluster(scope, orphan.clone(), profile).await?;
     let has_finalizer = |cluster: &Cluster| match request_status::is_logical(cluster) {
         true => WaitStatus::Done,
         false => WaitStatus::Pending(format!("waiting for the provider of Cluster {name}")),
     };
     let cluster = wait::until(scope.api(), &name, scope.remaining(), has_finalizer).await?;
     scope.delete(&cluster).await?;
-    Ok(cluster)
+    Ok(orphan)
 }
 
 async fn find(scope: &Scope, id: &str) -> anyhow::Result<Orphan> {
@@ -73,6 +81,9 @@ async fn check_unreferenced(scope: &Scope, orphan: &Orphan) -> anyhow::Result<()
 /// Returns the scope and the name of the new Cluster.
 async fn create_cluster(scope: &Scope, orphan: Orphan, profile: Option<&str>) -> anyhow::Result<(Scope, String)> {
     let (platform, id) = (&scope.platform.client, &orphan.id);
+    if orphan.nested {
+        bail!("cannot reattach orphan {id}: a new NestedControlPlane cannot take over the data of a deleted one");
+    }
     let (scope, name) = (scope.with_namespace(&orphan.namespace), &orphan.name);
     if scope.get::<Cluster>(name).await?.is_some() {
         bail!("orphan {id} needs the name of Cluster {}/{name}; delete that Cluster first", orphan.namespace);

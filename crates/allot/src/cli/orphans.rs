@@ -10,7 +10,7 @@ use super::{Format, object_name};
 /// `allot orphan`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Orphan {
-    /// List the logical clusters whose Cluster lost its finalizers
+    /// List the logical clusters whose owner lost its finalizers
     List(OrphanList),
     /// Serve an orphan again, through a new Cluster with the former name
     #[command(after_help = "\

@@ -1,4 +1,4 @@
-//! `allot orphan`: lists, reattaches and deletes the logical clusters whose Cluster lost its finalizers.
+//! `allot orphan`: lists, reattaches and deletes the logical clusters whose owner lost its finalizers.
 
 use allotment_client::connection::{self, Target};
 use allotment_client::orphans;
@@ -18,7 +18,13 @@ pub(crate) async fn list(target: &Target, arguments: OrphanList) -> Outcome {
     let row = |orphan: &Orphan| {
         let (cluster, age) =
             (format!("{}/{}", orphan.namespace, orphan.name), format::age(orphan.created, Timestamp::now()));
-        let kind = if orphans::is_virtual(orphan) { "virtual" } else { "local" };
+        let kind = if orphan.nested {
+            "nested"
+        } else if orphans::is_virtual(orphan) {
+            "virtual"
+        } else {
+            "local"
+        };
         vec![orphan.id.clone(), cluster, kind.to_owned(), age]
     };
     let if_empty = "No orphans found.";
@@ -46,7 +52,8 @@ pub(crate) async fn reattach(target: &Target, arguments: OrphanArgs) -> Outcome 
 /// Deletes an orphan.
 pub(crate) async fn delete(target: &Target, arguments: OrphanArgs) -> Outcome {
     let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, arguments.timeout);
-    let cluster = orphans::delete(&scope, &arguments.id, arguments.profile.as_deref()).await?;
-    note(&format!("Deleted the data of Cluster {}.", ObjectKey::of(&cluster.metadata)));
+    let orphan = orphans::delete(&scope, &arguments.id, arguments.profile.as_deref()).await?;
+    let kind = if orphan.nested { "NestedControlPlane" } else { "Cluster" };
+    note(&format!("Deleted the data of {kind} {}/{}.", orphan.namespace, orphan.name));
     Ok(())
 }

@@ -15,6 +15,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Resource;
 
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::runtimes::logical::nested_orphans;
 
 /// Delay before a component is reported as unowned. Its control plane is usually created right after it.
 const ADOPTION_DELAY: Duration = Duration::from_millis(250);
@@ -40,6 +41,8 @@ pub(crate) struct State {
     /// Schedulers and pools by the control plane that they name.
     schedulers_by_plane: Index<ObjectKey, ObjectKey>,
     pools_by_plane: Index<ObjectKey, ObjectKey>,
+    /// The records of orphaned data, by their former control plane.
+    records_by_plane: Index<ObjectKey, ObjectKey>,
 }
 
 #[derive(Debug, Default)]
@@ -80,6 +83,10 @@ impl State {
         let mut pools: Vec<_> = self.pools_by_plane.get(plane).filter_map(|key| self.pools.get(key).cloned()).collect();
         pools.sort_by_key(|pool| pool.metadata.creation_timestamp.clone());
         pools
+    }
+
+    pub(super) fn orphan_records_of(&self, plane: &ObjectKey) -> Vec<Arc<Secret>> {
+        self.records_by_plane.get(plane).filter_map(|key| self.secrets.get(key).cloned()).collect()
     }
 
     /// Returns the control planes with the same namespace and cluster name.
@@ -213,7 +220,14 @@ impl Cached<State> for Secret {
         &mut state.secrets
     }
 
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.records_by_plane.update(change, change.key.clone(), nested_orphans::owner);
+    }
+
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        if let Some(plane) = change.after.as_deref().and_then(nested_orphans::owner) {
+            queues.control_planes.add(plane);
+        }
         let cluster_name = |kind: SecretId| change.key.name.strip_suffix(kind.suffix())?.strip_suffix('-');
         for name in SecretId::all().filter_map(cluster_name) {
             state.enqueue_cluster(queues, &change.key.namespace, name);

@@ -10,6 +10,7 @@ use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, Secret
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::Client;
 
 use crate::framework::{ObjectKey, Queue};
 use crate::runtimes::etcd::Snapshot;
@@ -76,6 +77,17 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     /// Stops the control planes with this key whose UID is not `live_uid`, but keeps their data. They were deleted
     /// without their finalizer.
     async fn stop_orphans(&self, _key: &ObjectKey, _live_uid: Option<&str>) {}
+
+    /// Records on `host` the data that [`Runtime::stop_orphans`] kept for this key, and applies the `stored` records.
+    #[doc(hidden)]
+    async fn reconcile_orphans(
+        &self,
+        _host: &Client,
+        _key: &ObjectKey,
+        _stored: &[Arc<Secret>],
+    ) -> Result<(), RuntimeError> {
+        Ok(())
+    }
 
     /// Replaces the data of a sleeping control plane with a snapshot from this version of etcd.
     ///

@@ -17,9 +17,10 @@ use kube::config::Kubeconfig;
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, embedded_only,
-    external_in_soak, retry_forbidden, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
+    embedded_only, external_in_soak, retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::quotas::{add, fill};
 
@@ -95,6 +96,13 @@ impl Plane {
             () = rotation => {}
             () = load => {}
         }
+    }
+
+    async fn delete_without_finalizer(&self) {
+        // While it is paused, the controller neither restores the finalizer nor removes the workloads.
+        let strip = Patch::Merge(json!({"metadata": {"annotations": {names::PAUSED: "true"}, "finalizers": null}}));
+        self.api.patch(&self.name, &PatchParams::default(), &strip).await.expect("the patch is valid");
+        self.delete().await;
     }
 
     pub(crate) async fn delete(&self) {
@@ -181,11 +189,36 @@ async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
     assert!(get(&noisy, "/api").await.is_err());
     assert_eq!(code(maps(&quiet).get(&kept).await), 200);
 
-    // While it is paused, the controller neither restores the finalizer nor removes the workloads.
-    let strip = Patch::Merge(json!({"metadata": {"annotations": {names::PAUSED: "true"}, "finalizers": null}}));
-    ab.api.patch("ab", &PatchParams::default(), &strip).await.expect("the patch is valid");
-    ab.delete().await;
+    ab.delete_without_finalizer().await;
     eventually("the orphan refuses its clients", async || code(get(&quiet, "/api").await) == 401).await;
+}
+
+#[tokio::test]
+async fn orphan_rejects_clients_after_a_restart_and_keeps_its_data_until_it_is_deleted() {
+    embedded_only!("the runtime does not depend on the platform's API server");
+    let env = TestEnv::new();
+    let check = |line: &str, code, expect: &str| {
+        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), code, expect)
+    };
+    let tenants = async || allotment_store::check(&env.data().join("store")).await.expect("an intact store").tenants;
+    let server = Server::start(&env).await;
+    let plane = Plane::create(&client(&env.kubeconfig()).await, "cp").await;
+    let inside = plane.connect().await;
+    check("list", 0, "No orphans found");
+    plane.delete_without_finalizer().await;
+    eventually("the orphan is listed", async || check("list", 0, "").contains("default/cp")).await;
+    server.kill();
+    assert_eq!(tenants().await, 2);
+
+    let server = Server::start(&env).await;
+    let rejects = async || matches!(get(&inside, "/api").await, Err(kube::Error::Api(status)) if status.code == 401);
+    eventually("the restarted server responds with 401", rejects).await;
+    let id = check("list -o name", 0, "n-").trim().to_owned();
+    check(&format!("reattach {id}"), 1, "cannot take over the data");
+    check(&format!("delete {id}"), 0, "Deleted the data of NestedControlPlane default/cp");
+    check("list", 0, "No orphans found");
+    server.kill();
+    assert_eq!(tenants().await, 1);
 }
 
 #[tokio::test]

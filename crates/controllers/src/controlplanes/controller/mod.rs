@@ -75,11 +75,13 @@ impl Reconcile for ControlPlaneController {
         for runtime in &self.options.runtimes {
             runtime.stop_orphans(key, ncp.as_ref().and_then(|ncp| ncp.metadata.uid.as_deref())).await;
         }
-        let Some(ncp) = ncp else { return Ok(Next::Change) };
+        // A failure is returned last, so that it does not hold up a new control plane with the same name.
+        let orphans = self.reconcile_orphans(key).await;
+        let Some(ncp) = ncp else { return orphans.map(|()| Next::Change) };
         let cluster = find_cluster(&self.client, &ncp).await?;
         let mut pass = Pass::new(self, Arc::unwrap_or_clone(ncp), cluster);
         pass.run().await?;
-        Ok(pass.requeue.map_or(Next::Change, Next::After))
+        orphans.map(|()| pass.requeue.map_or(Next::Change, Next::After))
     }
 }
 
@@ -171,6 +173,14 @@ impl<'a> Pass<'a> {
 }
 
 impl ControlPlaneController {
+    async fn reconcile_orphans(&self, key: &ObjectKey) -> Result<(), ReconcileError> {
+        let records = self.cache.read().orphan_records_of(key);
+        for runtime in &self.options.runtimes {
+            bounded(runtime.reconcile_orphans(&self.client, key, &records)).await.map_err(ReconcileError::other)?;
+        }
+        Ok(())
+    }
+
     fn report_of(&self, component: Component) -> ComponentReport {
         let is_external = is_external(&component, &self.options.disabled);
         ComponentReport::new(component, is_external)

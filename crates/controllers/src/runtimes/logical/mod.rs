@@ -18,6 +18,7 @@
 //! but its data stays in that store.
 
 mod nested;
+pub(crate) mod nested_orphans;
 #[doc(hidden)]
 pub mod orphans;
 mod record;

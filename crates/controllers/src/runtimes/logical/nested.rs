@@ -19,8 +19,10 @@ use allotment_macros::async_impl;
 use allotment_pki::{
     CaBundle, CertificatePair, KeySource as _, PkiError, PrivateKey, PublicKey, RandomKeys, ServiceAccountKeys,
 };
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::Client;
 
+use super::nested_orphans::{self, PendingRecords};
 use super::tenants::{NestedServer, NestedTenants};
 use crate::contract::records;
 use crate::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
@@ -45,6 +47,8 @@ pub struct NestedLogicalRuntime {
     host: Option<String>,
     /// The control planes by UID.
     planes: Mutex<BTreeMap<String, Applied>>,
+    /// Unset in a fork, because a Secret on a Seed must not be able to delete data in the platform's store.
+    orphans: Option<PendingRecords>,
 }
 
 /// What the runtime has applied for one control plane.
@@ -94,12 +98,18 @@ impl fmt::Debug for NestedLogicalRuntime {
 impl NestedLogicalRuntime {
     /// Creates a runtime that hosts its control planes in `tenants`.
     pub fn new(tenants: Arc<dyn NestedTenants>) -> Self {
-        NestedLogicalRuntime { tenants, host: Some(PLATFORM_HOST.to_owned()), planes: Mutex::default() }
+        NestedLogicalRuntime {
+            tenants,
+            host: Some(PLATFORM_HOST.to_owned()),
+            planes: Mutex::default(),
+            orphans: Some(PendingRecords::default()),
+        }
     }
 
     fn with_host(&self, host: Option<&str>) -> Arc<dyn Runtime> {
         Arc::new(NestedLogicalRuntime {
             host: host.map(str::to_owned),
+            orphans: None,
             ..NestedLogicalRuntime::new(self.tenants.clone())
         })
     }
@@ -205,6 +215,7 @@ impl Runtime for NestedLogicalRuntime {
     async fn run(&self, notifier: Notifier) {
         // A control plane may have been deleted while the controllers were stopped.
         self.lock().values().for_each(|applied| notifier.notify(&applied.key));
+        self.orphans.iter().flat_map(PendingRecords::owners).for_each(|key| notifier.notify(&key));
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
             // A replica can become the leader before it has loaded all tenants, so one check is not enough.
@@ -306,11 +317,31 @@ impl Runtime for NestedLogicalRuntime {
     async fn stop_orphans(&self, key: &ObjectKey, live_uid: Option<&str>) {
         let is_orphan = |uid: &String, applied: &mut Applied| applied.key == *key && Some(uid.as_str()) != live_uid;
         let orphans: Vec<_> = self.lock().extract_if(.., is_orphan).collect();
-        for (uid, _) in orphans {
+        for (uid, applied) in orphans {
+            if let Some(pending) = &self.orphans {
+                let server = applied.server.as_ref();
+                let serving = server.and_then(|server| server.secrets.get(&SecretKind::ApiServer)).map(Arc::as_ref);
+                pending.add(key, &uid, server.map_or("", |server| server.version.as_str()), serving);
+            }
             tracing::warn!(object = %key, uid, "a control plane was deleted without its finalizer; keeping its data");
             self.tenants.mark_orphaned(&uid);
             self.tenants.suspend(&uid).await;
         }
+    }
+
+    async fn reconcile_orphans(
+        &self,
+        host: &Client,
+        key: &ObjectKey,
+        stored: &[Arc<Secret>],
+    ) -> Result<(), RuntimeError> {
+        let Some(pending) = &self.orphans else { return Ok(()) };
+        let mut result = pending.store(host, self.tenants.as_ref(), key).await;
+        for record in stored {
+            let applied = nested_orphans::apply_record(host, self.tenants.as_ref(), record).await;
+            result = result.and(applied);
+        }
+        result
     }
 
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {

@@ -1,0 +1,146 @@
+//! Records the data of NestedControlPlanes that were deleted without their finalizer, and deletes it on request.
+//!
+//! A record is a Secret in `allot-planes`. It is written only after the deletion, so that other control planes cost
+//! nothing. It keeps the serving certificate, without which a client would fail its handshake instead of getting 401.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::controlplanes::names::CLUSTER_NAME_LABEL;
+use allotment_machinery::sync::IgnorePoison;
+use allotment_pki::CertificatePair;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::ObjectMeta;
+use kube::{Api, Client, ResourceExt as _};
+
+use super::record::{TENANT, VERSION};
+use super::{MANAGER, NestedTenants, PLANES_NAMESPACE};
+use crate::contract::records::{self, entry};
+use crate::controlplanes::RuntimeError;
+use crate::framework::{ObjectKey, Writer, is_conflict};
+
+/// The label of every record, and its annotation with the `namespace/name` of the former NestedControlPlane.
+pub(super) const ORPHAN: &str = "controlplane.allotment.dev/orphan";
+/// Annotation with which an administrator requests the deletion of a record's data.
+pub(super) const DELETE_DATA: &str = "controlplane.allotment.dev/delete-data";
+
+/// The records that are not stored yet, by tenant ID.
+#[derive(Default)]
+pub(super) struct PendingRecords(Mutex<BTreeMap<String, Secret>>);
+
+impl PendingRecords {
+    /// Adds a record. `serving` is the Secret with the API server's certificate.
+    pub(super) fn add(&self, key: &ObjectKey, id: &str, version: &str, serving: Option<&Secret>) {
+        let name = record_name(id);
+        let mut data = serving.and_then(|secret| secret.data.clone()).unwrap_or_default();
+        for (field, text) in [(TENANT, id), (VERSION, version)] {
+            data.insert(field.to_owned(), ByteString(text.as_bytes().to_vec()));
+        }
+        let metadata = ObjectMeta {
+            name: Some(name.clone()),
+            namespace: Some(PLANES_NAMESPACE.to_owned()),
+            // The control plane controller watches only the Secrets that have a cluster name.
+            labels: Some([(CLUSTER_NAME_LABEL.to_owned(), name), (ORPHAN.to_owned(), "true".to_owned())].into()),
+            annotations: Some([(ORPHAN.to_owned(), key.to_string())].into()),
+            ..ObjectMeta::default()
+        };
+        self.lock().insert(id.to_owned(), Secret { metadata, data: Some(data), ..Secret::default() });
+    }
+
+    pub(super) fn owners(&self) -> Vec<ObjectKey> {
+        self.lock().values().filter_map(owner).collect()
+    }
+
+    /// Stores the records of the control planes that had this key and left data. After an error, they stay pending.
+    pub(super) async fn store(
+        &self,
+        platform: &Client,
+        tenants: &dyn NestedTenants,
+        key: &ObjectKey,
+    ) -> Result<(), RuntimeError> {
+        while let Some(record) = self.first_of(key) {
+            let id = entry(&record, TENANT).unwrap_or_default();
+            if tenants.has_storage(id).await.map_err(RuntimeError::other)?
+                && let Err(error) = Writer::new(MANAGER).create(&secrets(platform), &record).await
+                && !is_conflict(&error)
+            {
+                return Err(error.into());
+            }
+            self.lock().remove(id);
+        }
+        Ok(())
+    }
+
+    fn first_of(&self, key: &ObjectKey) -> Option<Secret> {
+        self.lock().values().find(|record| owner(record).as_ref() == Some(key)).cloned()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Secret>> {
+        self.0.lock().ignore_poison()
+    }
+}
+
+/// Returns the key of a record's former NestedControlPlane, or `None` if the Secret is not a record.
+pub(crate) fn owner(secret: &Secret) -> Option<ObjectKey> {
+    let key = ObjectKey::parse(secret.annotations().get(ORPHAN)?)?;
+    let name = record_name(entry(secret, TENANT)?);
+    (ObjectKey::of(&secret.metadata) == ObjectKey::new(PLANES_NAMESPACE, name)).then_some(key)
+}
+
+/// Rejects the clients of a recorded orphan, or deletes its data and then its record if an administrator asked for it.
+pub(super) async fn apply_record(
+    platform: &Client,
+    tenants: &dyn NestedTenants,
+    record: &Secret,
+) -> Result<(), RuntimeError> {
+    let (Some(key), Some(id)) = (owner(record), entry(record, TENANT)) else { return Ok(()) };
+    let planes = Api::<NestedControlPlane>::namespaced(platform.clone(), &key.namespace);
+    // A restore can bring the control plane back. It then keeps its data, and only the record is deleted.
+    let has_owner = planes.get_opt(&key.name).await?.is_some_and(|ncp| ncp.metadata.uid.as_deref() == Some(id));
+    if !has_owner {
+        if tenants.is_served(id) {
+            return Err(RuntimeError::other(format!("waiting for orphan {} to stop serving", record.name_any())));
+        }
+        if record.annotations().get(DELETE_DATA).is_none_or(|value| value != "true") {
+            return reject_clients(tenants, id, record).await;
+        }
+        tenants.remove(id).await.map_err(RuntimeError::other)?;
+    }
+    records::delete(&secrets(platform), record).await.map_err(RuntimeError::other)
+}
+
+async fn reject_clients(tenants: &dyn NestedTenants, id: &str, record: &Secret) -> Result<(), RuntimeError> {
+    if !tenants.has_storage(id).await.map_err(RuntimeError::other)? {
+        return Ok(());
+    }
+    tenants.mark_orphaned(id);
+    let (Some(chain), Some(key)) = (entry(record, "tls.crt"), entry(record, "tls.key")) else { return Ok(()) };
+    let certificate = CertificatePair::from_pem(chain, key).map_err(RuntimeError::other)?;
+    tenants.set_certificate(id, &certificate).map_err(RuntimeError::other)
+}
+
+fn record_name(id: &str) -> String {
+    format!("n-{}", records::uid_hash(id))
+}
+
+fn secrets(platform: &Client) -> Api<Secret> {
+    Api::namespaced(platform.clone(), PLANES_NAMESPACE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_of_a_record_is_not_a_record() {
+        let (pending, key) = (PendingRecords::default(), ObjectKey::new("team", "a"));
+        pending.add(&key, "uid", "1.36.0", None);
+        let mut moved = pending.first_of(&key).expect("a record");
+        let mut renamed = moved.clone();
+        moved.metadata.namespace = Some("team".to_owned());
+        renamed.metadata.name = Some("a-ca".to_owned());
+        assert_eq!((owner(&moved), owner(&renamed)), (None, None));
+    }
+}
