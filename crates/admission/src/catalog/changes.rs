@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CloudProfileReference, FINALIZER, REMOVED_VERSIONS};
 use allotment_core::catalog::VersionKey;
-use allotment_machinery::apply::disown_absent;
+use allotment_machinery::apply::{Managers, disown_absent, set_managers};
 use allotment_machinery::json::{Map, Value};
 
 /// Paths of the fields that contain versions.
@@ -23,6 +23,8 @@ pub struct Changes {
     pub(super) images: BTreeSet<(String, String)>,
     /// New values of `spec.cloudProfile` and `spec.cloudProfileName`.
     pub(super) reference: Option<(CloudProfileReference, Option<String>)>,
+    /// New value of `metadata.managedFields`.
+    pub(super) managers: Option<Managers>,
     /// Warnings for the caller about these mutations.
     pub warnings: Vec<String>,
 }
@@ -52,6 +54,9 @@ impl Changes {
             self.drop_kubernetes(spec);
             self.drop_images(spec);
             self.set_reference(spec);
+        }
+        if let Some(managers) = &self.managers {
+            set_managers(object, managers);
         }
         if !self.kubernetes.is_empty() || !self.images.is_empty() {
             // Otherwise the caller would own the removed versions, and other field managers would get conflicts.

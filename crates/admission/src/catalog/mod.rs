@@ -16,6 +16,7 @@ mod formatting;
 mod locks;
 mod lookups;
 mod messages;
+mod ownership;
 mod private;
 mod request;
 mod shoot;

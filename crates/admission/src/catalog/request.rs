@@ -13,7 +13,7 @@ use super::changes::Changes;
 use super::context::{RequestContext, Specs};
 use super::lookups::{Lookup, LookupResults};
 use super::private::{self, Private};
-use super::{cloud, shoot};
+use super::{cloud, ownership, shoot};
 use crate::mistakes::misspelled_fields;
 use crate::{Config, Denial, Operation, Stage, Write};
 
@@ -183,6 +183,9 @@ impl<'a> ParsedRequest<'a> {
         }
         if self.context.write.kind == PRIVATE {
             self.record_removals(results, &mut changes);
+        }
+        if self.context.write.kind == "Shoot" {
+            changes.managers = ownership::desired_managers(self.context.write.object, changes.reference.as_ref());
         }
         if let Subject::Private(Ok(private)) = &self.subject {
             changes.remove_versions(&private.expired_versions(&self.context, results));

@@ -1,6 +1,6 @@
 //! Admission of CloudProfiles, PrivateCloudProfiles and Shoots.
 
-use allotment_api::catalog::{CloudProfile, PrivateCloudProfile};
+use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
 use k8s_openapi::api::rbac::v1::{ClusterRole, RoleBinding};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams};
@@ -212,6 +212,55 @@ async fn shoot_accepts_both_profile_reference_fields() {
     let inconsistent = json!({"spec": {"cloudProfileName": "other"}});
     let response = send(&admin, "PATCH", &format!("{}/s", collection_path("team", "shoots")), &inconsistent).await;
     assert_eq!(response.code, 422, "{}", response.body);
+}
+
+#[tokio::test]
+async fn managers_of_the_two_profile_reference_fields_conflict() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    accepted(&admin, "POST", PROFILES, &central()).await;
+    let mine = object("PrivateCloudProfile", "mine", json!({"parent": "central"}));
+    accepted(&admin, "POST", &collection_path("team", "privatecloudprofiles"), &mine).await;
+    let shoots = Api::<Shoot>::namespaced(admin, "team");
+    let legacy = json!({"cloudProfileName": "central"});
+    let parent = json!({"cloudProfile": {"kind": "CloudProfile", "name": "central"}});
+    let private = json!({"cloudProfile": {"kind": "PrivateCloudProfile", "name": "mine"}});
+    // Manager, manifest, force, and the resulting profile or status code.
+    let steps = [
+        ("a", &legacy, false, Ok("central")),
+        ("b", &private, false, Err(409)),
+        // A repeated apply keeps the ownership.
+        ("a", &legacy, false, Ok("central")),
+        ("b", &private, false, Err(409)),
+        ("b", &private, true, Ok("mine")),
+        ("a", &legacy, false, Err(409)),
+        ("b", &private, false, Ok("mine")),
+        ("a", &legacy, false, Err(409)),
+        // The only manager can switch through either field.
+        ("a", &legacy, true, Ok("central")),
+        ("a", &private, false, Ok("mine")),
+        ("a", &legacy, false, Ok("central")),
+        // Managers that agree share the reference.
+        ("b", &parent, false, Ok("central")),
+        ("b", &private, false, Err(409)),
+        ("b", &private, true, Ok("mine")),
+        // A manager that loses `cloudProfile` also loses `cloudProfileName`.
+        ("a", &parent, true, Ok("central")),
+        ("a", &private, false, Ok("mine")),
+    ];
+    for (step, (manager, spec, force, expected)) in steps.into_iter().enumerate() {
+        let mut manifest = object("Shoot", "s", spec.clone());
+        manifest["spec"]["provider"] = json!({"type": "local"});
+        let params = PatchParams { force, ..PatchParams::apply(manager) };
+        let result = match shoots.patch("s", &params, &Patch::Apply(&manifest)).await {
+            Ok(shoot) => Ok(shoot.spec.cloud_profile.expect("a reference").name),
+            Err(kube::Error::Api(status)) => Err(status.code),
+            Err(error) => panic!("step {step}: {error}"),
+        };
+        assert_eq!(result, expected.map(str::to_owned), "step {step}");
+    }
 }
 
 #[tokio::test]
