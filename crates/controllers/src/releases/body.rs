@@ -6,11 +6,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
+use super::jobs::take_ttl;
+
 /// Metadata that an exported object carries. The URL determines the namespace.
 pub(super) const IGNORED_METADATA: [&str; 6] =
     ["namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"];
 
-/// Returns the manifest without the fields that belong to the server or to a controller.
+/// Returns the manifest without the fields that belong to the server or to a controller, and without a Job's TTL.
 pub(super) fn render_body(task: &Task) -> Result<Value, serde_json::Error> {
     let mut object: Map<String, Value> = serde_json::from_slice(task.manifest.json())?;
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
@@ -26,6 +28,9 @@ pub(super) fn render_body(task: &Task) -> Result<Value, serde_json::Error> {
     }
     if task.id.is("", "Secret") {
         fold_string_data(&mut object);
+    }
+    if task.is_job() {
+        take_ttl(&mut object);
     }
     Ok(object.into())
 }

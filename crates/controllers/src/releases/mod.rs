@@ -8,6 +8,7 @@ mod discovery;
 mod engine;
 mod exclusive;
 mod fingerprint;
+mod jobs;
 mod objects;
 mod pass;
 mod preview;

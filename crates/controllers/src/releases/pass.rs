@@ -32,7 +32,7 @@ pub(super) struct Pass<'a> {
     pub(super) plan: &'a Plan,
     pub(super) recorder: tokio::sync::Mutex<Recorder<'a>>,
     no_wait: bool,
-    requests: Semaphore,
+    pub(super) requests: Semaphore,
     /// Signals that each task has finished.
     finished: Vec<CancellationToken>,
     /// Signals the first failure. The other chains of the stage continue until they would have to wait.
@@ -225,24 +225,28 @@ impl<'a> Pass<'a> {
         }
     }
 
-    fn set_completed(&self, job: &Task) {
+    pub(super) async fn record_completion(&self, job: &Task) -> Result<(), ApplyError> {
         self.set_fingerprint(job, fingerprint::COMPLETED.to_owned());
-        let mut state = self.state();
-        let entry = state.inventory.objects.get(&job.id).cloned();
-        state.unsaved.extend(entry.map(|entry| (job.id.clone(), entry)));
+        let entry = self.state().inventory.objects.get(&job.id).cloned();
+        self.state().unsaved.extend(entry.map(|entry| (job.id.clone(), entry)));
+        self.checkpoint().await
     }
 
     /// Waits until the object passes `check`, and marks the task as finished.
     async fn finish(&self, index: usize, check: Option<ReadinessCheck>) -> Result<(), Stop> {
+        let task = &self.plan.tasks[index];
+        let mut result = Ok(());
         if let Some(check) = check {
-            let waited = self.wait(index, &check).await;
+            result = self.wait(index, &check).await;
             self.state().progress.waiting.remove(&index);
-            waited?;
-            if check == ReadinessCheck::Job {
-                self.set_completed(&self.plan.tasks[index]);
-                self.checkpoint().await?;
+            if result.is_ok() && check == ReadinessCheck::Job {
+                self.record_completion(task).await?;
             }
         }
+        if task.is_job() {
+            result = result.and(Box::pin(self.ensure_ttl(task)).await.map_err(Stop::from));
+        }
+        result?;
         self.state().progress.done += 1;
         self.finished[index].cancel();
         Ok(())

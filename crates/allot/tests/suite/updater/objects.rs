@@ -58,6 +58,7 @@ pub(super) async fn manage_objects(cluster: &Cluster<'_>) {
     deletes_nothing_by_accident(cluster).await;
     runs_a_job_once_and_repairs_past_a_failure(cluster).await;
     remembers_deletions_and_jobs_of_a_killed_pass(cluster).await;
+    keeps_a_job_until_its_result_is_seen(cluster).await;
 }
 
 /// Returns a release whose Namespace and CRD come after the objects that need them.
@@ -251,6 +252,36 @@ async fn remembers_deletions_and_jobs_of_a_killed_pass(cluster: &Cluster<'_>) {
     cluster.run(&["apply", &release, "--no-wait"]);
     assert_eq!(cluster.get(JOB).await, Value::Null);
     assert!(cluster.get(&config_map_path("shop/late")).await.is_object());
+}
+
+async fn keeps_a_job_until_its_result_is_seen(cluster: &Cluster<'_>) {
+    const JOB: &str = "/apis/batch/v1/namespaces/shop/jobs/brief";
+    const TTL: &str = "ttlSecondsAfterFinished";
+    let mut brief = job("shop/brief");
+    brief["spec"][TTL] = json!(i32::MAX);
+    let release = payload(cluster.env, "8.0.0", &[("10_a", brief)]);
+    let cleanup = format!("{JOB}?propagationPolicy=Background");
+    cluster.run(&["apply", &release, "--no-wait"]);
+    assert_eq!(cluster.get(JOB).await["spec"][TTL], Value::Null);
+
+    let conditions = ["FailureTarget", "Failed"].map(|kind| json!({"type": kind, "status": "True"}));
+    let failed = json!({"status": {"conditions": conditions, "failed": 1, "startTime": "2020-01-01T00:00:00Z"}});
+    cluster.send("PATCH", &format!("{JOB}/status"), failed).await;
+    cluster.fails(&["apply", &release], "brief: Failed");
+    assert_eq!(cluster.get(JOB).await["spec"][TTL], i32::MAX);
+    cluster.send("DELETE", &cleanup, Value::Null).await;
+    cluster.run(&["apply", &release, "--no-wait"]);
+
+    complete_job(cluster, JOB).await;
+    cluster.run(&["apply", &release, "--no-wait"]);
+    assert_eq!(cluster.get(JOB).await["spec"][TTL], i32::MAX);
+    // A pass that stops after it records the completion leaves this state.
+    cluster.send("PATCH", JOB, json!({"spec": {TTL: null}})).await;
+    cluster.run(&["apply", &release, "--no-wait"]);
+    assert_eq!(cluster.get(JOB).await["spec"][TTL], i32::MAX);
+    cluster.send("DELETE", &cleanup, Value::Null).await;
+    cluster.run(&["apply", &release, "--no-wait"]);
+    assert_eq!(cluster.get(JOB).await, Value::Null);
 }
 
 fn job(name: &str) -> Value {

@@ -1,0 +1,48 @@
+//! Keeps a finished Job until a pass has seen its result.
+//!
+//! A Job that was cleaned up may have completed or failed, so a pass could neither skip it nor run it again. Jobs are
+//! therefore written without `ttlSecondsAfterFinished`, and get it afterwards. A finalizer would also keep the Job, but
+//! would block the deletion of its Namespace while no pass runs.
+
+use allotment_core::releases::apply::{ApplyError, Readiness, ReadinessCheck, Task};
+use serde_json::{Map, Value, json};
+
+use super::fingerprint;
+use super::objects::optional;
+use super::pass::Pass;
+use crate::framework::Operation;
+
+const TTL: &str = "ttlSecondsAfterFinished";
+
+/// Removes the TTL from a Job and returns it, in seconds. Leaves an invalid value for the server to reject.
+pub(super) fn take_ttl(job: &mut Map<String, Value>) -> Option<i32> {
+    let spec = job.get_mut("spec")?.as_object_mut()?;
+    let seconds = i32::try_from(spec.get(TTL)?.as_u64()?).ok()?;
+    spec.remove(TTL);
+    Some(seconds)
+}
+
+impl Pass<'_> {
+    /// Sets the manifest's TTL on a Job that has finished. Records a completion first.
+    pub(super) async fn ensure_ttl(&self, task: &Task) -> Result<(), ApplyError> {
+        let mut manifest: Map<String, Value> =
+            serde_json::from_slice(task.manifest.json()).map_err(ApplyError::invalid)?;
+        let Some(seconds) = take_ttl(&mut manifest) else { return Ok(()) };
+        let _permit = self.requests.acquire().await;
+        let object = self.object(task)?;
+        let live = object.get().await.map_err(|error| object.error("read", &error))?;
+        let Some(live) = live.filter(|live| fingerprint::is_managed(&live.metadata)) else { return Ok(()) };
+        match ReadinessCheck::Job.evaluate(&live.metadata, &live.data) {
+            Readiness::Waiting(_) => return Ok(()),
+            Readiness::Ready => self.record_completion(task).await?,
+            Readiness::Failed(_) => {}
+        }
+        let current = live.data["spec"][TTL].as_i64();
+        if current.is_some_and(|current| current == i64::from(seconds) || task.manifest.is_create_only()) {
+            return Ok(());
+        }
+        let patch = json!({"metadata": {"uid": live.metadata.uid}, "spec": {TTL: seconds}});
+        let written = object.write(Operation::Patch(patch.to_string().into())).await;
+        optional(written).map(|_| ()).map_err(|error| object.error("set the TTL of", &error))
+    }
+}
