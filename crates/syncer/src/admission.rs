@@ -31,6 +31,8 @@ const COUNTED: [(Kind, &str); 4] = [
     (Kind::PersistentVolumeClaim, "persistentvolumeclaims"),
     (Kind::Ingress, "count/ingresses.networking.k8s.io"),
 ];
+/// The Pods that CoreDNS can have beyond `count/pods`: one that is terminating, and its replacement.
+const MAX_EXTRA_DNS_PODS: usize = 2;
 
 #[async_impl]
 impl InProcessAdmission for VirtualClusters {
@@ -128,7 +130,8 @@ impl VirtualClusters {
     ) -> Result<(), ApiError> {
         let Some((_, entry)) = COUNTED.iter().find(|(counted, _)| *counted == kind) else { return Ok(()) };
         let Some(limit) = settings.limit(entry) else { return Ok(()) };
-        if self.sources.count(request.tenant, kind).await.map_err(store_error)? < limit {
+        let count = self.sources.count(request.tenant, kind).await.map_err(store_error)?;
+        if count < limit.saturating_add(extra_count(kind, request.namespace, request.object)) {
             return Ok(());
         }
         let detail =
@@ -223,6 +226,12 @@ async fn allocate(
     Ok(Some(created))
 }
 
+/// Returns the number of objects by which a new one may exceed the count of its kind. The host's quota still applies.
+fn extra_count(kind: Kind, namespace: &str, object: &Value) -> usize {
+    let is_dns = kind == Kind::Pod && dns::is_pod(namespace, object.text("metadata.generateName"));
+    if is_dns { MAX_EXTRA_DNS_PODS } else { 0 }
+}
+
 /// Returns whether the write gives a Service in a virtual cluster its first cluster IP, or makes it headless.
 fn needs_address(request: &AdmissionRequest<'_>) -> bool {
     is_synced_service(request)
@@ -260,4 +269,24 @@ fn host_unavailable() -> ApiError {
 
 fn store_error(error: StoreError) -> ApiError {
     ApiError::unavailable(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_machinery::json;
+
+    use super::*;
+
+    #[test]
+    fn only_pods_of_coredns_can_exceed_their_count() {
+        for (kind, namespace, prefix, expected) in [
+            (Kind::Pod, "kube-system", "coredns-5d78c9869d-", MAX_EXTRA_DNS_PODS),
+            (Kind::Pod, "default", "coredns-5d78c9869d-", 0),
+            (Kind::Pod, "kube-system", "coredns2-", 0),
+            (Kind::Service, "kube-system", "coredns-", 0),
+        ] {
+            let object = json!({"metadata": {"generateName": prefix}});
+            assert_eq!(extra_count(kind, namespace, &object), expected, "{namespace}/{prefix}");
+        }
+    }
 }

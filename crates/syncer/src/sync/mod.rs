@@ -9,6 +9,7 @@
 mod claims;
 mod data;
 mod dispatcher;
+mod dns_priority;
 mod lanes;
 mod mirror;
 mod namespace;

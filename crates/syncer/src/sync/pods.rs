@@ -15,7 +15,7 @@ use crate::settings::quantity;
 use crate::translate::environment::{Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
 use crate::translate::pod::{Inputs, References, host_pod};
-use crate::translate::{status, update};
+use crate::translate::{dns, status, update};
 
 const GRACE: &str = "metadata.deletionGracePeriodSeconds";
 
@@ -53,6 +53,9 @@ impl Scope<'_> {
     async fn start(&self, source: &Source, pod: &Object, references: &References<'_>) -> Result<Next> {
         // Register first, so that a change during this attempt causes another.
         self.state.memory().waiting.insert(source.clone());
+        if let Some(delay) = self.dns_delay(source).await? {
+            return Ok(Next::After(delay));
+        }
         let message = match self.with_backoff(source, pod, self.try_start(pod, references)).await {
             Ok(None) => return Ok(Next::After(REJECTION_RETRY_INTERVAL)),
             Ok(Some(obstacle)) => obstacle,
@@ -122,6 +125,9 @@ impl Scope<'_> {
             self.host.existing(Kind::Pod, &name, error).await?;
         }
         self.state.memory().waiting.remove(&Source::of(Kind::Pod, pod));
+        if dns::is_pod(pod.namespace(), pod.name()) {
+            self.syncer.wake(self.state);
+        }
         Ok(None)
     }
 

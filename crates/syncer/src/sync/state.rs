@@ -35,8 +35,10 @@ pub(super) struct Memory {
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
     /// The host namespace that `copies` and `tokens` describe.
     pub(super) namespace_uid: Option<String>,
-    /// The objects that wait for the quota or for a claim.
+    /// The objects that wait for the quota, for a claim or for CoreDNS.
     pub(super) waiting: BTreeSet<Source>,
+    /// The time until which each Pod waits for CoreDNS.
+    pub(super) dns_deadlines: BTreeMap<Source, Instant>,
     /// Whether a Service has a cluster IP but no selector.
     pub(super) has_manual_endpoints: bool,
     /// The number of times that something happened for which objects can wait.
@@ -70,6 +72,7 @@ impl Memory {
     /// Forgets the obstacles of an object that has converged or is gone.
     pub(super) fn settle(&mut self, source: &Source) {
         self.waiting.remove(source);
+        self.dns_deadlines.remove(source);
         self.rejections.remove(source);
     }
 }

@@ -142,6 +142,10 @@ fn namespace(id: &str) -> String {
 
 impl Fixture {
     async fn new(memory: u64) -> Self {
+        Fixture::with_pod_quota(memory, "9999").await
+    }
+
+    async fn with_pod_quota(memory: u64, pods: &str) -> Self {
         let seams = Arc::new(Seams(Instant::now(), AtomicU64::new(0)));
         let store = Arc::new(Memory::new(0, HistoryLimits::default()));
         let replica = Arc::new(VirtualClusters::new("", store.clone(), Arc::new(NoDirectory)));
@@ -177,9 +181,9 @@ impl Fixture {
             log.requests.push(line);
             denial
         });
-        let quota = ["pods", "count/pods", "secrets", "requests.cpu"].map(|name| (name, "9999"));
+        let quota = ["count/pods", "secrets", "requests.cpu"].map(|name| (name, "9999"));
         let sizes = ["requests.memory", "limits.memory", "limits.ephemeral-storage"].map(|name| (name, "9Ti"));
-        let quota: BTreeMap<_, _> = quota.into_iter().chain(sizes).collect();
+        let quota: BTreeMap<_, _> = quota.into_iter().chain(sizes).chain([("pods", pods)]).collect();
         let spec = serde_json::json!({"providerRef": "virtual", "host": {"inCluster": true}, "quota": quota,
             "storageClasses": [""]});
         let config = serde_json::from_value(serde_json::json!({"metadata": {"name": "lab"}, "spec": spec})).unwrap();
@@ -458,5 +462,27 @@ async fn pod_status_has_only_the_fields_of_the_clusters_version() {
         sleep(Duration::from_secs(1)).await;
         let pod = fixture.api(id).get(Kind::Pod, "default", "first").await.unwrap().unwrap();
         assert_eq!((pod.text("status.phase"), pod.int("status.observedGeneration")), ("Running", generation));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_coredns_gets_the_quota_first_but_cannot_block_other_pods() {
+    for is_replaced in [true, false] {
+        let fixture = Fixture::with_pod_quota(1 << 30, "2").await;
+        let busy = fixture.api("v-busy");
+        fixture.create_pod("v-busy", "second", 0).await;
+        // This quota delays the replacement, so that `second` is the first to ask for the host's.
+        let quota = json!({"metadata": {"name": "none", "namespace": "kube-system"}, "spec": {"hard": {"pods": "0"}}});
+        busy.create(Kind::ResourceQuota, quota).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        busy.send(Method::DELETE, &Kind::Pod.path("kube-system", ""), None).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let copies = || fixture.syncer.cache.texts(Kind::Pod, &namespace("v-busy"), usize::MAX).len();
+        assert_eq!(copies(), 1);
+        if is_replaced {
+            busy.send(Method::DELETE, &Kind::ResourceQuota.path("kube-system", "none"), None).await.unwrap();
+        }
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!((copies(), fixture.has_copy("v-busy", "second")), (2, !is_replaced));
     }
 }

@@ -202,7 +202,7 @@ impl Syncer {
         }
     }
 
-    fn wake(&self, state: &ClusterState) {
+    pub(super) fn wake(&self, state: &ClusterState) {
         let mut memory = state.memory();
         memory.wakes += 1;
         let waiting = std::mem::take(&mut memory.waiting);

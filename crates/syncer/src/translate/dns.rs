@@ -10,6 +10,11 @@ pub(crate) const NAMESPACE: &str = "kube-system";
 pub(crate) const SERVICE: &str = "kube-dns";
 pub(crate) const DEPLOYMENT: &str = "coredns";
 
+/// Returns whether a Pod with this name, or `generateName`, belongs to CoreDNS. A tenant can choose such a name too.
+pub(crate) fn is_pod(namespace: &str, name: &str) -> bool {
+    namespace == NAMESPACE && name.strip_prefix(DEPLOYMENT).is_some_and(|rest| rest.starts_with('-'))
+}
+
 /// Returns the objects of CoreDNS. The Deployment comes last, because it needs the others.
 pub(crate) fn objects(image: &str) -> Vec<(Kind, Value)> {
     let documents = yaml::parse_stream(include_str!("dns.yaml")).expect("the embedded manifests are valid");
