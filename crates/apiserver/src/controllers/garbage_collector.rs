@@ -6,12 +6,14 @@ use std::sync::Arc;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use allotment_machinery::object::metadata_mut;
+use allotment_store::Resource;
 
-use super::SharedIndex;
 use super::client::{Client, Object, ReconcileError, retain};
 use super::graph::{self, ObjectKey, Owner};
 use super::index::{has_finalizer, may_be_deleting, uid};
+use super::{SharedIndex, api_services};
 use crate::endpoints::Propagation;
+use crate::registry::Kind;
 
 /// The state of an owner reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +24,7 @@ enum OwnerState {
     Dangling,
     /// The owner is in foreground deletion and waits for its dependents.
     Waiting,
-    /// The owner's kind is unknown or cannot own this object.
+    /// The owner's kind is unknown, belongs to an aggregated API, or cannot own this object.
     Unknown,
 }
 
@@ -80,7 +82,7 @@ pub(super) async fn reconcile_dependent(
 
 /// Classifies an owner reference by reading the owner from the store.
 async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -> Result<OwnerState, ReconcileError> {
-    let (group, _) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
+    let (group, version) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
     let registry = client.tenant().registry();
     let found = registry.kinds().find(|kind| kind.group == group && kind.kind == owner.kind);
     let Some(kind) = found.filter(|kind| kind.custom || kind.is_served()) else {
@@ -93,7 +95,8 @@ async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -
     let namespace = if kind.namespaced { Arc::clone(&dependent.namespace) } else { Arc::from("") };
     let key = ObjectKey { resource: kind.resource(), namespace, name: Arc::from(&*owner.name) };
     let Some(found) = client.entry(&key).await?.filter(|found| uid(found, &found.body()) == &*owner.uid) else {
-        return Ok(OwnerState::Dangling);
+        let is_elsewhere = may_be_aggregated(client, kind, version).await?;
+        return Ok(if is_elsewhere { OwnerState::Unknown } else { OwnerState::Dangling });
     };
     if !may_be_deleting(&found) {
         return Ok(OwnerState::Solid);
@@ -102,6 +105,21 @@ async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -
         found.is_deleting() && found.metadata().is_some_and(|metadata| has_finalizer(metadata, FINALIZER_FOREGROUND))
     });
     Ok(if waits { OwnerState::Waiting } else { OwnerState::Solid })
+}
+
+/// Returns whether an extension API server may hold the objects of a CRD's kind in `version`.
+async fn may_be_aggregated(client: &Client, kind: &Kind, version: &str) -> Result<bool, ReconcileError> {
+    let runs_pods = client.context().server.pod_host(&client.tenant().tenant).is_some();
+    if !runs_pods || !kind.custom || kind.served(version).is_some() {
+        return Ok(false);
+    }
+    // The APIService can be missing for a while, as during a reinstallation.
+    if kind.versions.iter().all(|known| known.name != version) {
+        return Ok(true);
+    }
+    let resource = Resource::new("apiservices", "apiregistration.k8s.io");
+    let key = ObjectKey { resource, namespace: Arc::from(""), name: format!("{version}.{}", kind.group).into() };
+    Ok(client.entry(&key).await?.is_some_and(|entry| api_services::service_of(&entry).is_some()))
 }
 
 /// Processes the `orphan` or `foregroundDeletion` finalizer of a terminating owner.

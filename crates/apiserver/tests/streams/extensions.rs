@@ -43,6 +43,24 @@ impl Cluster {
         server
     }
 
+    /// Creates a ConfigMap whose owners are Widgets with these versions and names. Each name is also the UID.
+    async fn dependent(&self, name: &str, owners: &[(&str, &str)]) -> String {
+        let mut references = Vec::new();
+        for &(version, owner) in owners {
+            references.push(json!({"apiVersion": (format!("example.com/{version}")), "kind": "Widget", "name": owner,
+                "uid": owner, "blockOwnerDeletion": true}));
+        }
+        let object = json!({"metadata": {"name": name, "ownerReferences": references}});
+        self.fixture.create(&format!("{CORE}/configmaps"), object).await;
+        format!("{CORE}/configmaps/{name}")
+    }
+
+    async fn wait_for_owners(&self, path: &str, count: usize) {
+        self.fixture
+            .wait_for(path, |it| it.code == 200 && it.body.list("metadata.ownerReferences").len() == count)
+            .await;
+    }
+
     /// Waits for the CA that a cluster's extension API servers trust.
     async fn front_proxy_ca(&self, cluster: &str) -> CaBundle {
         let (path, key) = (format!("{cluster}/{AUTHENTICATION}"), ["data", "requestheader-client-ca-file"]);
@@ -147,4 +165,21 @@ async fn only_its_own_cluster_trusts_the_client_certificate() {
     // The CA is derived again, as on another replica.
     cluster.fixture.delete(&format!("{CLUSTER}/{AUTHENTICATION}")).await;
     assert!(is_trusted(CLUSTER).await);
+}
+
+#[tokio::test]
+async fn crd_with_the_same_kind_does_not_make_an_aggregated_owner_look_deleted() {
+    let cluster = Cluster::start().await;
+    let version = |name: &str, is_served: bool| {
+        json!({"name": name, "served": is_served, "storage": is_served,
+            "schema": {"openAPIV3Schema": {"type": "object"}}})
+    };
+    let spec = json!({"group": "example.com", "scope": "Namespaced", "names": {"plural": "widgets", "kind": "Widget"},
+        "versions": [(version("v1", false)), (version("v2", true))]});
+    let crd = json!({"metadata": {"name": "widgets.example.com"}, "spec": spec});
+    cluster.fixture.create(&format!("{CLUSTER}/apis/apiextensions.k8s.io/v1/customresourcedefinitions"), crd).await;
+    cluster.fixture.wait_for(&format!("{CLUSTER}/apis/example.com/v2/widgets"), |it| it.code == 200).await;
+    cluster.register(CLUSTER, "example.com").await;
+    let path = cluster.dependent("kept", &[("v1", "aggregated"), ("v2", "deleted"), ("v3", "unregistered")]).await;
+    cluster.wait_for_owners(&path, 2).await;
 }
