@@ -17,7 +17,7 @@ use crate::registry::Kind;
 
 /// The state of an owner reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OwnerState {
+pub(super) enum OwnerState {
     /// The owner exists.
     Solid,
     /// The owner does not exist, or was recreated with another UID.
@@ -29,10 +29,13 @@ enum OwnerState {
 }
 
 /// Deletes a dependent that has no owner left. Otherwise removes its references to deleted owners.
+///
+/// `aggregated` is the state of one owner that the caller has read from an aggregated API.
 pub(super) async fn reconcile_dependent(
     client: &Client,
     index: &SharedIndex,
     key: &ObjectKey,
+    aggregated: Option<(&Owner, OwnerState)>,
 ) -> Result<(), ReconcileError> {
     let Some(object) = client.get(key).await? else { return Ok(()) };
     let Some(metadata) = object.metadata() else { return Ok(()) };
@@ -46,7 +49,10 @@ pub(super) async fn reconcile_dependent(
     let owners = graph::owners(metadata);
     let mut found = Vec::with_capacity(owners.len());
     for owner in &owners {
-        found.push(classify_owner(client, owner, key).await?);
+        found.push(match (classify_owner(client, owner, key).await?, aggregated) {
+            (OwnerState::Unknown, Some((known, state))) if known == owner => state,
+            (state, _) => state,
+        });
     }
     let any = |state: OwnerState| found.contains(&state);
     if owners.is_empty() || any(OwnerState::Unknown) && !any(OwnerState::Dangling) && !any(OwnerState::Waiting) {
@@ -130,32 +136,43 @@ pub(super) async fn reconcile_owner(
 ) -> Result<(), ReconcileError> {
     let Some(object) = client.get(key).await? else { return Ok(()) };
     let Some(metadata) = object.metadata().filter(|_| object.is_deleting()) else { return Ok(()) };
+    match release_dependents(client, index, object.uid(), metadata).await? {
+        Some(finalizer) => client.remove_finalizer(&object, finalizer).await,
+        None => client.finish_deletion(&object).await,
+    }
+}
+
+/// Orphans the dependents of a terminating owner, or checks that none blocks it. Returns the finalizer to remove.
+pub(super) async fn release_dependents(
+    client: &Client,
+    index: &SharedIndex,
+    uid: &str,
+    metadata: &Map,
+) -> Result<Option<&'static str>, ReconcileError> {
     let tenant = &client.tenant().tenant;
     if has_finalizer(metadata, FINALIZER_ORPHAN) {
-        let dependents = index.lock().dependents(tenant, object.uid());
+        let dependents = index.lock().dependents(tenant, uid);
         for dependent in dependents {
             if let Some(dependent) = client.get(&dependent).await? {
-                let content = without_owners(&dependent, &[object.uid()]);
+                let content = without_owners(&dependent, &[uid]);
                 if content != dependent.content {
                     client.update(&dependent, content).await?;
                 }
             }
         }
-        return client.remove_finalizer(&object, FINALIZER_ORPHAN).await;
+        return Ok(Some(FINALIZER_ORPHAN));
     }
-    if has_finalizer(metadata, FINALIZER_FOREGROUND) {
-        let blocking = index.lock().blocking(tenant, object.uid());
-        let mut blocked = false;
-        for dependent in blocking {
-            // The index may be stale, so confirm that the dependent exists and still blocks.
-            let owned = client.get(&dependent).await?.is_some_and(|found| blocks(&found, object.uid()));
-            blocked |= owned;
-        }
-        if !blocked {
-            return client.remove_finalizer(&object, FINALIZER_FOREGROUND).await;
+    if !has_finalizer(metadata, FINALIZER_FOREGROUND) {
+        return Ok(None);
+    }
+    let blocking = index.lock().blocking(tenant, uid);
+    for dependent in blocking {
+        // The index may be stale, so confirm that the dependent exists and still blocks.
+        if client.get(&dependent).await?.is_some_and(|found| blocks(&found, uid)) {
+            return Ok(None);
         }
     }
-    client.finish_deletion(&object).await
+    Ok(Some(FINALIZER_FOREGROUND))
 }
 
 fn blocks(dependent: &Object, owner: &str) -> bool {

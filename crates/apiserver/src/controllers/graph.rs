@@ -93,6 +93,13 @@ impl Graph {
         self.dependents.get(uid).into_iter().flatten().cloned().collect()
     }
 
+    /// Returns the references to the owners in an API version, each with its dependent.
+    pub(super) fn references(&self, api_version: &str) -> Vec<(ObjectKey, Owner)> {
+        let all = self.owners.iter().flat_map(|(key, owners)| owners.iter().map(move |owner| (key, owner)));
+        let selected = all.filter(|(_, owner)| owner.api_version == api_version);
+        selected.map(|(key, owner)| (key.clone(), owner.clone())).collect()
+    }
+
     /// Returns the dependents that block this owner's foreground deletion.
     pub(super) fn blocking(&self, uid: &str) -> Vec<ObjectKey> {
         let blocks = |key: &ObjectKey| {

@@ -11,7 +11,7 @@ use memchr::memmem::Finder;
 
 use super::api_services;
 use super::defaults::{DEFAULT_ACCOUNT, ROOT_CA_CONFIG_MAP};
-use super::graph::{self, Graph, ObjectKey};
+use super::graph::{self, Graph, ObjectKey, Owner};
 use super::kubernetes_service;
 use super::queue::Work;
 use super::rollouts;
@@ -79,6 +79,11 @@ impl Index {
     /// Returns the dependents of the owner with this UID.
     pub(super) fn dependents(&self, tenant: &Tenant, uid: &str) -> Vec<ObjectKey> {
         self.tenants.get(tenant).map(|index| index.graph.dependents(uid)).unwrap_or_default()
+    }
+
+    /// Returns the references to the owners in an API version, each with its dependent.
+    pub(super) fn references(&self, tenant: &Tenant, api_version: &str) -> Vec<(ObjectKey, Owner)> {
+        self.tenants.get(tenant).map(|index| index.graph.references(api_version)).unwrap_or_default()
     }
 
     /// Returns the dependents that block this owner's foreground deletion.
@@ -238,6 +243,9 @@ impl TenantIndex {
             work.push(Work::CrdNames(Arc::from(name.split_once('.').map_or("", |(_, group)| group))));
         }
         work.extend(self.api_service_work(entry, deleted));
+        if entry.resource.as_str() == api_services::RESOURCE && self.api_services.contains_key(name) {
+            work.push(Work::AggregatedOwners);
+        }
         if deleted && entry.resource.as_str() == "serviceaccounts" {
             work.extend(self.token_secrets_of(&entry.namespace, name));
         }

@@ -14,6 +14,7 @@
 //! - A panic in a worker counts as a failed reconcile. Only the watch task modifies the index, and a panic there ends
 //!   the process.
 
+mod aggregated_owners;
 mod api_services;
 mod client;
 mod crds;
@@ -282,7 +283,8 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
             Work::Rollout(key) => rollouts::simulate(&client, key).await,
             Work::Quotas(namespace) => Ok(resource_quota::reconcile(client.context(), namespace).await?),
-            Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key).await,
+            Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key, None).await,
+            Work::AggregatedOwners => Box::pin(aggregated_owners::poll(&client, index)).await,
             Work::Owner(key) => garbage_collector::reconcile_owner(&client, index, key).await,
         }
     };

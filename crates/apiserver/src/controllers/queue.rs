@@ -43,6 +43,8 @@ pub(super) enum Work {
     CrdNames(Arc<str>),
     /// The conditions of all APIServices.
     ApiServices,
+    /// The owners in all aggregated APIs.
+    AggregatedOwners,
     /// A service account token Secret.
     TokenSecret(ObjectKey),
     /// A workload whose status is simulated.

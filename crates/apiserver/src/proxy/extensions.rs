@@ -11,10 +11,12 @@ use allotment_store::{ListQuery, Resource, Scope};
 use allotment_workloads::{Fields as _, Object};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use futures::StreamExt as _;
-use http::header::{HOST, LOCATION};
-use http::request::Parts;
-use http::{Method, Request, Response};
+use http::header::{ACCEPT, CONTENT_TYPE, HOST, LOCATION};
+use http::request::{Builder, Parts};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::Full;
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName};
 use tokio_util::sync::CancellationToken;
 
@@ -35,6 +37,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_USER: &str = "system:kube-aggregator";
 /// The longest response that the server parses for itself.
 const MAX_DOCUMENT_BYTES: usize = 256 << 10;
+/// The longest object or page of a list that the garbage collector parses.
+const MAX_METADATA_BYTES: usize = 1 << 20;
 /// The work of issuing a client certificate and of a handshake, in the steps of a meter.
 const TLS_STEPS: usize = 50_000;
 
@@ -46,7 +50,7 @@ pub(crate) struct Unavailable {
 }
 
 /// The server behind an APIService.
-struct Extension {
+pub(crate) struct Extension {
     destination: Destination,
     /// The Service's DNS name and port.
     host: String,
@@ -109,10 +113,9 @@ pub(crate) async fn check_availability(cx: &Context, spec: &Value) -> Result<(),
         return Err(Unavailable { reason: "ServedLocally", message });
     }
     let (extension, path) = (resolve(cx, spec).await?, format!("/apis/{group}/{version}"));
-    let cause = match tokio::time::timeout(CHECK_TIMEOUT, extension.call(cx, Method::GET, &path, 0)).await {
-        Ok(Ok(_)) => return Ok(()),
-        Ok(Err(error)) => error.message,
-        Err(_) => "timed out".to_owned(),
+    let cause = match with_timeout(extension.call(cx, Method::GET, &path, 0)).await {
+        Ok(_) => return Ok(()),
+        Err(error) => error.message,
     };
     let message = format!("failing or missing response from https://{}{path}: {cause}", extension.host);
     Err(Unavailable { reason: "FailedDiscoveryCheck", message })
@@ -122,11 +125,8 @@ pub(crate) async fn check_availability(cx: &Context, spec: &Value) -> Result<(),
 pub(crate) async fn delete_content(cx: &Context, namespace: &str) -> Result<BTreeMap<String, usize>, ApiError> {
     let mut remaining = BTreeMap::new();
     for (group, version) in available_versions(cx).await? {
-        let Some(api_service) = backend::find(cx, resource(), "", &format!("{version}.{group}")).await? else {
-            continue;
-        };
         // The server may have run in this namespace.
-        let Ok(extension) = resolve(cx, api_service.field("spec")).await else { continue };
+        let Some(extension) = Extension::of(cx, &group, &version).await? else { continue };
         let base = format!("/apis/{group}/{version}");
         let delete = async {
             let discovery = extension.call(cx, Method::GET, &base, MAX_DOCUMENT_BYTES).await?;
@@ -141,25 +141,54 @@ pub(crate) async fn delete_content(cx: &Context, namespace: &str) -> Result<BTre
             }
             Ok(())
         };
-        let result = tokio::time::timeout(CHECK_TIMEOUT, delete).await.unwrap_or(Err(service_unavailable("timed out")));
+        let result = with_timeout(delete).await;
         result.map_err(|error| service_unavailable(format!("{group}/{version}: {}", error.message)))?;
     }
     Ok(remaining)
 }
 
 impl Extension {
-    /// Sends a request of the server itself. Returns the response's JSON, or null if it is longer than `max_bytes`.
+    /// Returns the server of an API version, unless its APIService, Service or Pods are missing.
+    pub(crate) async fn of(cx: &Context, group: &str, version: &str) -> Result<Option<Self>, ApiError> {
+        let found = backend::find(cx, resource(), "", &format!("{version}.{group}")).await?;
+        let Some(api_service) = found else { return Ok(None) };
+        Ok(resolve(cx, api_service.field("spec")).await.ok())
+    }
+
+    /// Reads a document, and returns the response's status and JSON.
+    pub(crate) async fn get(&self, cx: &Context, path: &str, accept: &str) -> Result<(StatusCode, Value), ApiError> {
+        let request = Request::get(path).header(ACCEPT, accept);
+        with_timeout(self.exchange(cx, request, RequestBody::default(), MAX_METADATA_BYTES)).await
+    }
+
+    /// Applies a merge patch.
+    pub(crate) async fn patch(&self, cx: &Context, path: &str, patch: &Value) -> Result<(), ApiError> {
+        let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
+        successful(with_timeout(self.exchange(cx, request, json_body(patch), 0)).await?).map(drop)
+    }
+
+    /// Sends a request without a body, and returns the JSON of a successful response.
     async fn call(&self, cx: &Context, method: Method, path: &str, max_bytes: usize) -> Result<Value, ApiError> {
+        let request = Request::builder().method(method).uri(path);
+        successful(self.exchange(cx, request, RequestBody::default(), max_bytes).await?)
+    }
+
+    /// Sends a request of the server itself. The response's JSON is null if it is longer than `max_bytes`.
+    async fn exchange(
+        &self,
+        cx: &Context,
+        request: Builder,
+        body: RequestBody,
+        max_bytes: usize,
+    ) -> Result<(StatusCode, Value), ApiError> {
         let ended = CancellationToken::new();
         let _end = ended.clone().drop_guard();
-        let request = Request::builder().method(method).uri(path).header(HOST, &self.host).body(RequestBody::default());
+        let request = request.header(HOST, &self.host).body(body);
         let mut request = request.map_err(|error| ApiError::bad_request(error.to_string()))?;
         let user = UserInfo { name: CHECK_USER.into(), groups: vec![GROUP_MASTERS.into()], ..UserInfo::default() };
         front_proxy::set_user(request.headers_mut(), &user)?;
         let response = self.destination.send(cx, request, &ended).await?;
-        if !response.status().is_success() {
-            return Err(service_unavailable(format!("bad status: {}", response.status().as_u16())));
-        }
+        let status = response.status();
         let (mut body, mut text) = (response.into_body(), Vec::new());
         while text.len() < max_bytes
             && let Some(frame) = body.next().await
@@ -167,8 +196,20 @@ impl Extension {
             text.extend_from_slice(&frame.map_err(|error| service_unavailable(error.to_string()))?);
         }
         cx.meter.spend(text.len()).await;
-        Ok(json::parse(&text).unwrap_or_default())
+        Ok((status, json::parse(&text).unwrap_or_default()))
     }
+}
+
+fn json_body(value: &Value) -> RequestBody {
+    RequestBody::new(http_body_util::BodyExt::map_err(Full::new(Bytes::from(value.to_vec())), drop))
+}
+
+fn successful((status, body): (StatusCode, Value)) -> Result<Value, ApiError> {
+    if status.is_success() { Ok(body) } else { Err(service_unavailable(format!("bad status: {}", status.as_u16()))) }
+}
+
+async fn with_timeout<T>(requests: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+    tokio::time::timeout(CHECK_TIMEOUT, requests).await.unwrap_or_else(|_| Err(service_unavailable("timed out")))
 }
 
 fn resource() -> Resource {

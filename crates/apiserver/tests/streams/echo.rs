@@ -1,10 +1,12 @@
 //! An HTTP server on loopback, which plays both the host's API server and the Pods.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use allotment_apiserver::server::PodStream;
+use allotment_machinery::json::Value;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::request::Parts;
@@ -23,12 +25,15 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 pub(super) const FAREWELL: &[u8] = b"bye";
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
+/// The status and body of the response to each URI.
+type Replies = Arc<Mutex<BTreeMap<String, (u16, String)>>>;
 
 /// A server that echoes an upgraded connection or a request's body. A header `x-reply-NAME` sets a header of the
 /// response, and `follow=true` or `watch=true` keeps the response open. It has discovery for `example.com/v1`.
 pub(super) struct EchoServer {
     pub(super) address: SocketAddr,
     requests: Arc<Mutex<Vec<Parts>>>,
+    replies: Replies,
     /// The open connections.
     pub(super) connections: TaskTracker,
     _task: AbortOnDropHandle<()>,
@@ -39,10 +44,11 @@ impl EchoServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let (requests, connections) = (Arc::<Mutex<Vec<Parts>>>::default(), TaskTracker::new());
-        let (log, tasks) = (Arc::clone(&requests), connections.clone());
+        let replies = Replies::default();
+        let (log, fixed, tasks) = (Arc::clone(&requests), Arc::clone(&replies), connections.clone());
         let task = TaskTracker::new().spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (log, tls, upgrades) = (Arc::clone(&log), tls.clone(), tasks.clone());
+                let (log, fixed, tls, upgrades) = (Arc::clone(&log), Arc::clone(&fixed), tls.clone(), tasks.clone());
                 tasks.spawn(async move {
                     let (stream, peer): (PodStream, _) = match tls {
                         None => (Box::new(stream), None),
@@ -54,7 +60,8 @@ impl EchoServer {
                     };
                     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
                         request.extensions_mut().insert(peer.clone().unwrap_or_default());
-                        respond(request, Arc::clone(&log), upgrades.clone())
+                        let reply = fixed.lock().expect("not poisoned").get(&request.uri().to_string()).cloned();
+                        respond(request, reply, Arc::clone(&log), upgrades.clone())
                     });
                     let connection = hyper::server::conn::http1::Builder::new();
                     let _ = connection.serve_connection(TokioIo::new(stream), service).with_upgrades().await;
@@ -62,7 +69,12 @@ impl EchoServer {
             }
         });
         connections.close();
-        EchoServer { address, requests, connections, _task: AbortOnDropHandle::new(task) }
+        EchoServer { address, requests, replies, connections, _task: AbortOnDropHandle::new(task) }
+    }
+
+    /// Sets the response to the requests for `uri`.
+    pub(super) fn reply(&self, uri: &str, code: u16, body: &Value) {
+        self.replies.lock().expect("not poisoned").insert(uri.to_owned(), (code, body.to_string()));
     }
 
     /// Returns the head of the first request for `uri`. Its extensions hold the client's certificates.
@@ -77,6 +89,7 @@ impl EchoServer {
 
 async fn respond(
     mut request: Request<Incoming>,
+    reply: Option<(u16, String)>,
     log: Arc<Mutex<Vec<Parts>>>,
     tasks: TaskTracker,
 ) -> Result<Response<Body>, Infallible> {
@@ -102,6 +115,9 @@ async fn respond(
     } else if query.contains("follow=true") || query.contains("watch=true") {
         let frames = stream::iter([Ok(Frame::data(Bytes::from("line\n")))]).chain(stream::pending());
         Body::new(StreamBody::new(frames))
+    } else if let Some((code, text)) = reply {
+        response = response.status(code);
+        Body::new(Full::from(text))
     } else if head.uri == "/apis/example.com/v1" {
         Body::new(Full::from(
             r#"{"resources": [{"name": "widgets", "namespaced": true, "verbs": ["deletecollection"]}]}"#,

@@ -183,3 +183,41 @@ async fn crd_with_the_same_kind_does_not_make_an_aggregated_owner_look_deleted()
     let path = cluster.dependent("kept", &[("v1", "aggregated"), ("v2", "deleted"), ("v3", "unregistered")]).await;
     cluster.wait_for_owners(&path, 2).await;
 }
+
+#[tokio::test]
+async fn collects_only_the_dependents_of_deleted_aggregated_owners() {
+    let cluster = Cluster::start().await;
+    let (server, base) = (cluster.extension().await, "/apis/example.com/v1");
+    let widget = |name: &str| format!("{base}/namespaces/default/widgets/{name}");
+    // Owners are read in the order of their names, so `removed` comes last.
+    for name in ["failing", "foreground", "live", "orphan", "removed"] {
+        cluster.dependent(name, &[("v1", name)]).await;
+    }
+    let shared = cluster.dependent("shared", &[("v1", "live"), ("v1", "removed")]).await;
+    let terminating = |name: &str, finalizer: &str| {
+        json!({"metadata": {"namespace": "default", "name": name, "uid": name, "finalizers": [finalizer],
+            "deletionTimestamp": "2020-01-01T00:00:00Z"}})
+    };
+    let first = json!({"metadata": {"continue": "next"}, "items": [(terminating("orphan", "orphan"))]});
+    let second = json!({"items": [(terminating("foreground", "foregroundDeletion"))]});
+    server.reply(&format!("{base}/widgets?limit=100"), 200, &first);
+    server.reply(&format!("{base}/widgets?limit=100&continue=next"), 200, &second);
+    server.reply(&widget("failing"), 404, &json!({"reason": "NotFound"}));
+    server.reply(&widget("live"), 200, &json!({"metadata": {"namespace": "default", "name": "live", "uid": "live"}}));
+    server.reply(&widget("removed"), 404, &json!({"reason": "NotFound", "details": {"name": "removed"}}));
+    let resource = json!({"name": "widgets", "kind": "Widget", "namespaced": true, "verbs": ["delete", "get", "list"]});
+    server.reply(base, 200, &json!({"resources": [resource]}));
+    // A change of the APIService starts a poll.
+    cluster.fixture.patch(API_SERVICE, &json!({"spec": {"versionPriority": 99}})).await;
+
+    cluster.wait_for_owners(&shared, 1).await;
+    for name in ["foreground", "removed"] {
+        cluster.fixture.wait_for(&format!("{CORE}/configmaps/{name}"), |it| it.code == 404).await;
+    }
+    for (name, owners) in [("failing", 1), ("live", 1), ("orphan", 0)] {
+        cluster.wait_for_owners(&format!("{CORE}/configmaps/{name}"), owners).await;
+    }
+    for name in ["foreground", "orphan"] {
+        assert_eq!(server.request_for(&widget(name)).method, "PATCH");
+    }
+}
