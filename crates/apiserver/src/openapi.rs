@@ -31,6 +31,7 @@ pub(crate) use cache::DocumentCache;
 
 use crate::body::ResponseBody;
 use crate::negotiation::clauses;
+use crate::proxy;
 use crate::query::Query;
 use crate::registry::Registry;
 use crate::server::Context;
@@ -70,7 +71,10 @@ pub(crate) async fn serve(
             Some(serve_document(cx, parts, &document, &digest, PROTOBUF_V2).await)
         }
         ["v3"] => {
-            let body = index(&registry, version).to_vec();
+            let body = match proxy::available_versions(cx).await {
+                Ok(extensions) => index(&registry, version, &extensions).to_vec(),
+                Err(error) => return Some(status_response(&error, errors_accept(parts))),
+            };
             Some(response(200, "text/plain; charset=utf-8", ResponseBody::full(body)))
         }
         ["v3", path @ ..] => {
@@ -97,14 +101,20 @@ fn url(path: &str, digest: &str) -> String {
     format!("/openapi/v3/{path}?hash={digest}")
 }
 
-fn index(registry: &Registry, version: &str) -> Value {
+/// Lists the v3 documents. Those of `extensions` have no digest, because [`proxy`] forwards the requests for them.
+fn index(registry: &Registry, version: &str, extensions: &[(String, String)]) -> Value {
     let documents = document::documents(registry, version).into_iter();
-    let paths: Map = documents
+    let mut paths: Map = documents
         .map(|(path, document)| {
             let url = url(&path, &document.digest());
             (path, json!({ "serverRelativeURL": url }))
         })
         .collect();
+    for (group, version) in extensions {
+        let path = format!("apis/{group}/{version}");
+        let url = format!("/openapi/v3/{path}");
+        paths.insert(path, json!({ "serverRelativeURL": url }));
+    }
     json!({ "paths": (Value::Object(paths)) })
 }
 

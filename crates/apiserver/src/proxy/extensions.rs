@@ -62,8 +62,12 @@ pub(super) fn is_free(cx: &Context, group: &str, version: &str) -> bool {
     !registry.has_builtin_group(group) && !registry.has_group_version(group, version)
 }
 
-/// Returns the group and version of a path that starts with `/apis/GROUP/VERSION`.
+/// Returns the group and version of a path that starts with `/apis/GROUP/VERSION`, or of their OpenAPI document.
 pub(super) fn group_version(path: &str) -> Option<(&str, &str)> {
+    if let Some(document) = path.strip_prefix("/openapi/v3/apis/") {
+        // Every user can read below `/openapi`, so no longer path may reach the extension.
+        return document.split_once('/').filter(|(_, version)| !version.is_empty() && !version.contains('/'));
+    }
     let mut segments = path.strip_prefix("/apis/")?.split('/');
     segments.next().zip(segments.next()).filter(|(_, version)| !version.is_empty())
 }

@@ -221,3 +221,20 @@ async fn collects_only_the_dependents_of_deleted_aggregated_owners() {
         assert_eq!(server.request_for(&widget(name)).method, "PATCH");
     }
 }
+
+#[tokio::test]
+async fn openapi_v3_lists_and_forwards_the_document_of_an_available_extension() {
+    let cluster = Cluster::start().await;
+    let (server, url) = (cluster.extension().await, "/openapi/v3/apis/example.com/v1");
+    let document = json!({"openapi": "3.0.0"});
+    server.reply(url, 200, &document);
+    let index = async || text(cluster.get(&format!("{CLUSTER}/openapi/v3")).await).await;
+    assert!(index().await.contains(&format!(r#""apis/example.com/v1":{{"serverRelativeURL":"{url}"}}"#)));
+    assert_eq!(text(cluster.get(&format!("{CLUSTER}{url}")).await).await, document.to_string());
+    assert_eq!(cluster.get(&format!("{CLUSTER}{url}/widgets")).await.status(), 404);
+    assert_eq!(cluster.get(&format!("{CLUSTER}/openapi/v3/apis/coordination.k8s.io/v1")).await.status(), 200);
+
+    cluster.fixture.delete(&format!("{CORE}/services/web")).await;
+    cluster.wait_for_reason(API_SERVICE, "ServiceNotFound").await;
+    assert!(!index().await.contains("example.com"));
+}
