@@ -2,7 +2,7 @@
 
 mod port_stream;
 
-use allotment_apiserver::server::{PodError, PodStream, RelayBody, RelayRequest};
+use allotment_apiserver::server::{HostNames, PodError, PodStream, RelayBody, RelayRequest};
 use allotment_controllers::client::StreamResponse;
 use allotment_machinery::json;
 use allotment_workloads::Fields as _;
@@ -31,9 +31,10 @@ impl HostPod {
         let request = Request::builder().method(method).uri(self.uri(subresource, &query)).extension(StreamResponse);
         let mut request = request.body(Body::empty()).map_err(|error| self.failed(&error))?;
         *request.headers_mut() = headers;
-        let response = self.client.send(request).await.map_err(|error| self.failed(&error))?.map(RelayBody::new);
+        let mut response = self.client.send(request).await.map_err(|error| self.failed(&error))?.map(RelayBody::new);
         let status = response.status();
         if status == StatusCode::SWITCHING_PROTOCOLS || status.is_success() {
+            response.extensions_mut().insert(HostNames::new(&self.namespace, &self.name));
             return Ok(response);
         }
         let (mut body, mut text) = (response.into_body(), Vec::new());

@@ -13,6 +13,7 @@ mod front_proxy;
 mod ports;
 mod relay;
 mod session;
+mod status_filter;
 mod tunnel;
 
 use std::sync::Arc;

@@ -11,6 +11,7 @@ use http::{Response, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::session::{self, Session};
+use super::status_filter::StatusFilter;
 use super::{backend, host, tunnel};
 use crate::body::ResponseBody;
 use crate::endpoints::admit_connect;
@@ -62,6 +63,9 @@ pub(super) async fn serve(
         StatusCode::SWITCHING_PROTOCOLS => select(response.headers(), UPGRADE_HEADERS),
         _ => HeaderMap::from_iter([(header::CONTENT_TYPE, header::HeaderValue::from_static("text/plain"))]),
     };
+    if let Some(filter) = StatusFilter::of(&response, pod.namespace, pod.name) {
+        response.extensions_mut().insert(filter);
+    }
     session.respond(parts, response)
 }
 

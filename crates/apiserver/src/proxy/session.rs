@@ -11,6 +11,7 @@ use http::{Response, StatusCode};
 use hyper::upgrade::OnUpgrade;
 use tokio_util::sync::CancellationToken;
 
+use super::status_filter::StatusFilter;
 use super::{service_unavailable, tunnel};
 use crate::audit::Audit;
 use crate::auth::WatchGuard;
@@ -90,9 +91,10 @@ impl Session {
             let client = tunnel::requested_protocol(parts).and(parts.extensions.get::<OnUpgrade>()).cloned();
             let ends = client.zip(head.extensions.remove::<OnUpgrade>());
             let (client, pod) = ends.ok_or_else(|| service_unavailable("the Pod switched protocols unexpectedly"))?;
+            let filter = head.extensions.remove::<StatusFilter>();
             let tunnel = async move {
                 let session = self;
-                session.ended.run_until_cancelled(tunnel::run(client, pod)).await;
+                session.ended.run_until_cancelled(tunnel::run(client, pod, filter)).await;
             };
             ResponseBody::stream(stream::once(tunnel).filter_map(|()| std::future::ready(None)))
         } else {

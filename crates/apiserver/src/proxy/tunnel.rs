@@ -1,4 +1,4 @@
-//! Upgrades a connection, and copies its bytes in both directions without reading the protocol.
+//! Upgrades a connection, and copies its bytes in both directions.
 
 use std::pin::pin;
 use std::sync::Mutex;
@@ -12,6 +12,8 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, split};
 use tokio::time::{Instant, sleep_until, timeout};
+
+use super::status_filter::StatusFilter;
 
 /// The size of the buffer for each direction.
 const BUFFER_BYTES: usize = 32 << 10;
@@ -53,14 +55,14 @@ pub(super) fn list<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterat
     values.flat_map(|value| value.split(',')).map(str::trim)
 }
 
-/// Copies bytes until either side closes its connection.
-pub(super) async fn run(client: OnUpgrade, pod: OnUpgrade) {
+/// Copies bytes until either side closes its connection. The Pod's output passes through `filter`.
+pub(super) async fn run(client: OnUpgrade, pod: OnUpgrade, filter: Option<StatusFilter>) {
     let active = Mutex::new(Instant::now());
     let copy = async {
         let (Ok(client), Ok(pod)) = (client.await, pod.await) else { return };
         let ((from_client, to_client), (from_pod, to_pod)) = (split(TokioIo::new(client)), split(TokioIo::new(pod)));
         let (mut input, mut output) =
-            (pin!(pipe(from_client, to_pod, &active)), pin!(pipe(from_pod, to_client, &active)));
+            (pin!(pipe(from_client, to_pod, None, &active)), pin!(pipe(from_pod, to_client, filter, &active)));
         let _ = tokio::select! {
             biased;
             () = &mut input => timeout(LINGER_TIMEOUT, output).await,
@@ -82,11 +84,18 @@ pub(super) async fn run(client: OnUpgrade, pod: OnUpgrade) {
 
 /// Copies one direction until its source ends. After a failed write, it discards the input, because the destination
 /// may have closed its connection while its last output is still on the way.
-async fn pipe(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, active: &Mutex<Instant>) {
+async fn pipe(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    mut filter: Option<StatusFilter>,
+    active: &Mutex<Instant>,
+) {
     let (mut buffer, mut failed) = (vec![0; BUFFER_BYTES], None);
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
+        let filtered = filter.as_mut().map(|filter| filter.push(&buffer[..length]));
+        let data = filtered.as_deref().unwrap_or(&buffer[..length]);
         match failed {
-            None if to.write_all(&buffer[..length]).await.is_ok() && to.flush().await.is_ok() => {
+            None if to.write_all(data).await.is_ok() && to.flush().await.is_ok() => {
                 *active.lock().ignore_poison() = Instant::now();
             }
             None => failed = Some(Instant::now()),

@@ -47,7 +47,7 @@ pub(crate) use flow_control::Seat;
 pub(crate) use inherited::Inherited;
 pub use options::{Component, ServerOptions};
 pub use pod_host::{ApiServiceAddresses, PodHost};
-pub use pod_streams::{ByteStream, PodError, PodId, PodStream, RelayBody, RelayRequest};
+pub use pod_streams::{ByteStream, HostNames, PodError, PodId, PodStream, RelayBody, RelayRequest};
 pub(crate) use quota::QuotaPermit;
 pub use quota::{Quota, QuotaPolicy, QuotaScope};
 pub use replication::TenantSource;

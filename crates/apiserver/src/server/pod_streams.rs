@@ -37,6 +37,15 @@ pub struct RelayRequest {
     pub headers: HeaderMap,
 }
 
+/// The names of a Pod on its host. As an extension of a relayed response, they are replaced in the stream's errors.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostNames {
+    namespace: String,
+    name: String,
+}
+
 /// The body of a response, as it arrives.
 #[doc(hidden)]
 pub struct RelayBody(BoxStream<'static, io::Result<Bytes>>);
@@ -63,6 +72,18 @@ pub enum PodError {
     Unavailable(String),
 }
 
+impl HostNames {
+    pub fn new(namespace: &str, name: &str) -> Self {
+        HostNames { namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    /// Replaces these names in `message` with the tenant's.
+    pub(crate) fn restore(&self, message: &str, namespace: &str, name: &str) -> String {
+        let parts = message.split(&self.name).map(|part| part.replace(&self.namespace, namespace));
+        parts.collect::<Vec<_>>().join(name)
+    }
+}
+
 impl RelayBody {
     pub fn new<B>(body: B) -> Self
     where
@@ -87,13 +108,13 @@ impl PodError {
         match self {
             PodError::NotRunning => ApiError::bad_request(format!("pod {} is not running", pod.name)),
             PodError::Rejected { code, message, host_namespace, host_name } => {
-                let parts = message.split(&host_name).map(|part| part.replace(&host_namespace, pod.namespace));
+                let names = HostNames { namespace: host_namespace, name: host_name };
                 let reason = match code {
                     400 => "BadRequest",
                     404 => "NotFound",
                     _ => "",
                 };
-                ApiError::new(code, reason, parts.collect::<Vec<_>>().join(pod.name))
+                ApiError::new(code, reason, names.restore(&message, pod.namespace, pod.name))
             }
             PodError::Unavailable(cause) => {
                 ApiError::new(503, "ServiceUnavailable", format!("cannot reach pod {}: {cause}", pod.name))

@@ -106,6 +106,9 @@ async fn respond(
     let body = if let Some(protocol) = head.headers.get("upgrade") {
         response = response.status(101).header("connection", "Upgrade").header("upgrade", protocol);
         response = response.header("x-stream-protocol-version", "v4.channel.k8s.io");
+        if query.contains("command=framed") {
+            response = response.header("sec-websocket-protocol", "v5.channel.k8s.io");
+        }
         tasks.spawn(async move {
             let (mut input, mut output) = tokio::io::split(TokioIo::new(upgrade.await.expect("an upgrade")));
             let _ = tokio::io::copy(&mut input, &mut output).await;

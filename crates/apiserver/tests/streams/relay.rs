@@ -228,3 +228,17 @@ async fn logical_cluster_never_calls_the_host() {
     assert_eq!(cluster.fixture.get(&format!("{pods}/web/log")).await.code, 404);
     assert!(cluster.echo.last_request().is_none());
 }
+
+#[tokio::test]
+async fn status_in_a_websocket_uses_the_names_of_the_tenant() {
+    let cluster = Cluster::start().await;
+    cluster.pod("web", true).await;
+    let response = cluster.send("GET", &path("exec?command=framed"), WEBSOCKET, "").await;
+    let mut tunnel = super::Tunnel::new(hyper::upgrade::on(response).await.expect("an upgrade"));
+    // The host echoes this frame.
+    tunnel.write_all(b"\x82\x10\x03allot-v-1/web-x").await.expect("written");
+    tunnel.flush().await.expect("flushed");
+    let mut reply = [0; 14];
+    soon(tunnel.read_exact(&mut reply)).await.expect("a reply");
+    assert_eq!(&reply, b"\x82\x0c\x03default/web");
+}

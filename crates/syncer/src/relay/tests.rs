@@ -44,7 +44,9 @@ async fn relays_an_upgrade() {
         relay("101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: SPDY/3.1\r\n\r\nhello").await;
     assert!(head.starts_with("POST /api/v1/namespaces/allot-v-1/pods/web-x/exec?command=ls HTTP/1.1\r\n"), "{head}");
     assert!(head.contains("connection: Upgrade\r\nupgrade: SPDY/3.1\r\n"), "{head}");
-    let upgraded = hyper::upgrade::on(response.unwrap()).await.unwrap();
+    let response = response.unwrap();
+    assert_eq!(response.extensions().get::<HostNames>(), Some(&HostNames::new("allot-v-1", "web-x")));
+    let upgraded = hyper::upgrade::on(response).await.unwrap();
     let mut received = String::new();
     hyper_util::rt::TokioIo::new(upgraded).read_to_string(&mut received).await.unwrap();
     assert_eq!(received, "hello");
