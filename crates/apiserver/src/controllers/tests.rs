@@ -209,7 +209,8 @@ async fn repairs_kubernetes_service_at_startup() {
 async fn leader_reverts_edited_kubernetes_endpoints_on_a_shared_store() {
     let store: Arc<dyn Store> = Arc::new(Memory::new(0, HistoryLimits::default()).into_shared());
     let server = start_at(&store, "https://192.0.2.7:7443").await;
-    tokio::spawn(server.clone().run_controllers());
+    let mut leader = tokio::task::JoinSet::new();
+    leader.spawn(server.clone().run_controllers());
     put(&store, key("namespaces", "", "default"), &NAMESPACE.replace("\"n\"", "\"default\"")).await;
     let endpoints = key("endpoints", "default", "kubernetes");
     wait_for_existence(&store, &endpoints, true).await;
