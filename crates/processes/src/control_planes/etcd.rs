@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials, ListedMember};
+use allotment_controllers::runtimes::etcd::{EtcdClient, ListedMember};
 use allotment_core::controlplanes::Role::{ApiServer, Etcd};
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, decide_membership};
 use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadState};
@@ -16,26 +14,26 @@ use allotment_machinery::printable;
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::{join_all, try_join_all};
-use tokio::time::{Instant, sleep};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::Instant;
 use tracing::{debug, info};
 
 use super::directory::{self, MemberId};
-use super::launch::{Launch, ProcessSpec, Template};
+use super::launch::{Launch, Template};
 use super::members::Members;
 use super::ports::Ports;
+use super::storage::{StorageMonitor, connect, members_with_data};
 use super::supervisor::MemberState;
 
 /// The interval between membership steps. Etcd refuses changes for about 5 s after the previous one.
 const MEMBERSHIP_INTERVAL: Duration = Duration::from_millis(500);
-/// The interval between checks for lost or full storage.
-const STORAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval between reconciles while etcd is not ready, or waits to restart.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval between reconciles of a ready etcd. They repair the control plane's files.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest time for which a restart of etcd waits for the API server to stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of members that an API server must know. The largest cluster tolerates two failures.
 const REDUNDANT_SERVERS: usize = 3;
-/// Etcd's default for `--quota-backend-bytes`.
-const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// The cached facts about one etcd cluster. They are rebuilt from etcd after a restart.
 #[derive(Default)]
@@ -44,9 +42,7 @@ pub(super) struct EtcdCluster {
     settled: Option<Vec<MemberId>>,
     /// The members' restart counts at the previous reconcile, which may have missed a short outage.
     restart_counts: Vec<i32>,
-    is_full: Arc<AtomicBool>,
-    /// The latest quota check. It runs in the background, because it may defragment the database.
-    quota_check: Option<AbortOnDropHandle<()>>,
+    storage: Option<StorageMonitor>,
     /// The Secrets revision of the API server that a restart waits for, and the start of that wait.
     draining: Option<(String, Instant)>,
 }
@@ -87,9 +83,17 @@ impl EtcdCluster {
                 }
             }
         }
-        self.check_quota(members, template.ports);
 
         let mut state = self.observe(members, plane)?;
+        let running = members.active(Etcd).into_iter();
+        let running = running.filter_map(|(id, state)| Some((state.running?, template.ports.client_url(id.ordinal))));
+        match &self.storage {
+            Some(storage) => storage.update(stored, running.collect()),
+            None => self.storage = Some(StorageMonitor::start(members, stored, running.collect())),
+        }
+        if state.readiness == Readiness::Ready && self.draining.is_none() {
+            state.recheck_after = Some(RESYNC_INTERVAL);
+        }
         // The member that held up the update can have become ready since.
         if let Some(id) = outdated.filter(|_| state.readiness == Readiness::Ready) {
             state.readiness = Readiness::NotReady(Problem::new(Reason::Starting, format!("{id} is about to restart")));
@@ -107,9 +111,16 @@ impl EtcdCluster {
         Ok(state)
     }
 
+    /// Stops the storage checks, which can change etcd, until the next call of [`Self::ensure`].
+    pub(super) fn pause(&self) {
+        if let Some(storage) = &self.storage {
+            storage.pause();
+        }
+    }
+
     pub(super) fn observe(&self, members: &Members, plane: &ControlPlane) -> Result<WorkloadState> {
         let mut state = members.observe(plane, Etcd);
-        state.recheck_after = Some(STORAGE_INTERVAL);
+        state.recheck_after = Some(RETRY_INTERVAL);
         let stored = members_with_data(&members.dir)?;
         // A member that lost its data during sleep has no launch.
         let voters = read_voters(&members.dir)?;
@@ -126,7 +137,7 @@ impl EtcdCluster {
             state.readiness = Readiness::NotReady(Problem::new(Reason::DataLoss, &message));
             state.data_loss = Some(message);
         }
-        state.quota_exceeded = self.is_full.load(Ordering::Relaxed).then(|| {
+        state.quota_exceeded = self.storage.as_ref().is_some_and(StorageMonitor::is_full).then(|| {
             "etcd has used 95% or more of its quota; delete objects, or raise --quota-backend-bytes in the \
              NestedEtcd's spec.patches"
                 .to_owned()
@@ -156,29 +167,6 @@ impl EtcdCluster {
         let (old, since) = self.draining.get_or_insert_with(|| (current.clone(), Instant::now()));
         *old == current && since.elapsed() < DRAIN_TIMEOUT
     }
-
-    fn check_quota(&mut self, members: &Members, ports: Ports) {
-        if self.quota_check.as_ref().is_some_and(|task| !task.is_finished()) {
-            return;
-        }
-        let (dir, on_change, is_full) = (members.dir.clone(), members.on_change.clone(), self.is_full.clone());
-        let active = members.active(Etcd);
-        self.quota_check = Some(AbortOnDropHandle::new(tokio::spawn(async move {
-            let mut results = Vec::new();
-            // One member at a time, so that defragmentation never blocks a majority.
-            for (id, state) in active {
-                if let Some(spec) = state.running {
-                    results.extend(is_member_full(&dir, &spec, &ports.client_url(id.ordinal)).await.ok());
-                }
-            }
-            if let Some(full) = results.into_iter().max()
-                && is_full.swap(full, Ordering::Relaxed) != full
-            {
-                on_change();
-            }
-            sleep(STORAGE_INTERVAL / 2).await;
-        })));
-    }
 }
 
 /// Returns the API server's `--etcd-servers` flag. It always names the first member, which survives every scale-down.
@@ -193,10 +181,6 @@ pub(super) async fn has_substitute_data(members: &Members, ports: Ports) -> Opti
     let (id, state) = members.active(Etcd).into_iter().find(|(_, state)| state.ready)?;
     let client = connect(&members.dir, &state.running?, &ports.client_url(id.ordinal)).ok()?;
     client.has_substitute_data().await.ok()
-}
-
-fn members_with_data(dir: &Path) -> Result<Vec<MemberId>> {
-    MemberId::all(Etcd).filter_map(|id| id.has_data(dir).map(|has| has.then_some(id)).transpose()).collect()
 }
 
 /// Returns the recorded voting members. A missing or damaged record is empty until etcd lists them again.
@@ -298,23 +282,6 @@ fn split_problem(dir: &Path) -> Problem {
         dir.join(directory::DATA).display()
     );
     Problem::new(Reason::RuntimeFailed, message)
-}
-
-async fn is_member_full(dir: &Path, spec: &ProcessSpec, url: &str) -> Result<bool> {
-    let quota = match spec.flag("--quota-backend-bytes") {
-        None | Some("0") => DEFAULT_QUOTA_BYTES,
-        // A negative value disables the quota.
-        Some(bytes) => bytes.parse().unwrap_or(u64::MAX),
-    };
-    let client = connect(dir, spec, url)?;
-    Ok(client.check_quota(&client.status().await?, quota).await?)
-}
-
-/// Creates a client from etcd's own files, which remain when a Secret is deleted.
-fn connect(dir: &Path, spec: &ProcessSpec, url: &str) -> Result<EtcdClient> {
-    let read = |flag| anyhow::Ok(fs::read(dir.join(spec.flag(flag).with_context(|| format!("{flag} is not set"))?))?);
-    let (ca, certificate, key) = (read("--trusted-ca-file")?, read("--peer-cert-file")?, read("--peer-key-file")?);
-    Ok(EtcdClient::new(url, EtcdCredentials { ca: &ca, certificate: &certificate, key: &key })?)
 }
 
 fn peer_args(ports: Ports, ordinals: impl IntoIterator<Item = u32>, state: &str) -> Vec<String> {

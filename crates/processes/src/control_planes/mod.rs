@@ -24,6 +24,7 @@ pub mod relay;
 mod restore;
 mod runtime;
 mod sidecars;
+mod storage;
 pub mod substitute;
 pub mod substitute_flags;
 mod supervisor;

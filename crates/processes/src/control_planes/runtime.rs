@@ -56,6 +56,16 @@ pub(super) struct Plane {
     etcd: EtcdCluster,
 }
 
+impl Plane {
+    /// Begins to stop a component. Returns whether it has stopped.
+    fn stop(&self, kind: Role) -> Result<bool> {
+        if kind == Role::Etcd {
+            self.etcd.pause();
+        }
+        self.members.stop(kind)
+    }
+}
+
 impl ProcessRuntime {
     /// Creates the runtime without touching the data directory.
     pub fn new(data_dir: &Path, assets: Arc<Assets>, flag_check: FlagCheck) -> Self {
@@ -107,12 +117,12 @@ impl ProcessRuntime {
         let (kind, replicas) = (workload.role(), component.spec.replicas().unsigned_abs());
         let mut supervised = self.supervised(plane).await?;
         let ports = self.ensure_directory(&mut supervised)?;
-        let Plane { members, etcd } = &mut *supervised;
         if replicas == 0 {
-            members.stop(kind)?;
-            return Ok(members.observe(plane, kind));
+            supervised.stop(kind)?;
+            return Ok(supervised.members.observe(plane, kind));
         }
 
+        let Plane { members, etcd } = &mut *supervised;
         let pod = workload.stateful_set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
         let pod = pod.context("the template has no pod")?;
         let container = pod.containers.iter().find(|container| container.name == kind.program());
@@ -155,7 +165,7 @@ impl ProcessRuntime {
     }
 
     pub(super) async fn stop(&self, plane: &ControlPlane, kind: Role) -> Result<Progress, RuntimeError> {
-        let stopped = self.supervised(plane).await.and_then(|it| it.members.stop(kind)).map_err(runtime_error)?;
+        let stopped = self.supervised(plane).await.and_then(|it| it.stop(kind)).map_err(runtime_error)?;
         Ok(if stopped { Progress::Done } else { Progress::Pending })
     }
 
@@ -267,7 +277,10 @@ impl Runtime for ProcessRuntime {
     async fn observe(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<WorkloadState, RuntimeError> {
         let supervised = self.supervised(plane).await.map_err(runtime_error)?;
         match kind {
-            ComponentKind::Etcd => supervised.etcd.observe(&supervised.members, plane).map_err(runtime_error),
+            ComponentKind::Etcd => {
+                supervised.etcd.pause();
+                supervised.etcd.observe(&supervised.members, plane).map_err(runtime_error)
+            }
             _ => Ok(supervised.members.observe(plane, kind.into())),
         }
     }
