@@ -89,6 +89,6 @@ impl Rank {
 }
 
 /// Returns the verdict for the request's current generation.
-pub(super) fn current_verdict(request: &ClusterRequest) -> Option<Verdict> {
+fn current_verdict(request: &ClusterRequest) -> Option<Verdict> {
     request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation)?.status
 }

@@ -192,10 +192,11 @@ async fn reserves_capacity_for_higher_ranked_queued_requests() {
     put::<Purpose>(&cache, &server, purpose.clone());
     let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
     let first = add_request(&cache, &server, "team", "first", json!({"purposes": ["one"]}));
+    scheduler.reconcile(&first).await.expect("reconcile succeeds");
     let low = add_request(&cache, &server, "team", "low", json!({"purposes": ["one"]}));
     let high = add_request(&cache, &server, "team", "high", json!({"purposes": ["one"], "priority": 5}));
     let mut taken = dequeue_all(&cache).await;
-    for key in [&first, &low, &high] {
+    for key in [&low, &high] {
         scheduler.reconcile(key).await.expect("reconcile succeeds");
     }
     let reason = |key: &ObjectKey| {
@@ -247,6 +248,67 @@ async fn waiting_requests_keep_their_position_while_they_are_reconciled() {
         let joined: Vec<String> = tenants.map(|tenant| tenant.name.clone()).collect();
         assert_eq!(joined, Vec::from_iter(expected.map(name)), "capacity {capacity}, {conflicts} conflicts");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_request_keeps_its_position_while_its_first_status_is_written() {
+    // The later request is in the same group, or in another one.
+    for namespace in ["team", "team-b"] {
+        let (cache, server) = fixture();
+        let mut purpose = json!({"metadata": {"name": "one"}, "spec": {"maxTenants": 1, "maxClusters": 1}});
+        put::<Purpose>(&cache, &server, purpose.clone());
+        let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+        let first = add_request(&cache, &server, "team", "first", json!({"purposes": ["one"]}));
+        scheduler.reconcile(&first).await.expect("reconcile succeeds");
+        // A worker has dequeued this request, and its status write has not reached the server.
+        let early = add_request(&cache, &server, "team", "early", json!({"purposes": ["one"]}));
+        dequeue_all(&cache).await;
+        assert!(matches!(scheduler.decide(&early), Plan::WriteStatus(_)));
+        // This batch finds that the request does not fit yet.
+        let unrelated = add_request(&cache, &server, "team", "unrelated", json!({"purposes": ["own"]}));
+        scheduler.reconcile(&unrelated).await.expect("reconcile succeeds");
+
+        purpose["metadata"]["resourceVersion"] = json!("7");
+        purpose["spec"]["maxTenants"] = json!(2);
+        cache.apply_event(Event::Apply(serde_json::from_value::<Purpose>(purpose).expect("a Purpose")));
+        let late = add_request(&cache, &server, namespace, "late", json!({"purposes": ["one"]}));
+        scheduler.reconcile(&late).await.expect("reconcile succeeds");
+
+        let state = cache.read();
+        let tenants = state.clusters.iter().flat_map(|(_, cluster)| cluster.spec.tenants.iter().skip(1));
+        let joined: Vec<&str> = tenants.map(|tenant| &*tenant.name).collect();
+        assert_eq!(joined, ["early"], "later request in {namespace}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn limit_on_waiting_requests_does_not_split_a_burst() {
+    let (cache, server) = fixture();
+    put::<Purpose>(&cache, &server, json!({"metadata": {"name": "big"}, "spec": {"maxTenants": 500}}));
+    let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+    let add = |name: &str| add_request(&cache, &server, "team", name, json!({"purposes": ["big"]}));
+    scheduler.reconcile(&add("first")).await.expect("reconcile succeeds");
+    for index in 0..300 {
+        add(&format!("r{index:03}"));
+    }
+    let mut names = (0..1000).map(|index| format!("p{index:03}bcdfgh"));
+    let steps = cache.schedule([ObjectKey::new("team", "r000")], &BTreeSet::new(), scheduler.env.now(), &mut names);
+    assert_eq!(steps.iter().flat_map(|step| step.requests()).count(), 300);
+}
+
+#[tokio::test(start_paused = true)]
+async fn arrivals_do_not_retry_a_new_request_that_is_backing_off() {
+    let (cache, server) = fixture();
+    let scheduler = scheduler(&cache, &server, &SchedulingLock::default());
+    let add = |name: &str| add_request(&cache, &server, "team", name, json!({"purposes": ["all"]}));
+    scheduler.reconcile(&add("first")).await.expect("reconcile succeeds");
+    let failed = BTreeSet::from([add("failing")]);
+    dequeue_all(&cache).await;
+    let mut names = (0..1000).map(|index| format!("p{index:03}bcdfgh"));
+    cache.schedule([add("r1")], &failed, scheduler.env.now(), &mut names);
+    let steps = cache.schedule([add("r2")], &BTreeSet::new(), scheduler.env.now(), &mut names);
+    let scheduled: Vec<&str> = steps.iter().flat_map(|step| step.requests()).map(|key| &*key.name).collect();
+    assert_eq!(scheduled, ["r1", "r2"]);
 }
 
 #[tokio::test(start_paused = true)]

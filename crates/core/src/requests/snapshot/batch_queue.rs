@@ -10,6 +10,7 @@ use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
 /// Maximum waiting requests that a batch reads after its first placement. This limits the delay of the first grant.
+/// The caller's requests do not count, so that a burst of new ones still shares one Cluster update.
 const MAX_WAITING_PER_BATCH: usize = 256;
 
 /// A cursor that reads only as many requests as the batch takes, which can be very few if each needs a new Cluster.
@@ -22,6 +23,7 @@ pub(crate) struct BatchQueue<'a> {
     successors: BTreeSet<QueueOrder>,
     current: Option<QueueOrder>,
     is_current_waiting: bool,
+    is_current_from_caller: bool,
     has_placed: bool,
     waiting_read: usize,
 }
@@ -36,6 +38,7 @@ impl<'a> BatchQueue<'a> {
             successors: BTreeSet::new(),
             current: None,
             is_current_waiting: false,
+            is_current_from_caller: false,
             has_placed: false,
             waiting_read: 0,
         }
@@ -49,7 +52,8 @@ impl<'a> BatchQueue<'a> {
         let waiting = self.pop_waiting(snapshot);
         self.is_current_waiting = waiting.is_some();
         self.current = waiting.filter(|order| Some(order) != self.requests.front());
-        if self.current.is_none() {
+        self.is_current_from_caller = self.current.is_none();
+        if self.is_current_from_caller {
             self.current = self.requests.pop_front();
         }
         self.current.as_ref().map(|order| order.key().clone())
@@ -64,7 +68,7 @@ impl<'a> BatchQueue<'a> {
         }
         if self.has_placed {
             // A refusal proves nothing here, because it assumes writes that can still fail.
-            self.waiting_read += 1;
+            self.waiting_read += usize::from(!self.is_current_from_caller);
         } else {
             snapshot.waiting.remove_contender(order);
         }

@@ -18,7 +18,7 @@ use crate::metadata::annotation;
 use crate::requests::copies::named_snapshot;
 use crate::requests::limits::{is_from_operator, is_from_tenant};
 use crate::requests::local_nodes::{may_use_local_nodes, requested_nodes};
-use crate::requests::queue::{QueueOrder, current_verdict};
+use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
 /// Requests that have no Cluster.
@@ -32,7 +32,7 @@ pub(super) struct Waiting {
     by_purpose: BTreeMap<String, BTreeSet<Arc<str>>>,
     /// The groups whose status reports that a `maxClusters` limit is reached.
     at_limit: BTreeSet<Arc<str>>,
-    /// The first request of each group that was refused and may fit now. A batch removes those that still do not.
+    /// The first request of each group that may fit, with or without a status. A batch removes those that do not.
     contenders: BTreeSet<QueueOrder>,
 }
 
@@ -40,8 +40,6 @@ pub(super) struct Waiting {
 struct Position {
     group: Arc<str>,
     order: QueueOrder,
-    /// Whether the status reports a decision for the current generation.
-    is_decided: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -66,9 +64,7 @@ impl Waiting {
 
     /// Adds or updates a request. Returns the request that was promoted in its previous group, if any.
     pub(super) fn insert(&mut self, key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Option<ObjectKey> {
-        let is_decided = current_verdict(request).is_some();
-        let mut position =
-            Position { group: group_of(key, request, alone), order: QueueOrder::of(request), is_decided };
+        let mut position = Position { group: group_of(key, request, alone), order: QueueOrder::of(request) };
         if let Some(before) = self.positions.get(key)
             && before.group == position.group
             && before.order == position.order
@@ -100,14 +96,12 @@ impl Waiting {
 
     /// Removes a request. Returns the request that was promoted in its place, if any.
     pub(super) fn remove(&mut self, key: &ObjectKey) -> Option<ObjectKey> {
-        let Position { group: name, order, is_decided } = self.positions.remove(key)?;
+        let Position { group: name, order } = self.positions.remove(key)?;
         let group = self.groups.get_mut(&name)?;
         let was_representative = group.members.iter().nth(self.representatives - 1).is_none_or(|last| order <= *last);
         group.members.remove(&order);
-        if is_decided {
-            self.contenders.remove(&order);
-            self.contenders.extend(group.members.first().filter(|first| order < **first).cloned());
-        }
+        self.contenders.remove(&order);
+        self.contenders.extend(group.members.first().filter(|first| order < **first).cloned());
         let next = group
             .members
             .iter()
@@ -125,10 +119,14 @@ impl Waiting {
         next
     }
 
-    /// Records that the outcome for a request's group may have changed. Ignores bound and undecided requests.
+    /// Records that the outcome for a request may have changed.
+    ///
+    /// Only a group's first request counts, because a change that affects the group enqueues it. Otherwise, each
+    /// arrival would make a batch retry a first request that is backing off.
     pub(super) fn add_contender_for(&mut self, key: &ObjectKey) {
-        if let Some(position) = self.positions.get(key).filter(|position| position.is_decided)
+        if let Some(position) = self.positions.get(key)
             && let Some(first) = self.groups.get(&position.group).and_then(|group| group.members.first())
+            && first.key() == key
             && !self.contenders.contains(first)
         {
             self.contenders.insert(first.clone());
