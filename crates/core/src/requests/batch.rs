@@ -171,7 +171,7 @@ enum Batchability {
     Dedicated(Box<Destination>, PlannedCluster),
     /// The request is handled individually. The destination is kept because it is expensive to compute.
     Individual(Box<Destination>),
-    /// The request is bound, blocked, terminating or missing.
+    /// The request is bound, blocked, refused, terminating or missing.
     NotSchedulable,
 }
 
@@ -205,7 +205,8 @@ fn classify(
             };
             return Batchability::Dedicated(Box::new(destination), cluster);
         }
-        Destination::New { .. } | Destination::Refused(_) | Destination::NoNamespace { .. } => None,
+        Destination::New { .. } => None,
+        Destination::Refused(_) | Destination::NoNamespace { .. } => return Batchability::NotSchedulable,
     };
     let Some((cluster, prefix)) = joins else { return Batchability::Individual(Box::new(destination)) };
     let finalizer_present = has_finalizer(&request.metadata, names::REQUEST_FINALIZER);
