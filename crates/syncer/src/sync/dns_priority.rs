@@ -3,33 +3,38 @@
 use std::time::Duration;
 
 use allotment_controllers::framework::ReconcileError;
-use allotment_workloads::{Fields as _, Kind, is_finished};
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object, is_finished};
 use tokio::time::Instant;
 
 use super::{Result, Scope, Work};
 use crate::cache;
 use crate::names::Source;
+use crate::settings::{BASIC_RESOURCES, Settings, quantity};
 use crate::translate::dns;
+use crate::translate::pod::References;
 
 /// The time for which each attempt to start a Pod waits for CoreDNS. It is twice the grace period of CoreDNS. The wait
 /// must end, because CoreDNS can depend on another Pod, such as that of a webhook.
 const DNS_TIMEOUT: Duration = Duration::from_secs(10);
+/// An upper bound for the ConfigMaps, or the Secrets, that hold the Corefile, CA certificates and two Pods' tokens.
+const MAX_SYSTEM_OBJECTS: usize = 8;
 
 impl Scope<'_> {
     /// Returns how much longer a Pod must wait for CoreDNS before its next attempt to start.
-    pub(super) async fn dns_delay(&self, pod: &Source) -> Result<Option<Duration>> {
-        let must_wait = !dns::is_pod(&pod.namespace, &pod.name) && self.dns_needs_quota().await?;
+    pub(super) async fn dns_delay(&self, source: &Source, pod: &Object) -> Result<Option<Duration>> {
+        let must_wait = !dns::is_pod(&source.namespace, &source.name) && self.dns_needs_quota(pod).await?;
         let (mut memory, now) = (self.state.memory(), Instant::now());
-        let deadline = memory.dns_deadlines.remove(pod).unwrap_or(now + DNS_TIMEOUT);
+        let deadline = memory.dns_deadlines.remove(source).unwrap_or(now + DNS_TIMEOUT);
         if !must_wait || deadline <= now {
             return Ok(None);
         }
-        memory.dns_deadlines.insert(pod.clone(), deadline);
+        memory.dns_deadlines.insert(source.clone(), deadline);
         Ok(Some(deadline - now))
     }
 
-    /// Returns whether a Pod of CoreDNS is not on the host yet, or is about to be created.
-    async fn dns_needs_quota(&self) -> Result<bool> {
+    /// Returns whether a Pod of CoreDNS is not on the host yet, or is about to be created and must precede `waiting`.
+    async fn dns_needs_quota(&self, waiting: &Object) -> Result<bool> {
         let (sources, tenant) = (&self.syncer.leader.replica.sources, &self.cluster.tenant);
         let mut pods = sources.entries(tenant, Kind::Pod, Some(dns::NAMESPACE)).await.map_err(ReconcileError::other)?;
         pods.retain(|pod| dns::is_pod(&pod.namespace, &pod.name));
@@ -48,11 +53,76 @@ impl Scope<'_> {
         if let Some(deployment) = self.read(&Source::new(Kind::Deployment, dns::NAMESPACE, dns::DEPLOYMENT)).await? {
             return Ok(deployment.int("spec.replicas") != Some(0));
         }
-        // A cluster's only Pod creates CoreDNS while it starts, which is faster.
+        // A cluster's only Pod creates CoreDNS while it starts, which is faster, but takes its quota first.
         let has_many_pods = sources.count(tenant, Kind::Pod).await.map_err(ReconcileError::other)? > 1;
-        if has_many_pods {
+        let must_wait = has_many_pods || !leaves_room_for_dns(waiting, self.settings);
+        if must_wait {
             self.enqueue(&Work::Dns);
         }
-        Ok(has_many_pods)
+        Ok(must_wait)
+    }
+}
+
+/// Returns whether an unused quota clearly fits both `pod` and CoreDNS. An overestimate costs only a short wait.
+fn leaves_room_for_dns(pod: &Object, settings: &Settings) -> bool {
+    // Only the host knows the overhead of a RuntimeClass.
+    if settings.runtime_class.is_some() {
+        return false;
+    }
+    let Some((_, deployment)) = dns::objects(&settings.dns_image).pop() else { return false };
+    let specs = [pod.field("spec"), deployment.field("spec.template.spec")];
+    let objects = References::of(pod).sources.len() + MAX_SYSTEM_OBJECTS;
+    settings.quota.iter().all(|(entry, hard)| {
+        let resource = ["count/", "requests.", "limits."].into_iter().find_map(|prefix| entry.strip_prefix(prefix));
+        match resource.unwrap_or(entry) {
+            "pods" => settings.limit(entry) >= Some(specs.len()),
+            "configmaps" | "secrets" => settings.limit(entry) >= Some(objects),
+            resource if BASIC_RESOURCES.contains(&resource) => {
+                let [own, server] = specs.map(|spec| max_usage(spec, resource, settings));
+                // The other half is for the containers that the syncer or the host adds.
+                own.saturating_add(server) <= nanos(hard) / 2
+            }
+            _ => true,
+        }
+    })
+}
+
+/// Returns an upper bound for both the requests and the limits of a Pod's spec, in billionths of the resource's unit.
+fn max_usage(spec: &Value, resource: &str, settings: &Settings) -> i128 {
+    let larger = |amounts: [Option<&Value>; 2]| amounts.into_iter().flatten().map(nanos).max().unwrap_or(0);
+    let stated = |holder: &Value| {
+        larger([holder.field("resources.requests").get(resource), holder.field("resources.limits").get(resource)])
+    };
+    let default = larger([settings.default_requests.get(resource), settings.default_limits.get(resource)]);
+    let containers = spec.list("initContainers").iter().chain(spec.list("containers"));
+    containers.map(|container| stated(container).max(default)).fold(stated(spec), i128::saturating_add)
+}
+
+fn nanos(amount: &Value) -> i128 {
+    quantity(amount.text("")).map_or(0, |amount| amount.nanos())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::{object, settings};
+
+    #[test]
+    fn only_a_pod_well_within_the_quota_leaves_room_for_coredns() {
+        for (config, spec, expected) in [
+            ("", "containers: [{}]", true),
+            ("", "containers: [{resources: {requests: {cpu: '2', memory: 4Gi}}}]", true),
+            ("", "containers: [{resources: {requests: {cpu: '8'}}}]", false),
+            ("", "initContainers: [{resources: {limits: {memory: 32Gi}}}]", false),
+            ("", "resources: {requests: {memory: 16Gi}}", false),
+            ("quota: {pods: 2}", "containers: [{}]", true),
+            ("quota: {count/pods: 1}", "containers: [{}]", false),
+            ("quota: {secrets: 1}", "containers: [{}]", false),
+            ("quota: {limits.memory: 2Gi}", "containers: [{}, {}, {}, {}]", false),
+            ("runtimeClassName: kata", "containers: [{}]", false),
+        ] {
+            let pod = object(&format!("spec: {{{spec}}}"));
+            assert_eq!(leaves_room_for_dns(&pod, &settings(config)), expected, "{config}; {spec}");
+        }
     }
 }

@@ -53,7 +53,7 @@ impl Scope<'_> {
     async fn start(&self, source: &Source, pod: &Object, references: &References<'_>) -> Result<Next> {
         // Register first, so that a change during this attempt causes another.
         self.state.memory().waiting.insert(source.clone());
-        if let Some(delay) = self.dns_delay(source).await? {
+        if let Some(delay) = self.dns_delay(source, pod).await? {
             return Ok(Next::After(delay));
         }
         let message = match self.with_backoff(source, pod, self.try_start(pod, references)).await {

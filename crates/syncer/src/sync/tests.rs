@@ -146,6 +146,17 @@ impl Fixture {
     }
 
     async fn with_pod_quota(memory: u64, pods: &str) -> Self {
+        let fixture = Fixture::without_clusters(memory, pods).await;
+        for id in ["v-busy", "v-quiet"] {
+            fixture.add_cluster(id);
+            fixture.create_pod(id, "first", 0).await;
+        }
+        sleep(Duration::from_secs(10)).await;
+        assert!(fixture.has_copy("v-busy", "first") && fixture.has_copy("v-quiet", "first"));
+        fixture
+    }
+
+    async fn without_clusters(memory: u64, pods: &str) -> Self {
         let seams = Arc::new(Seams(Instant::now(), AtomicU64::new(0)));
         let store = Arc::new(Memory::new(0, HistoryLimits::default()));
         let replica = Arc::new(VirtualClusters::new("", store.clone(), Arc::new(NoDirectory)));
@@ -199,14 +210,12 @@ impl Fixture {
         let (fixture, tasks) = (Fixture { server, syncer, traffic }, Tasks::default());
         fixture.syncer.tasks().into_iter().for_each(|task| tasks.spawn(task));
         sleep(Duration::from_secs(1)).await;
-        for id in ["v-busy", "v-quiet"] {
-            let (tenant, platform) = (Tenant::logical(id), replica.platform.clone());
-            fixture.syncer.add(&VirtualCluster { tenant, platform, namespace: namespace(id), ..cluster() });
-            fixture.create_pod(id, "first", 0).await;
-        }
-        sleep(Duration::from_secs(10)).await;
-        assert!(fixture.has_copy("v-busy", "first") && fixture.has_copy("v-quiet", "first"));
         fixture
+    }
+
+    fn add_cluster(&self, id: &str) {
+        let (tenant, platform) = (Tenant::logical(id), self.syncer.leader.replica.platform.clone());
+        self.syncer.add(&VirtualCluster { tenant, platform, namespace: namespace(id), ..cluster() });
     }
 
     fn api(&self, id: &str) -> Api {
@@ -484,5 +493,33 @@ async fn replaced_coredns_gets_the_quota_first_but_cannot_block_other_pods() {
         }
         sleep(Duration::from_secs(15)).await;
         assert_eq!((copies(), fixture.has_copy("v-busy", "second")), (2, !is_replaced));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_pod_waits_for_coredns_only_if_it_could_take_its_quota() {
+    for (pods, cpu, waits, fits) in
+        [("1", "1", true, false), ("2", "9999", true, false), ("2", "9998", true, true), ("2", "1", false, true)]
+    {
+        let fixture = Fixture::without_clusters(1 << 30, pods).await;
+        let busy = fixture.api("v-busy");
+        fixture.add_cluster("v-busy");
+        // This quota delays CoreDNS, so that `first` is the first to ask for the host's.
+        let quota = json!({"metadata": {"name": "none", "namespace": "kube-system"}, "spec": {"hard": {"pods": "0"}}});
+        busy.create(Kind::ResourceQuota, quota).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        let spec = json!({"containers": [{"name": "main", "image": "app", "resources": {"requests": {"cpu": cpu}}}]});
+        let pod = json!({"metadata": {"name": "first", "namespace": "default"}, "spec": spec});
+        busy.create(Kind::Pod, pod).await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(fixture.has_copy("v-busy", "first"), !waits, "{pods} Pods, {cpu} CPUs");
+        busy.send(Method::DELETE, &Kind::ResourceQuota.path("kube-system", "none"), None).await.unwrap();
+        sleep(Duration::from_secs(15)).await;
+        let copies = fixture.syncer.cache.texts(Kind::Pod, &namespace("v-busy"), usize::MAX).len();
+        assert_eq!(
+            (copies, fixture.has_copy("v-busy", "first")),
+            (1 + usize::from(fits), fits),
+            "{pods} Pods, {cpu} CPUs"
+        );
     }
 }
