@@ -189,7 +189,7 @@ impl Host {
         let mut runtimes = Vec::new();
         if !runs_controllers {
             let local = options.runtimes.iter().filter(|runtime| enabled.runtimes.contains(&runtime.kind()));
-            runtimes.extend(local.filter_map(|runtime| runtime.fork_for(&self.identity)));
+            runtimes.extend(local.filter_map(|runtime| runtime.fork_for(&self.identity, &self.context.platform)));
             let mut options = options.clone();
             (options.runtimes, options.disabled) = (runtimes.clone(), BTreeSet::new());
             let mut nodes = options.nodes.take().unwrap_or_default();

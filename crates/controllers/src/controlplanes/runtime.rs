@@ -46,8 +46,8 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     }
 
     /// Like [`Runtime::fork`], for the API server with the permanent ID `host`. The runtime can then find the control
-    /// planes that an earlier process ran for it.
-    fn fork_for(&self, _host: &str) -> Option<Arc<dyn Runtime>> {
+    /// planes that an earlier process ran for it. It keeps its own records on `platform`.
+    fn fork_for(&self, _host: &str, _platform: &Client) -> Option<Arc<dyn Runtime>> {
         self.fork()
     }
 
@@ -79,6 +79,7 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     async fn stop_orphans(&self, _key: &ObjectKey, _live_uid: Option<&str>) {}
 
     /// Records on `host` the data that [`Runtime::stop_orphans`] kept for this key, and applies the `stored` records.
+    /// A fork uses the records on the platform instead.
     #[doc(hidden)]
     async fn reconcile_orphans(
         &self,

@@ -92,7 +92,7 @@ pub(super) async fn store_kubeconfig(client: &Client, text: &str) {
         .await;
 }
 
-pub(super) fn secret_text(secret: &Secret, key: &str) -> String {
+pub(crate) fn secret_text(secret: &Secret, key: &str) -> String {
     String::from_utf8(secret.data.as_ref().expect("data")[key].0.clone()).expect("text")
 }
 

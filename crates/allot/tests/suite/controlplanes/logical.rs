@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
 use allotment_api::reasons::ConditionType;
+use allotment_api::requests::AccessRequest;
 use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -17,6 +18,8 @@ use kube::config::Kubeconfig;
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::access::is_granted;
+use crate::agent::fixture::{Garden, secret_text};
 use crate::create_cluster::check_command;
 use crate::harness::{
     Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
@@ -197,20 +200,44 @@ async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
 async fn orphan_rejects_clients_after_a_restart_and_keeps_its_data_until_it_is_deleted() {
     embedded_only!("the runtime does not depend on the platform's API server");
     let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    check_orphan_lifecycle(&env, server, &client(&env.kubeconfig()).await, 1).await;
+}
+
+#[tokio::test]
+async fn orphan_on_a_seed_is_listed_and_rejects_clients_after_a_restart() {
+    embedded_only!("the runtime does not depend on the platform's API server");
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let admin = Garden::create(&env).await.admin;
+    let access = json!({"metadata": {"name": "tester"}, "spec": {"clusterRef": {"name": "vault"},
+        "permissions": [{"rules": [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]}]}});
+    let requests = Api::<AccessRequest>::namespaced(admin.clone(), "allot-clusters");
+    create(&requests, access).await;
+    let access = wait_for(&requests, "tester", is_granted).await.status.and_then(|status| status.access);
+    let secrets = Api::<Secret>::namespaced(admin, "allot-clusters");
+    let secret = secrets.get(&access.expect("access").secret_ref.name).await.expect("the Secret exists");
+    let seed = client_from(&secret_text(&secret, "kubeconfig")).await;
+    let planes = Api::<NestedControlPlane>::all(seed.clone());
+    eventually("the Seed serves control planes", async || planes.list(&Default::default()).await.is_ok()).await;
+    check_orphan_lifecycle(&env, server, &seed, 2).await;
+}
+
+/// Orphans a control plane on `host`, restarts the server and deletes the orphan.
+async fn check_orphan_lifecycle(env: &TestEnv, server: Server, host: &Client, other_tenants: u64) {
     let check = |line: &str, code, expect: &str| {
-        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), code, expect)
+        check_command(allot(env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), code, expect)
     };
     let tenants = async || allotment_store::check(&env.data().join("store")).await.expect("an intact store").tenants;
-    let server = Server::start(&env).await;
-    let plane = Plane::create(&client(&env.kubeconfig()).await, "cp").await;
+    let plane = Plane::create(host, "cp").await;
     let inside = plane.connect().await;
     check("list", 0, "No orphans found");
     plane.delete_without_finalizer().await;
     eventually("the orphan is listed", async || check("list", 0, "").contains("default/cp")).await;
     server.kill();
-    assert_eq!(tenants().await, 2);
+    assert_eq!(tenants().await, other_tenants + 1);
 
-    let server = Server::start(&env).await;
+    let server = Server::start(env).await;
     let rejects = async || matches!(get(&inside, "/api").await, Err(kube::Error::Api(status)) if status.code == 401);
     eventually("the restarted server responds with 401", rejects).await;
     let id = check("list -o name", 0, "n-").trim().to_owned();
@@ -218,7 +245,7 @@ async fn orphan_rejects_clients_after_a_restart_and_keeps_its_data_until_it_is_d
     check(&format!("delete {id}"), 0, "Deleted the data of NestedControlPlane default/cp");
     check("list", 0, "No orphans found");
     server.kill();
-    assert_eq!(tenants().await, 1);
+    assert_eq!(tenants().await, other_tenants);
 }
 
 #[tokio::test]

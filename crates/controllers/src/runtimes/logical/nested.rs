@@ -19,10 +19,11 @@ use allotment_macros::async_impl;
 use allotment_pki::{
     CaBundle, CertificatePair, KeySource as _, PkiError, PrivateKey, PublicKey, RandomKeys, ServiceAccountKeys,
 };
+use futures::future::join;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::Client;
 
-use super::nested_orphans::{self, PendingRecords};
+use super::nested_orphans::{self, PendingRecords, SeedRecords};
 use super::tenants::{NestedServer, NestedTenants};
 use crate::contract::records;
 use crate::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
@@ -47,8 +48,10 @@ pub struct NestedLogicalRuntime {
     host: Option<String>,
     /// The control planes by UID.
     planes: Mutex<BTreeMap<String, Applied>>,
-    /// Unset in a fork, because a Secret on a Seed must not be able to delete data in the platform's store.
+    /// Unset if the host is unknown.
     orphans: Option<PendingRecords>,
+    /// Set in a fork with a known host.
+    seed: Option<SeedRecords>,
 }
 
 /// What the runtime has applied for one control plane.
@@ -103,15 +106,27 @@ impl NestedLogicalRuntime {
             host: Some(PLATFORM_HOST.to_owned()),
             planes: Mutex::default(),
             orphans: Some(PendingRecords::default()),
+            seed: None,
         }
     }
 
-    fn with_host(&self, host: Option<&str>) -> Arc<dyn Runtime> {
-        Arc::new(NestedLogicalRuntime {
-            host: host.map(str::to_owned),
-            orphans: None,
-            ..NestedLogicalRuntime::new(self.tenants.clone())
-        })
+    async fn run_probes(&self, notifier: &Notifier) {
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            // A replica can become the leader before it has loaded all tenants, so one check is not enough.
+            self.adopt_served(notifier);
+            if self.lock().is_empty() {
+                continue;
+            }
+            let store_problem = self.tenants.store_problem().await;
+            for (uid, applied) in self.lock().iter() {
+                if applied.running.contains_key(&ComponentKind::Etcd)
+                    && applied.reported != self.probe(uid, store_problem.clone())
+                {
+                    notifier.notify(&applied.key);
+                }
+            }
+        }
     }
 
     /// Takes over the control planes that an earlier leader left served. Their reconcile stops those that were deleted.
@@ -201,11 +216,19 @@ impl Runtime for NestedLogicalRuntime {
     }
 
     fn fork(&self) -> Option<Arc<dyn Runtime>> {
-        Some(self.with_host(None))
+        Some(Arc::new(NestedLogicalRuntime {
+            host: None,
+            orphans: None,
+            ..NestedLogicalRuntime::new(self.tenants.clone())
+        }))
     }
 
-    fn fork_for(&self, host: &str) -> Option<Arc<dyn Runtime>> {
-        Some(self.with_host(Some(host)))
+    fn fork_for(&self, host: &str, platform: &Client) -> Option<Arc<dyn Runtime>> {
+        Some(Arc::new(NestedLogicalRuntime {
+            host: Some(host.to_owned()),
+            seed: Some(SeedRecords::new(platform.clone(), host)),
+            ..NestedLogicalRuntime::new(self.tenants.clone())
+        }))
     }
 
     async fn copy_data(&self, source: &ControlPlane, target: &ControlPlane) -> Result<(), RuntimeError> {
@@ -216,22 +239,12 @@ impl Runtime for NestedLogicalRuntime {
         // A control plane may have been deleted while the controllers were stopped.
         self.lock().values().for_each(|applied| notifier.notify(&applied.key));
         self.orphans.iter().flat_map(PendingRecords::owners).for_each(|key| notifier.notify(&key));
-        loop {
-            tokio::time::sleep(PROBE_INTERVAL).await;
-            // A replica can become the leader before it has loaded all tenants, so one check is not enough.
-            self.adopt_served(&notifier);
-            if self.lock().is_empty() {
-                continue;
+        let watch = async {
+            if let Some(seed) = &self.seed {
+                seed.watch(&notifier).await;
             }
-            let store_problem = self.tenants.store_problem().await;
-            for (uid, applied) in self.lock().iter() {
-                if applied.running.contains_key(&ComponentKind::Etcd)
-                    && applied.reported != self.probe(uid, store_problem.clone())
-                {
-                    notifier.notify(&applied.key);
-                }
-            }
-        }
+        };
+        join(watch, self.run_probes(&notifier)).await;
     }
 
     async fn prepare(&self, plane: &ControlPlane, _service: Option<&Service>) -> Result<Network, RuntimeError> {
@@ -336,9 +349,14 @@ impl Runtime for NestedLogicalRuntime {
         stored: &[Arc<Secret>],
     ) -> Result<(), RuntimeError> {
         let Some(pending) = &self.orphans else { return Ok(()) };
-        let mut result = pending.store(host, self.tenants.as_ref(), key).await;
-        for record in stored {
-            let applied = nested_orphans::apply_record(host, self.tenants.as_ref(), record).await;
+        // A Secret on a Seed must not be able to delete data in the platform's store, so a fork ignores `stored`.
+        let (platform, seed, stored) = match &self.seed {
+            Some(seed) => (&seed.platform, Some(seed.label.as_str()), seed.records_of(key)),
+            None => (host, None, stored.to_vec()),
+        };
+        let mut result = pending.store(platform, seed, self.tenants.as_ref(), key).await;
+        for record in &stored {
+            let applied = nested_orphans::apply_record(platform, host, seed, self.tenants.as_ref(), record).await;
             result = result.and(applied);
         }
         result

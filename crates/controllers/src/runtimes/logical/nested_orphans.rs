@@ -2,9 +2,12 @@
 //!
 //! A record is a Secret in `allot-planes`. It is written only after the deletion, so that other control planes cost
 //! nothing. It keeps the serving certificate, without which a client would fail its handshake instead of getting 401.
+//!
+//! All records are on the platform. Only the runtime of the former host deletes data, because no other can confirm that
+//! the control plane is gone.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::controlplanes::names::CLUSTER_NAME_LABEL;
@@ -13,18 +16,21 @@ use allotment_pki::CertificatePair;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
+use kube::runtime::watcher::Event;
 use kube::{Api, Client, ResourceExt as _};
 
 use super::record::{TENANT, VERSION};
 use super::{MANAGER, NestedTenants, PLANES_NAMESPACE};
 use crate::contract::records::{self, entry};
-use crate::controlplanes::RuntimeError;
-use crate::framework::{ObjectKey, Writer, is_conflict};
+use crate::controlplanes::{Notifier, RuntimeError};
+use crate::framework::{ObjectKey, Synced, Writer, is_conflict, run_watch};
 
 /// The label of every record, and its annotation with the `namespace/name` of the former NestedControlPlane.
 pub(super) const ORPHAN: &str = "controlplane.allotment.dev/orphan";
 /// Annotation with which an administrator requests the deletion of a record's data.
 pub(super) const DELETE_DATA: &str = "controlplane.allotment.dev/delete-data";
+/// Label with a hash of the ID of the cluster that stored the NestedControlPlane. Absent if that is the platform.
+const SEED: &str = "controlplane.allotment.dev/seed";
 
 /// The records that are not stored yet, by tenant ID.
 #[derive(Default)]
@@ -57,10 +63,12 @@ impl PendingRecords {
     pub(super) async fn store(
         &self,
         platform: &Client,
+        seed: Option<&str>,
         tenants: &dyn NestedTenants,
         key: &ObjectKey,
     ) -> Result<(), RuntimeError> {
-        while let Some(record) = self.first_of(key) {
+        while let Some(mut record) = self.first_of(key) {
+            record.labels_mut().extend(seed.map(|seed| (SEED.to_owned(), seed.to_owned())));
             let id = entry(&record, TENANT).unwrap_or_default();
             if tenants.has_storage(id).await.map_err(RuntimeError::other)?
                 && let Err(error) = Writer::new(MANAGER).create(&secrets(platform), &record).await
@@ -82,6 +90,48 @@ impl PendingRecords {
     }
 }
 
+/// A cache of the platform's records for one Seed.
+pub(super) struct SeedRecords {
+    pub(super) platform: Client,
+    /// The value of their label [`SEED`].
+    pub(super) label: String,
+    by_name: Mutex<BTreeMap<String, Arc<Secret>>>,
+}
+
+impl SeedRecords {
+    pub(super) fn new(platform: Client, host: &str) -> Self {
+        SeedRecords { platform, label: records::uid_hash(host), by_name: Mutex::default() }
+    }
+
+    /// Updates the cache and enqueues the former owner of each changed record, until the future is dropped.
+    pub(super) async fn watch(&self, notifier: &Notifier) {
+        let sink = |event: Event<Secret>| match event {
+            Event::Init => self.lock().clear(),
+            Event::Apply(record) | Event::InitApply(record) => {
+                let key = owner(&record);
+                self.lock().insert(record.name_any(), Arc::new(record));
+                if let Some(key) = key {
+                    notifier.notify(&key);
+                }
+            }
+            Event::Delete(record) => {
+                self.lock().remove(&record.name_any());
+            }
+            Event::InitDone => {}
+        };
+        let selector = format!("{SEED}={}", self.label);
+        run_watch(secrets(&self.platform), &selector, Synced::default(), sink).await;
+    }
+
+    pub(super) fn records_of(&self, key: &ObjectKey) -> Vec<Arc<Secret>> {
+        self.lock().values().filter(|record| owner(record).as_ref() == Some(key)).cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Secret>>> {
+        self.by_name.lock().ignore_poison()
+    }
+}
+
 /// Returns the key of a record's former NestedControlPlane, or `None` if the Secret is not a record.
 pub(crate) fn owner(secret: &Secret) -> Option<ObjectKey> {
     let key = ObjectKey::parse(secret.annotations().get(ORPHAN)?)?;
@@ -90,20 +140,29 @@ pub(crate) fn owner(secret: &Secret) -> Option<ObjectKey> {
 }
 
 /// Rejects the clients of a recorded orphan, or deletes its data and then its record if an administrator asked for it.
+///
+/// `host` stores the caller's control planes. `seed` is its label, unless it is the platform.
 pub(super) async fn apply_record(
     platform: &Client,
+    host: &Client,
+    seed: Option<&str>,
     tenants: &dyn NestedTenants,
     record: &Secret,
 ) -> Result<(), RuntimeError> {
     let (Some(key), Some(id)) = (owner(record), entry(record, TENANT)) else { return Ok(()) };
-    let planes = Api::<NestedControlPlane>::namespaced(platform.clone(), &key.namespace);
+    let keeps_data = record.annotations().get(DELETE_DATA).is_none_or(|value| value != "true");
+    if record.labels().get(SEED).map(String::as_str) != seed {
+        // The clients get 401 even if the Seed is unreachable.
+        return if keeps_data && !tenants.is_served(id) { reject_clients(tenants, id, record).await } else { Ok(()) };
+    }
+    let planes = Api::<NestedControlPlane>::namespaced(host.clone(), &key.namespace);
     // A restore can bring the control plane back. It then keeps its data, and only the record is deleted.
     let has_owner = planes.get_opt(&key.name).await?.is_some_and(|ncp| ncp.metadata.uid.as_deref() == Some(id));
     if !has_owner {
         if tenants.is_served(id) {
             return Err(RuntimeError::other(format!("waiting for orphan {} to stop serving", record.name_any())));
         }
-        if record.annotations().get(DELETE_DATA).is_none_or(|value| value != "true") {
+        if keeps_data {
             return reject_clients(tenants, id, record).await;
         }
         tenants.remove(id).await.map_err(RuntimeError::other)?;
