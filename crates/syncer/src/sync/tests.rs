@@ -498,9 +498,8 @@ async fn replaced_coredns_gets_the_quota_first_but_cannot_block_other_pods() {
 
 #[tokio::test(start_paused = true)]
 async fn first_pod_waits_for_coredns_only_if_it_could_take_its_quota() {
-    for (pods, cpu, waits, fits) in
-        [("1", "1", true, false), ("2", "9999", true, false), ("2", "9998", true, true), ("2", "1", false, true)]
-    {
+    // In-process clients bypass quota admission, so only the syncer's own check of the Pod count can reject a Pod.
+    for (pods, cpu, waits, fits) in [("1", "1", true, false), ("2", "9998", true, true), ("2", "1", false, true)] {
         let fixture = Fixture::without_clusters(1 << 30, pods).await;
         let busy = fixture.api("v-busy");
         fixture.add_cluster("v-busy");
