@@ -6,10 +6,8 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use crate::artifacts;
-use crate::run::{low_priority, output, root, run, target_dir};
-
-/// The flags of the Kubernetes build, whose compiled packages the suites reuse.
-const BUILD_FLAGS: [&str; 2] = ["-trimpath", "-mod=readonly"];
+use crate::assets::go;
+use crate::run::{output, root, run, target_dir};
 
 /// A Go module with one package of tests, named by its directory.
 pub(crate) struct GoSuite(pub(crate) &'static str);
@@ -19,7 +17,7 @@ impl GoSuite {
     pub(crate) fn lint(&self) -> Result<()> {
         let unformatted = output(Command::new("gofmt").arg("-l").arg(self.sources()))?;
         ensure!(unformatted.is_empty(), "run `gofmt -w` on:\n{unformatted}");
-        run(self.go().arg("vet").args(BUILD_FLAGS))
+        run(self.go().arg("vet"))
     }
 
     /// Compiles the suite and returns its executable.
@@ -28,7 +26,7 @@ impl GoSuite {
         if artifacts::is_prebuilt() {
             return Ok(suite);
         }
-        run(self.go().args(["test", "-c", "-vet=off", "-ldflags=-s -w"]).args(BUILD_FLAGS).arg("-o").arg(&suite))?;
+        run(self.go().args(["test", "-c", "-vet=off", "-ldflags=-s -w"]).arg("-o").arg(&suite))?;
         Ok(suite)
     }
 
@@ -37,8 +35,6 @@ impl GoSuite {
     }
 
     fn go(&self) -> Command {
-        let mut command = low_priority("go");
-        command.current_dir(self.sources()).env("GOWORK", "off").env("GOFLAGS", "");
-        command
+        go::command(&self.sources())
     }
 }

@@ -131,17 +131,14 @@ pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
     NETWORK_POLICIES.build(dir)?;
     build_cluster_api(dir)?;
     CERT_MANAGER.build(dir)?;
-    let mut go = CERT_MANAGER.go(&root().join("tests/kube").join(CERT_MANAGER.dir));
-    let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", CERT_MANAGER.versioned]))?;
-    let manifests = Path::new(module.trim()).join("deploy");
+    let manifests = CERT_MANAGER.source()?.join("deploy");
     run(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(manifests).arg(dir.join("cert-manager")))
 }
 
 impl Module {
     fn build(&self, dir: &Path) -> Result<()> {
-        let sources = root().join("tests/kube").join(self.dir);
         let read = |name: &str| {
-            let path = sources.join(name);
+            let path = self.module_dir().join(name);
             std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
         };
         let expected = read("go.mod")? + &read("go.sum")?;
@@ -150,7 +147,7 @@ impl Module {
         if all_exist && std::fs::read_to_string(&stamp).is_ok_and(|built| built == expected) {
             return Ok(());
         }
-        let version = output(self.go(&sources).args(["list", "-m", "-f", "{{.Version}}", self.versioned]))?;
+        let version = output(self.go().args(["list", "-m", "-f", "{{.Version}}", self.versioned]))?;
         let version = version.trim();
         for (name, package) in self.programs {
             info(&format!("building {name} {version} from its Go modules; the first time takes minutes"));
@@ -158,28 +155,33 @@ impl Module {
             let flags = format!("-ldflags={}", linker_flags(version));
             let verb: &[&str] =
                 if name.split('.').any(|part| part == "test") { &["test", "-c", "-vet=off"] } else { &["build"] };
-            run(self
-                .go(&sources)
-                .args(verb)
-                .args(["-trimpath", "-mod=readonly", &flags, "-o"])
-                .arg(&out)
-                .arg(package))?;
+            run(self.go().args(verb).args([&flags, "-o"]).arg(&out).arg(package))?;
         }
         std::fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
     }
 
     /// Returns the directory of the versioned dependency in Go's module cache.
     fn source(&self) -> Result<PathBuf> {
-        let mut go = self.go(&root().join("tests/kube").join(self.dir));
-        Ok(output(go.args(["list", "-m", "-f", "{{.Dir}}", self.versioned]))?.trim().into())
+        Ok(output(self.go().args(["list", "-m", "-f", "{{.Dir}}", self.versioned]))?.trim().into())
     }
 
-    fn go(&self, sources: &Path) -> Command {
-        let mut command = low_priority("go");
-        // A parent `go.work` file or the user's flags could select different sources.
-        command.current_dir(sources).env("GOWORK", "off").env("GOFLAGS", "");
-        command
+    fn module_dir(&self) -> PathBuf {
+        root().join("tests/kube").join(self.dir)
     }
+
+    fn go(&self) -> Command {
+        command(&self.module_dir())
+    }
+}
+
+/// Returns a `go` command for the module in `dir`. All builds use the same flags, so that they share compiled packages.
+pub(crate) fn command(dir: &Path) -> Command {
+    let mut command = low_priority("go");
+    // A parent `go.work` file or the user's flags could select different sources.
+    command.current_dir(dir).env("GOWORK", "off").env("GOFLAGS", "-trimpath -mod=readonly -gcflags=all=-dwarf=false");
+    // Together with the omitted debug information, fewer garbage collections save a quarter of the compiler's time.
+    command.env("GOGC", "400").env("GOMEMLIMIT", "2GiB");
+    command
 }
 
 /// Builds kwok into `dir`, writes its stages without delays to `stages.yaml`, and returns `dir`.
@@ -187,9 +189,8 @@ pub(super) fn build_kwok(dir: &Path) -> Result<PathBuf> {
     let kwok =
         Module { dir: "kwok", versioned: "sigs.k8s.io/kwok", programs: &[("kwok", "sigs.k8s.io/kwok/cmd/kwok")] };
     kwok.build(dir)?;
-    let mut go = kwok.go(&root().join("tests/kube").join(kwok.dir));
-    let module = output(go.args(["list", "-m", "-f", "{{.Dir}}", kwok.versioned]))?;
-    let read = |stage| std::fs::read_to_string(format!("{}/kustomize/stage/{stage}.yaml", module.trim()));
+    let module = kwok.source()?;
+    let read = |stage| std::fs::read_to_string(module.join(format!("kustomize/stage/{stage}.yaml")));
     let stages = ["node/fast/node-initialize", "pod/fast/pod-ready", "pod/fast/pod-delete"].map(read);
     let stages = stages.into_iter().collect::<Result<Vec<_>, _>>().context("cannot read kwok's stages")?;
     std::fs::write(dir.join("stages.yaml"), stages.join("---\n"))?;
