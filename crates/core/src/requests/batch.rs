@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::jiff::Timestamp;
 
 use super::binding::Binding;
-use super::forecast::{Destination, destination};
+use super::forecast::{Destination, feasible_destination};
 use super::plan::Plan;
 use super::queue::QueueOrder;
 use super::request::{adopt, decide_placed, patch_tenants, prefix_for, tenant};
@@ -189,7 +189,8 @@ fn classify(
     if !is_unbound {
         return Batchability::NotSchedulable;
     }
-    let destination = destination(snapshot, request, now);
+    // A batch holds the cache's write lock, and can pass thousands of refused requests. It must not explain them.
+    let Some(destination) = feasible_destination(snapshot, request, now) else { return Batchability::NotSchedulable };
     let joins = match &destination {
         Destination::Existing { cluster, requirements } => snapshot
             .clusters

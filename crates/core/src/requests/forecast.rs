@@ -155,11 +155,33 @@ pub(crate) enum Destination {
 
 /// Schedules an unbound request. The request does not need a name.
 pub(crate) fn destination(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Destination {
-    let mut requirements = match snapshot.resolve(request) {
-        Ok(requirements) => Box::new(requirements),
-        Err(refusal) => return Destination::Refused(refusal),
-    };
-    match snapshot.place(request, &requirements, now) {
+    match snapshot.resolve(request) {
+        Ok(requirements) => {
+            let placement = snapshot.place(request, &requirements, now);
+            destination_of(snapshot, request, Box::new(requirements), placement)
+        }
+        Err(refusal) => Destination::Refused(refusal),
+    }
+}
+
+/// Works like [`destination`], but returns `None` instead of explaining a refusal.
+pub(crate) fn feasible_destination(
+    snapshot: &Snapshot,
+    request: &ClusterRequest,
+    now: Timestamp,
+) -> Option<Destination> {
+    let requirements = snapshot.resolve(request).ok()?;
+    let placement = snapshot.place_if_feasible(request, &requirements, now)?;
+    Some(destination_of(snapshot, request, Box::new(requirements), placement))
+}
+
+fn destination_of(
+    snapshot: &Snapshot,
+    request: &ClusterRequest,
+    mut requirements: Box<Aggregated>,
+    placement: Placement,
+) -> Destination {
+    match placement {
         Placement::None(refusal) => Destination::Refused(refusal),
         Placement::Existing { cluster } => {
             let profile = snapshot.cluster(&cluster).and_then(|cluster| snapshot.profile_of(cluster));

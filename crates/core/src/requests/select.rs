@@ -3,19 +3,22 @@
 mod explain;
 mod mismatch;
 mod offers;
+mod refusal;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names;
-use allotment_api::reasons::{ConditionType, CopyReason, FindingReason, RequestReason};
+use allotment_api::reasons::{ConditionType, FindingReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use k8s_openapi::jiff::Timestamp;
 
+use self::refusal::Obstacle;
+pub use self::refusal::Refusal;
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::copies::starts_from;
-use super::findings::{Audience, Findings, Unmet};
+use super::findings::{Audience, Unmet};
 use super::limits::is_from_operator;
 use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, provisioning_start, running_version};
@@ -46,34 +49,6 @@ pub enum Placement {
     },
     /// No candidate fits.
     None(Refusal),
-}
-
-/// The explanation for a request that is not granted.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Refusal {
-    /// The reason code, which also determines whether the request is `Denied` or `Pending`.
-    pub reason: RequestReason,
-    /// The human-readable message.
-    pub message: String,
-    /// The unmet requirements of each candidate.
-    pub findings: Findings,
-}
-
-impl Refusal {
-    /// Returns the value of `status.reason`. For a copy of a snapshot, it can be more specific than [`Self::reason`].
-    pub fn reason_code(&self) -> &'static str {
-        self.findings.copy_reason.map_or(self.reason.as_str(), CopyReason::as_str)
-    }
-
-    fn plain(reason: RequestReason, message: String) -> Self {
-        Refusal { reason, message, findings: Findings::default() }
-    }
-
-    /// Creates a refusal caused by the given Purposes, before any candidate is evaluated.
-    fn of_purposes(finding: FindingReason, reason: RequestReason, message: String, purposes: &[&str]) -> Self {
-        let unmet = purposes.iter().map(|name| (finding, (*name).to_owned()));
-        Refusal { reason, message, findings: Findings::without_candidate(unmet.collect()) }
-    }
 }
 
 /// The inputs of a search for a Cluster.
@@ -187,52 +162,47 @@ impl Snapshot {
         now: Timestamp,
         audience: Audience<'_>,
     ) -> Placement {
+        self.search(request, requirements, now, |search| {
+            let choice = self.choose(request, search);
+            choice.unwrap_or_else(|obstacle| Placement::None(self.refusal(obstacle, search, audience)))
+        })
+    }
+
+    /// Works like [`Snapshot::place`], but returns `None` for a refusal. It skips the findings, whose cost grows with
+    /// the number of Clusters.
+    pub(crate) fn place_if_feasible(
+        &self,
+        request: &ClusterRequest,
+        requirements: &Aggregated,
+        now: Timestamp,
+    ) -> Option<Placement> {
+        self.search(request, requirements, now, |search| self.choose(request, search).ok())
+    }
+
+    fn search<T>(
+        &self,
+        request: &ClusterRequest,
+        requirements: &Aggregated,
+        now: Timestamp,
+        run: impl FnOnce(&Search<'_>) -> T,
+    ) -> T {
         let purposes: BTreeSet<String> = request.spec.purposes.iter().cloned().collect();
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
-        let search = Search { purposes: &purposes, requirements, from, copy_of: self.snapshot_uid_of(request), now };
-        if let Some(cluster) = self.best_existing(&search) {
-            return Placement::Existing { cluster };
+        run(&Search { purposes: &purposes, requirements, from, copy_of: self.snapshot_uid_of(request), now })
+    }
+
+    fn choose(&self, request: &ClusterRequest, search: &Search<'_>) -> Result<Placement, Obstacle> {
+        if let Some(cluster) = self.best_existing(search) {
+            return Ok(Placement::Existing { cluster });
         }
-        let full = purposes.iter().find_map(|name| self.purpose_is_full(name));
-        match (self.best_profile(requirements, Consumer::Request(from), &[]), full) {
-            (Some((provider, profile, chosen)), None) => match self.purpose_needing_operator(request) {
-                None => Placement::New { provider, profile, version: chosen.text },
-                Some(purpose) => {
-                    let message = format!(
-                        "no existing Cluster can accept the request, and only operators can create the Clusters of \
-                         Purpose {purpose:?}; ask an operator to request one"
-                    );
-                    let (finding, reason) = (FindingReason::NotOpened, RequestReason::Scheduling);
-                    Placement::None(Refusal::of_purposes(finding, reason, message, &[purpose.as_str()]))
-                }
-            },
-            (Some(_), Some((purpose, count))) => {
-                let (message, mismatch) = self.lasting_mismatch(&search).unwrap_or_else(|| {
-                    let message = format!(
-                        "no existing Cluster can accept the request, and Purpose {purpose:?} has reached its \
-                         maxClusters limit (current count: {count}); wait for capacity or ask an operator to raise \
-                         the limit"
-                    );
-                    (message, Vec::new())
-                });
-                let findings = self.findings(&search, audience, Some(&purpose), mismatch);
-                Placement::None(Refusal { reason: RequestReason::MaxClustersReached, message, findings })
-            }
-            (None, _) if self.full_profiles(requirements, from).next().is_some() => {
-                let reason = RequestReason::MaxClustersReached;
-                let message = "no existing Cluster can accept the request, and every matching profile has reached its \
-                 maxClusters limit; waiting for a Cluster to be deleted";
-                let findings = self.findings(&search, audience, None, Vec::new());
-                Placement::None(Refusal { reason, message: message.to_owned(), findings })
-            }
-            (None, _) => {
-                let (reason, message) = self.closest_mismatch(requirements, from);
-                Placement::None(Refusal {
-                    reason,
-                    message,
-                    findings: self.findings(&search, audience, None, Vec::new()),
-                })
-            }
+        let best = self.best_profile(search.requirements, Consumer::Request(search.from), &[]);
+        let (provider, profile, chosen) = best.ok_or(Obstacle::NoProfile)?;
+        if let Some((purpose, count)) = search.purposes.iter().find_map(|name| self.purpose_is_full(name)) {
+            return Err(Obstacle::PurposeIsFull { purpose, count });
+        }
+        match self.purpose_needing_operator(request) {
+            Some(purpose) => Err(Obstacle::NeedsOperator { purpose: purpose.to_owned() }),
+            None => Ok(Placement::New { provider, profile, version: chosen.text }),
         }
     }
 

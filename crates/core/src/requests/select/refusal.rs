@@ -1,0 +1,84 @@
+//! The reason, message and findings of a request that gets no Cluster.
+
+use allotment_api::reasons::{CopyReason, FindingReason, RequestReason};
+
+use super::Search;
+use crate::requests::findings::{Audience, Findings};
+use crate::requests::snapshot::Snapshot;
+
+/// The explanation for a request that is not granted.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Refusal {
+    /// The reason code, which also determines whether the request is `Denied` or `Pending`.
+    pub reason: RequestReason,
+    /// The human-readable message.
+    pub message: String,
+    /// The unmet requirements of each candidate.
+    pub findings: Findings,
+}
+
+impl Refusal {
+    /// Returns the value of `status.reason`. For a copy of a snapshot, it can be more specific than [`Self::reason`].
+    pub fn reason_code(&self) -> &'static str {
+        self.findings.copy_reason.map_or(self.reason.as_str(), CopyReason::as_str)
+    }
+
+    pub(super) fn plain(reason: RequestReason, message: String) -> Self {
+        Refusal { reason, message, findings: Findings::default() }
+    }
+
+    /// Creates a refusal caused by the given Purposes, before any candidate is evaluated.
+    pub(super) fn of_purposes(
+        finding: FindingReason,
+        reason: RequestReason,
+        message: String,
+        purposes: &[&str],
+    ) -> Self {
+        let unmet = purposes.iter().map(|name| (finding, (*name).to_owned()));
+        Refusal { reason, message, findings: Findings::without_candidate(unmet.collect()) }
+    }
+}
+
+/// The cause that prevents a new Cluster for a request that no existing one can accept.
+pub(super) enum Obstacle {
+    NoProfile,
+    PurposeIsFull { purpose: String, count: usize },
+    NeedsOperator { purpose: String },
+}
+
+impl Snapshot {
+    pub(super) fn refusal(&self, obstacle: Obstacle, search: &Search<'_>, audience: Audience<'_>) -> Refusal {
+        let Search { requirements, from, .. } = *search;
+        match obstacle {
+            Obstacle::NeedsOperator { purpose } => {
+                let message = format!(
+                    "no existing Cluster can accept the request, and only operators can create the Clusters of \
+                     Purpose {purpose:?}; ask an operator to request one"
+                );
+                Refusal::of_purposes(FindingReason::NotOpened, RequestReason::Scheduling, message, &[&purpose])
+            }
+            Obstacle::PurposeIsFull { purpose, count } => {
+                let (message, mismatch) = self.lasting_mismatch(search).unwrap_or_else(|| {
+                    let message = format!(
+                        "no existing Cluster can accept the request, and Purpose {purpose:?} has reached its \
+                         maxClusters limit (current count: {count}); wait for capacity or ask an operator to raise \
+                         the limit"
+                    );
+                    (message, Vec::new())
+                });
+                let findings = self.findings(search, audience, Some(&purpose), mismatch);
+                Refusal { reason: RequestReason::MaxClustersReached, message, findings }
+            }
+            Obstacle::NoProfile => {
+                let (reason, message) = if self.full_profiles(requirements, from).next().is_some() {
+                    let message = "no existing Cluster can accept the request, and every matching profile has reached \
+                                   its maxClusters limit; waiting for a Cluster to be deleted";
+                    (RequestReason::MaxClustersReached, message.to_owned())
+                } else {
+                    self.closest_mismatch(requirements, from)
+                };
+                Refusal { reason, message, findings: self.findings(search, audience, None, Vec::new()) }
+            }
+        }
+    }
+}
