@@ -1,6 +1,7 @@
 //! Implements logical control planes as storage tenants of the in-process API server.
 
 mod follower;
+mod owner_marker;
 mod record;
 mod shared;
 
@@ -226,6 +227,17 @@ impl NestedTenants for LogicalTenants {
         self.index.hosted_by(host).into_iter().filter(|(id, _)| self.is_served(id)).collect()
     }
 
+    async fn store_owner(&self, id: &str, host: &str, owner: &ObjectKey) -> Result<(), TenantError> {
+        owner_marker::ensure(self.server.store().as_ref(), id, host, owner).await
+    }
+
+    async fn unserved_for(&self, host: &str) -> Result<Vec<(String, ObjectKey)>, TenantError> {
+        let store = self.server.store().as_ref();
+        let mut tenants = store.tenants().await.map_err(failed)?;
+        tenants.retain(|tenant| !tenant.is_hidden() && self.server.tenant(tenant).is_none());
+        owner_marker::hosted_by(store, &tenants, host).await
+    }
+
     async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError> {
         if source == target || self.is_served(source) || self.is_served(target) {
             return Err(failed("an API server is still running, so the data cannot be copied yet"));
@@ -240,6 +252,10 @@ impl NestedTenants for LogicalTenants {
         store.commit(Write::Instantiate { tenant: target.clone(), template }).await.map_err(failed)?;
         let source = StorageTenant::logical(source);
         for (resource, _) in store.resources(&source).await.map_err(failed)? {
+            // The target's reconcile writes its own marker, possibly during the copy.
+            if resource.as_str() == owner_marker::RESOURCE {
+                continue;
+            }
             let scope = Scope { tenant: source.clone(), resource, namespace: None };
             let page = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.map_err(failed)?;
             for batch in page.entries.chunks(MAX_CONCURRENT_COPIES) {

@@ -296,6 +296,14 @@ impl NestedTenants for SharedTenants {
         self.local.served_for(host)
     }
 
+    async fn store_owner(&self, id: &str, host: &str, owner: &ObjectKey) -> Result<(), TenantError> {
+        self.local.store_owner(id, host, owner).await
+    }
+
+    async fn unserved_for(&self, host: &str) -> Result<Vec<(String, ObjectKey)>, TenantError> {
+        self.local.unserved_for(host).await
+    }
+
     async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError> {
         // The copy starts only if neither is served here, which then holds for all replicas.
         self.follower.sync(source).await?;

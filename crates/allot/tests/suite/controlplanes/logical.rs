@@ -6,6 +6,7 @@ use std::time::Duration;
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, names};
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::AccessRequest;
+use allotment_store::{Embedded, Key, Options, Resource, Store as _, Tenant, Write};
 use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -22,8 +23,8 @@ use crate::access::is_granted;
 use crate::agent::fixture::{Garden, secret_text};
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
-    embedded_only, external_in_soak, retry_forbidden, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, client_without_retries, code, create,
+    create_namespace, embedded_only, external_in_soak, retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::quotas::{add, fill};
 
@@ -202,6 +203,42 @@ async fn orphan_rejects_clients_after_a_restart_and_keeps_its_data_until_it_is_d
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     check_orphan_lifecycle(&env, server, &client(&env.kubeconfig()).await, 1).await;
+}
+
+#[tokio::test]
+async fn control_plane_deleted_while_the_server_is_stopped_becomes_an_orphan() {
+    embedded_only!("the test deletes the control plane in the embedded store");
+    let env = TestEnv::new();
+    let check = |line: &str, expect: &str| {
+        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), 0, expect)
+    };
+    let server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let (deleted, asleep) = (Plane::create(&admin, "deleted").await, Plane::create(&admin, "asleep").await);
+    asleep.set(ComponentKind::Etcd, json!({"replicas": 0})).await;
+    let uid = deleted.api.get("deleted").await.expect("an NCP").uid().expect("a UID");
+    server.kill();
+
+    let dir = env.data().join("store");
+    let store = Embedded::open(&dir, Options::default()).await.expect("the store opens");
+    let resource = Resource::new("nestedcontrolplanes", names::GROUP);
+    let key = Key { tenant: Tenant::platform(), resource, namespace: "default".into(), name: "deleted".into() };
+    let expect = store.get(&key).await.expect("the read succeeds").expect("the NCP is stored").revision;
+    store.commit(Write::Delete { key, expect, last: None }).await.expect("the write succeeds");
+    store.close().await;
+
+    let server = Server::start(&env).await;
+    eventually("the orphan is listed", async || check("list", "").contains("default/deleted")).await;
+    // The orphan's serving certificate is lost, so use its path and the platform's certificate.
+    let by_path = client_without_retries(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig")).await;
+    assert_eq!(code(get(&by_path, &format!("/clusters/{uid}/api")).await), 401);
+    assert!(!check("list", "").contains("default/asleep"));
+    let id = check("list -o name", "n-").trim().to_owned();
+    check(&format!("delete {id}"), "Deleted the data of NestedControlPlane default/deleted");
+    check("list", "No orphans found");
+    server.kill();
+    let report = allotment_store::check(&dir).await.expect("an intact store");
+    assert_eq!(report.tenants, 2, "the platform and the sleeping control plane keep their data");
 }
 
 #[tokio::test]

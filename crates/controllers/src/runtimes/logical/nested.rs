@@ -19,7 +19,7 @@ use allotment_macros::async_impl;
 use allotment_pki::{
     CaBundle, CertificatePair, KeySource as _, PkiError, PrivateKey, PublicKey, RandomKeys, ServiceAccountKeys,
 };
-use futures::future::join;
+use futures::future::join3;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::Client;
 
@@ -32,6 +32,9 @@ use crate::providers::kubeconfig::UntrustedKubeconfig;
 
 /// How often the runtime checks the store's health and the usage of each control plane.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Delay before each attempt to scan the store for orphans. The scan skips the tenants that have started by then.
+const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The host of the control planes that the platform API stores.
 const PLATFORM_HOST: &str = "platform";
@@ -131,7 +134,25 @@ impl NestedLogicalRuntime {
 
     /// Takes over the control planes that an earlier leader left served. Their reconcile stops those that were deleted.
     fn adopt_served(&self, notifier: &Notifier) {
-        for (uid, key) in self.host.iter().flat_map(|host| self.tenants.served_for(host)) {
+        if let Some(host) = &self.host {
+            self.adopt(self.tenants.served_for(host), notifier);
+        }
+    }
+
+    /// Takes over the control planes that only the store knows, because they sleep or were deleted before this start.
+    async fn adopt_unserved(&self, notifier: &Notifier) {
+        let Some(host) = &self.host else { return };
+        loop {
+            tokio::time::sleep(SCAN_INTERVAL).await;
+            match self.tenants.unserved_for(host).await {
+                Ok(planes) => return self.adopt(planes, notifier),
+                Err(error) => tracing::warn!(%error, "failed to list the stored control planes, retrying"),
+            }
+        }
+    }
+
+    fn adopt(&self, planes: Vec<(String, ObjectKey)>, notifier: &Notifier) {
+        for (uid, key) in planes {
             self.lock().entry(uid).or_insert_with(|| {
                 notifier.notify(&key);
                 Applied::new(key)
@@ -244,7 +265,7 @@ impl Runtime for NestedLogicalRuntime {
                 seed.watch(&notifier).await;
             }
         };
-        join(watch, self.run_probes(&notifier)).await;
+        join3(watch, self.run_probes(&notifier), self.adopt_unserved(&notifier)).await;
     }
 
     async fn prepare(&self, plane: &ControlPlane, _service: Option<&Service>) -> Result<Network, RuntimeError> {
@@ -270,6 +291,10 @@ impl Runtime for NestedLogicalRuntime {
                 }
                 if let Some(host) = &self.host {
                     self.tenants.set_host(&plane.uid, host);
+                    // A store that rejects writes must still serve reads. The next reconcile retries.
+                    if let Err(error) = self.tenants.store_owner(&plane.uid, host, &plane.key()).await {
+                        tracing::warn!(object = %plane.key(), %error, "failed to store the owner marker");
+                    }
                 }
             }
             ComponentKind::Etcd => return Ok(data_loss()),
@@ -354,7 +379,7 @@ impl Runtime for NestedLogicalRuntime {
             Some(seed) => (&seed.platform, Some(seed.label.as_str()), seed.records_of(key)),
             None => (host, None, stored.to_vec()),
         };
-        let mut result = pending.store(platform, seed, self.tenants.as_ref(), key).await;
+        let mut result = pending.store(platform, host, seed, self.tenants.as_ref(), key).await;
         for record in &stored {
             let applied = nested_orphans::apply_record(platform, host, seed, self.tenants.as_ref(), record).await;
             result = result.and(applied);

@@ -1,7 +1,8 @@
 //! Records the data of NestedControlPlanes that were deleted without their finalizer, and deletes it on request.
 //!
-//! A record is a Secret in `allot-planes`. It is written only after the deletion, so that other control planes cost
-//! nothing. It keeps the serving certificate, without which a client would fail its handshake instead of getting 401.
+//! A record is a Secret in `allot-planes`. It is written only after the deletion. It keeps the serving certificate, if
+//! the runtime had loaded it, because a client would otherwise fail its handshake instead of getting 401. The runtime
+//! finds a deletion that it missed through [`NestedTenants::unserved_for`].
 //!
 //! All records are on the platform. Only the runtime of the former host deletes data, because no other can confirm that
 //! the control plane is gone.
@@ -37,7 +38,7 @@ const SEED: &str = "controlplane.allotment.dev/seed";
 pub(super) struct PendingRecords(Mutex<BTreeMap<String, Secret>>);
 
 impl PendingRecords {
-    /// Adds a record. `serving` is the Secret with the API server's certificate.
+    /// Adds a record, unless the tenant has one. `serving` is the Secret with the API server's certificate.
     pub(super) fn add(&self, key: &ObjectKey, id: &str, version: &str, serving: Option<&Secret>) {
         let name = record_name(id);
         let mut data = serving.and_then(|secret| secret.data.clone()).unwrap_or_default();
@@ -52,7 +53,7 @@ impl PendingRecords {
             annotations: Some([(ORPHAN.to_owned(), key.to_string())].into()),
             ..ObjectMeta::default()
         };
-        self.lock().insert(id.to_owned(), Secret { metadata, data: Some(data), ..Secret::default() });
+        self.lock().entry(id.to_owned()).or_insert(Secret { metadata, data: Some(data), ..Secret::default() });
     }
 
     pub(super) fn owners(&self) -> Vec<ObjectKey> {
@@ -63,6 +64,7 @@ impl PendingRecords {
     pub(super) async fn store(
         &self,
         platform: &Client,
+        host: &Client,
         seed: Option<&str>,
         tenants: &dyn NestedTenants,
         key: &ObjectKey,
@@ -71,6 +73,7 @@ impl PendingRecords {
             record.labels_mut().extend(seed.map(|seed| (SEED.to_owned(), seed.to_owned())));
             let id = entry(&record, TENANT).unwrap_or_default();
             if tenants.has_storage(id).await.map_err(RuntimeError::other)?
+                && !has_owner(host, key, id).await?
                 && let Err(error) = Writer::new(MANAGER).create(&secrets(platform), &record).await
                 && !is_conflict(&error)
             {
@@ -155,10 +158,8 @@ pub(super) async fn apply_record(
         // The clients get 401 even if the Seed is unreachable.
         return if keeps_data && !tenants.is_served(id) { reject_clients(tenants, id, record).await } else { Ok(()) };
     }
-    let planes = Api::<NestedControlPlane>::namespaced(host.clone(), &key.namespace);
     // A restore can bring the control plane back. It then keeps its data, and only the record is deleted.
-    let has_owner = planes.get_opt(&key.name).await?.is_some_and(|ncp| ncp.metadata.uid.as_deref() == Some(id));
-    if !has_owner {
+    if !has_owner(host, &key, id).await? {
         if tenants.is_served(id) {
             return Err(RuntimeError::other(format!("waiting for orphan {} to stop serving", record.name_any())));
         }
@@ -168,6 +169,12 @@ pub(super) async fn apply_record(
         tenants.remove(id).await.map_err(RuntimeError::other)?;
     }
     records::delete(&secrets(platform), record).await.map_err(RuntimeError::other)
+}
+
+/// Checks whether the tenant's control plane exists. It reads from the API server, because the cache may be stale.
+async fn has_owner(host: &Client, key: &ObjectKey, id: &str) -> Result<bool, kube::Error> {
+    let planes = Api::<NestedControlPlane>::namespaced(host.clone(), &key.namespace);
+    Ok(planes.get_opt(&key.name).await?.is_some_and(|ncp| ncp.metadata.uid.as_deref() == Some(id)))
 }
 
 async fn reject_clients(tenants: &dyn NestedTenants, id: &str, record: &Secret) -> Result<(), RuntimeError> {

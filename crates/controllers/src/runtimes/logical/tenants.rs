@@ -128,6 +128,18 @@ pub trait NestedTenants: Tenants {
         Vec::new()
     }
 
+    /// Stores the tenant's host and NestedControlPlane with its data, for [`NestedTenants::unserved_for`].
+    #[doc(hidden)]
+    async fn store_owner(&self, _id: &str, _host: &str, _owner: &ObjectKey) -> Result<(), TenantError> {
+        Ok(())
+    }
+
+    /// Returns the ID and the NestedControlPlane of each tenant with this host that is stored but not served.
+    #[doc(hidden)]
+    async fn unserved_for(&self, _host: &str) -> Result<Vec<(String, ObjectKey)>, TenantError> {
+        Ok(Vec::new())
+    }
+
     /// Replaces the key space of `target` with a copy of `source`. Fails if either is served, or the source is empty.
     async fn copy_storage(&self, source: &str, target: &str) -> Result<(), TenantError>;
 
