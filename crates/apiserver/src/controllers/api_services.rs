@@ -117,7 +117,7 @@ async fn publish_authentication(client: &Client) -> Result<(), ReconcileError> {
     }
 }
 
-fn core_key(resource: &str, namespace: &str, name: &str) -> ObjectKey {
+pub(super) fn core_key(resource: &str, namespace: &str, name: &str) -> ObjectKey {
     ObjectKey { resource: Resource::new(resource, ""), namespace: Arc::from(namespace), name: Arc::from(name) }
 }
 

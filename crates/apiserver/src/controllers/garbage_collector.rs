@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::metadata::{FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
-use allotment_machinery::object::metadata_mut;
 use allotment_store::Resource;
 
+use super::aggregated_listing::Listing;
 use super::client::{Client, Object, ReconcileError, retain};
 use super::graph::{self, ObjectKey, Owner};
 use super::index::{has_finalizer, may_be_deleting, uid};
-use super::{SharedIndex, api_services};
+use super::{SharedIndex, aggregated_dependents, api_services};
 use crate::endpoints::Propagation;
 use crate::registry::Kind;
 
@@ -26,6 +26,26 @@ pub(super) enum OwnerState {
     Waiting,
     /// The owner's kind is unknown, belongs to an aggregated API, or cannot own this object.
     Unknown,
+}
+
+/// The state of an object's own dependents. The greatest value applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Dependents {
+    Absent,
+    Present,
+    /// A dependent is terminating and waits for the garbage collector.
+    Waiting,
+}
+
+/// The change to make to a dependent.
+#[derive(Debug)]
+pub(super) enum Action<'a> {
+    Keep,
+    /// Remove the references with these UIDs.
+    RemoveOwners(Vec<&'a str>),
+    /// Unblock the owners, because an ownership cycle would deadlock.
+    Unblock,
+    Delete(Propagation),
 }
 
 /// Deletes a dependent that has no owner left. Otherwise removes its references to deleted owners.
@@ -49,45 +69,69 @@ pub(super) async fn reconcile_dependent(
     let owners = graph::owners(metadata);
     let mut found = Vec::with_capacity(owners.len());
     for owner in &owners {
-        found.push(match (classify_owner(client, owner, key).await?, aggregated) {
+        found.push(match (classify_owner(client, owner, &key.namespace).await?, aggregated) {
             (OwnerState::Unknown, Some((known, state))) if known == owner => state,
             (state, _) => state,
         });
     }
-    let any = |state: OwnerState| found.contains(&state);
-    if owners.is_empty() || any(OwnerState::Unknown) && !any(OwnerState::Dangling) && !any(OwnerState::Waiting) {
-        return Ok(());
-    }
-    if any(OwnerState::Solid) || any(OwnerState::Unknown) {
-        let stale: Vec<&str> = owners
-            .iter()
-            .zip(&found)
-            .filter(|(_, found)| matches!(found, OwnerState::Dangling | OwnerState::Waiting))
-            .map(|(owner, _)| &*owner.uid)
-            .collect();
-        return if stale.is_empty() { Ok(()) } else { client.update(&object, without_owners(&object, &stale)).await };
-    }
-    let tenant = &client.tenant().tenant;
-    let dependents: Vec<ObjectKey> = index.lock().dependents(tenant, object.uid());
-    let propagation = if any(OwnerState::Waiting) && !dependents.is_empty() {
-        // Unblock the owners, because an ownership cycle would deadlock.
-        if index.lock().is_any_waiting(tenant, &dependents) {
-            client.update(&object, without_blocking(&object)).await?;
-            return Err(ReconcileError::Conflict);
+    match decide_dependent(metadata, &owners, &found, || stored_dependents(client, index, object.uid())) {
+        Action::Keep => Ok(()),
+        Action::RemoveOwners(stale) => update_metadata(client, &object, without_owners(metadata, &stale)).await,
+        Action::Unblock => {
+            update_metadata(client, &object, without_blocking(metadata)).await?;
+            Err(ReconcileError::Conflict)
         }
-        Propagation::Foreground
-    } else if has_finalizer(metadata, FINALIZER_ORPHAN) {
-        Propagation::Orphan
-    } else if has_finalizer(metadata, FINALIZER_FOREGROUND) {
-        Propagation::Foreground
-    } else {
-        Propagation::Background
-    };
-    client.delete(&object.entry, Some(propagation)).await
+        Action::Delete(propagation) => client.delete(&object.entry, Some(propagation)).await,
+    }
 }
 
-/// Classifies an owner reference by reading the owner from the store.
-async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -> Result<OwnerState, ReconcileError> {
+/// Decides what to do with a dependent that is not terminating. `found` has the state of each of its `owners`.
+pub(super) fn decide_dependent<'a>(
+    metadata: &Map,
+    owners: &'a [Owner],
+    found: &[OwnerState],
+    dependents: impl FnOnce() -> Dependents,
+) -> Action<'a> {
+    let stale: Vec<&str> = owners
+        .iter()
+        .zip(found)
+        .filter(|(_, found)| matches!(found, OwnerState::Dangling | OwnerState::Waiting))
+        .map(|(owner, _)| &*owner.uid)
+        .collect();
+    if stale.is_empty() {
+        return Action::Keep;
+    }
+    if stale.len() < owners.len() {
+        return Action::RemoveOwners(stale);
+    }
+    match found.contains(&OwnerState::Waiting).then(dependents) {
+        Some(Dependents::Waiting) => Action::Unblock,
+        Some(Dependents::Present) => Action::Delete(Propagation::Foreground),
+        _ if has_finalizer(metadata, FINALIZER_ORPHAN) => Action::Delete(Propagation::Orphan),
+        _ if has_finalizer(metadata, FINALIZER_FOREGROUND) => Action::Delete(Propagation::Foreground),
+        _ => Action::Delete(Propagation::Background),
+    }
+}
+
+/// Returns the state of the dependents that the owner with this UID has in the store.
+pub(super) fn stored_dependents(client: &Client, index: &SharedIndex, uid: &str) -> Dependents {
+    let (tenant, index) = (&client.tenant().tenant, index.lock());
+    let keys = index.dependents(tenant, uid);
+    if keys.is_empty() {
+        Dependents::Absent
+    } else if index.is_any_waiting(tenant, &keys) {
+        Dependents::Waiting
+    } else {
+        Dependents::Present
+    }
+}
+
+/// Classifies an owner reference by reading the owner from the store. `namespace` is that of the dependent.
+pub(super) async fn classify_owner(
+    client: &Client,
+    owner: &Owner,
+    namespace: &Arc<str>,
+) -> Result<OwnerState, ReconcileError> {
     let (group, version) = owner.api_version.split_once('/').unwrap_or(("", &owner.api_version));
     let registry = client.tenant().registry();
     let found = registry.kinds().find(|kind| kind.group == group && kind.kind == owner.kind);
@@ -95,10 +139,10 @@ async fn classify_owner(client: &Client, owner: &Owner, dependent: &ObjectKey) -
         return Ok(OwnerState::Unknown);
     };
     // A cluster-scoped object cannot have a namespaced owner.
-    if kind.namespaced && dependent.namespace.is_empty() {
+    if kind.namespaced && namespace.is_empty() {
         return Ok(OwnerState::Unknown);
     }
-    let namespace = if kind.namespaced { Arc::clone(&dependent.namespace) } else { Arc::from("") };
+    let namespace = if kind.namespaced { Arc::clone(namespace) } else { Arc::from("") };
     let key = ObjectKey { resource: kind.resource(), namespace, name: Arc::from(&*owner.name) };
     let Some(found) = client.entry(&key).await?.filter(|found| uid(found, &found.body()) == &*owner.uid) else {
         let is_elsewhere = may_be_aggregated(client, kind, version).await?;
@@ -137,12 +181,16 @@ pub(super) async fn reconcile_owner(
     let Some(object) = client.get(key).await? else { return Ok(()) };
     let Some(metadata) = object.metadata().filter(|_| object.is_deleting()) else { return Ok(()) };
     match release_dependents(client, index, object.uid(), metadata).await? {
-        Some(finalizer) => client.remove_finalizer(&object, finalizer).await,
+        Some(finalizer) => {
+            let listing = Box::pin(Listing::read(client)).await?;
+            Box::pin(aggregated_dependents::release(client, index, &listing, object.uid(), finalizer)).await?;
+            client.remove_finalizer(&object, finalizer).await
+        }
         None => client.finish_deletion(&object).await,
     }
 }
 
-/// Orphans the dependents of a terminating owner, or checks that none blocks it. Returns the finalizer to remove.
+/// Orphans a terminating owner's stored dependents, or checks that none blocks it. Returns the finalizer to remove.
 pub(super) async fn release_dependents(
     client: &Client,
     index: &SharedIndex,
@@ -153,11 +201,11 @@ pub(super) async fn release_dependents(
     if has_finalizer(metadata, FINALIZER_ORPHAN) {
         let dependents = index.lock().dependents(tenant, uid);
         for dependent in dependents {
-            if let Some(dependent) = client.get(&dependent).await? {
-                let content = without_owners(&dependent, &[uid]);
-                if content != dependent.content {
-                    client.update(&dependent, content).await?;
-                }
+            let Some(dependent) = client.get(&dependent).await? else { continue };
+            let Some(current) = dependent.metadata() else { continue };
+            let desired = without_owners(current, &[uid]);
+            if desired != *current {
+                update_metadata(client, &dependent, desired).await?;
             }
         }
         return Ok(Some(FINALIZER_ORPHAN));
@@ -168,36 +216,39 @@ pub(super) async fn release_dependents(
     let blocking = index.lock().blocking(tenant, uid);
     for dependent in blocking {
         // The index may be stale, so confirm that the dependent exists and still blocks.
-        if client.get(&dependent).await?.is_some_and(|found| blocks(&found, uid)) {
+        if client.get(&dependent).await?.is_some_and(|found| found.metadata().is_some_and(|it| blocks(it, uid))) {
             return Ok(None);
         }
     }
     Ok(Some(FINALIZER_FOREGROUND))
 }
 
-fn blocks(dependent: &Object, owner: &str) -> bool {
-    let owners = dependent.metadata().map(graph::owners).unwrap_or_default();
-    owners.iter().any(|reference| &*reference.uid == owner && reference.blocks)
+/// Returns whether a dependent with this metadata blocks the foreground deletion of the owner with this UID.
+pub(super) fn blocks(metadata: &Map, owner: &str) -> bool {
+    graph::owners(metadata).iter().any(|reference| &*reference.uid == owner && reference.blocks)
 }
 
-/// Returns the object without the owner references that have these UIDs.
-fn without_owners(object: &Object, uids: &[&str]) -> Map {
-    let mut content = object.content.clone();
-    if let Some(metadata) = metadata_mut(&mut content) {
-        let named = |value: &Value| value.get("uid").and_then(Value::as_str).is_some_and(|uid| uids.contains(&uid));
-        retain(metadata, "ownerReferences", |value| !named(value));
-    }
-    content
+/// Returns the metadata without the owner references that have these UIDs.
+pub(super) fn without_owners(metadata: &Map, uids: &[&str]) -> Map {
+    let mut metadata = metadata.clone();
+    let named = |value: &Value| value.get("uid").and_then(Value::as_str).is_some_and(|uid| uids.contains(&uid));
+    retain(&mut metadata, "ownerReferences", |value| !named(value));
+    metadata
 }
 
-/// Returns the object with `blockOwnerDeletion` set to false on every owner reference.
-fn without_blocking(object: &Object) -> Map {
-    let mut content = object.content.clone();
-    let owners = metadata_mut(&mut content).and_then(|metadata| metadata.get_mut("ownerReferences"));
-    for owner in owners.and_then(Value::as_array_mut).into_iter().flatten() {
+/// Returns the metadata with `blockOwnerDeletion` set to false on every owner reference.
+pub(super) fn without_blocking(metadata: &Map) -> Map {
+    let mut metadata = metadata.clone();
+    for owner in metadata.get_mut("ownerReferences").and_then(Value::as_array_mut).into_iter().flatten() {
         if let Some(owner) = owner.as_object_mut() {
             owner.insert("blockOwnerDeletion", false);
         }
     }
-    content
+    metadata
+}
+
+async fn update_metadata(client: &Client, object: &Object, metadata: Map) -> Result<(), ReconcileError> {
+    let mut content = object.content.clone();
+    content.insert("metadata", metadata);
+    client.update(object, content).await
 }

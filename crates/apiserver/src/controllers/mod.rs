@@ -14,6 +14,8 @@
 //! - A panic in a worker counts as a failed reconcile. Only the watch task modifies the index, and a panic there ends
 //!   the process.
 
+mod aggregated_dependents;
+mod aggregated_listing;
 mod aggregated_owners;
 mod api_services;
 mod client;
@@ -25,6 +27,7 @@ mod graph;
 mod index;
 mod kubernetes_service;
 mod namespaces;
+mod orphaned_owners;
 mod queue;
 mod rollouts;
 #[cfg(test)]

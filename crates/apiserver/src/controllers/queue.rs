@@ -43,7 +43,7 @@ pub(super) enum Work {
     CrdNames(Arc<str>),
     /// The conditions of all APIServices.
     ApiServices,
-    /// The owners in all aggregated APIs.
+    /// The owners and dependents in all aggregated APIs.
     AggregatedOwners,
     /// A service account token Secret.
     TokenSecret(ObjectKey),

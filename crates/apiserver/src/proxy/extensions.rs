@@ -89,6 +89,12 @@ pub(super) async fn serve(cx: &Context, parts: &Parts, body: RequestBody) -> Res
 
 /// Returns the groups and versions of the available APIServices, in order of preference.
 pub(crate) async fn available_versions(cx: &Context) -> Result<Vec<(String, String)>, ApiError> {
+    let versions = registered_versions(cx).await?.into_iter();
+    Ok(versions.filter_map(|(group, version, is_available)| is_available.then_some((group, version))).collect())
+}
+
+/// Returns the group, version and availability of each aggregated API, in order of preference.
+pub(crate) async fn registered_versions(cx: &Context) -> Result<Vec<(String, String, bool)>, ApiError> {
     if cx.server.pod_host(&cx.tenant.tenant).is_none() {
         return Ok(Vec::new());
     }
@@ -100,13 +106,13 @@ pub(crate) async fn available_versions(cx: &Context) -> Result<Vec<(String, Stri
         let api_service = Object::new(json::parse(&entry.body()).unwrap_or_default());
         let spec = api_service.field("spec");
         let (group, version) = (spec.text("group"), spec.text("version"));
-        if spec.has("service") && api_service.is("Available") && is_free(cx, group, version) {
+        if spec.has("service") && is_free(cx, group, version) {
             let priority = Reverse((spec.int("groupPriorityMinimum"), spec.int("versionPriority")));
-            found.push((priority, group.to_owned(), version.to_owned()));
+            found.push((priority, group.to_owned(), version.to_owned(), api_service.is("Available")));
         }
     }
     found.sort();
-    Ok(found.into_iter().map(|(_, group, version)| (group, version)).collect())
+    Ok(found.into_iter().map(|(_, group, version, is_available)| (group, version, is_available)).collect())
 }
 
 /// Checks that the server behind the `spec` of an APIService responds to discovery.
@@ -169,6 +175,12 @@ impl Extension {
     pub(crate) async fn patch(&self, cx: &Context, path: &str, patch: &Value) -> Result<(), ApiError> {
         let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
         successful(with_timeout(self.exchange(cx, request, json_body(patch), 0)).await?).map(drop)
+    }
+
+    /// Deletes an object with these DeleteOptions.
+    pub(crate) async fn delete(&self, cx: &Context, path: &str, options: &Value) -> Result<(), ApiError> {
+        let request = Request::delete(path).header(CONTENT_TYPE, "application/json");
+        successful(with_timeout(self.exchange(cx, request, json_body(options), 0)).await?).map(drop)
     }
 
     /// Sends a request without a body, and returns the JSON of a successful response.

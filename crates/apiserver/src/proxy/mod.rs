@@ -27,7 +27,9 @@ use crate::server::{Context, PodHost};
 use crate::status::ApiError;
 
 pub(crate) use backend::{Backend, ServicePort};
-pub(crate) use extensions::{Extension, Unavailable, available_versions, check_availability, delete_content};
+pub(crate) use extensions::{
+    Extension, Unavailable, available_versions, check_availability, delete_content, registered_versions,
+};
 pub(crate) use front_proxy::authentication_data;
 
 /// A request that a Pod or its host responds to.

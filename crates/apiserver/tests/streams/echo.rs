@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use allotment_apiserver::server::PodStream;
-use allotment_machinery::json::Value;
+use allotment_machinery::json::{self, Value};
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::request::Parts;
@@ -27,6 +27,8 @@ pub(super) const FAREWELL: &[u8] = b"bye";
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 /// The status and body of the response to each URI.
 type Replies = Arc<Mutex<BTreeMap<String, (u16, String)>>>;
+/// The body of a request, once the server has echoed it.
+type Echoed = Arc<OnceLock<Bytes>>;
 
 /// A server that echoes an upgraded connection or a request's body. A header `x-reply-NAME` sets a header of the
 /// response, and `follow=true` or `watch=true` keeps the response open. It has discovery for `example.com/v1`.
@@ -82,6 +84,13 @@ impl EchoServer {
         self.requests.lock().expect("not poisoned").iter().find(|head| head.uri == uri).cloned().expect("a request")
     }
 
+    /// Returns the JSON that the server echoed for the first request with this method and `uri`.
+    pub(super) fn body_of(&self, method: &str, uri: &str) -> Option<Value> {
+        let requests = self.requests.lock().expect("not poisoned");
+        let head = requests.iter().find(|head| head.method == method && head.uri == uri)?;
+        json::parse(head.extensions.get::<Echoed>()?.get()?).ok()
+    }
+
     pub(super) fn last_request(&self) -> Option<Parts> {
         self.requests.lock().expect("not poisoned").last().cloned()
     }
@@ -94,6 +103,8 @@ async fn respond(
     tasks: TaskTracker,
 ) -> Result<Response<Body>, Infallible> {
     let upgrade = hyper::upgrade::on(&mut request);
+    let echoed = Echoed::default();
+    request.extensions_mut().insert(Arc::clone(&echoed));
     let (head, body) = request.into_parts();
     log.lock().expect("not poisoned").push(head.clone());
     let mut response = Response::builder().header("x-server", "echo");
@@ -126,7 +137,8 @@ async fn respond(
             r#"{"resources": [{"name": "widgets", "namespaced": true, "verbs": ["deletecollection"]}]}"#,
         ))
     } else {
-        Body::new(Full::new(body.collect().await.expect("a body").to_bytes()))
+        let bytes = body.collect().await.expect("a body").to_bytes();
+        Body::new(Full::new(echoed.get_or_init(|| bytes).clone()))
     };
     Ok(response.body(body).expect("a response"))
 }

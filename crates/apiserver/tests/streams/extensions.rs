@@ -17,6 +17,8 @@ const API_SERVICES: &str = "apis/apiregistration.k8s.io/v1/apiservices";
 const API_SERVICE: &str = "/clusters/virtual/apis/apiregistration.k8s.io/v1/apiservices/v1.example.com";
 const AUTHENTICATION: &str = "api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication";
 const WIDGETS: &str = "/clusters/virtual/apis/example.com/v1/namespaces/default/widgets";
+const LIST: &str = "/apis/example.com/v1/widgets?limit=100";
+const ORPHANED: &str = "/clusters/virtual/api/v1/namespaces/kube-system/configmaps/allotment-orphaned-owners";
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
 
 impl Cluster {
@@ -55,6 +57,25 @@ impl Cluster {
         format!("{CORE}/configmaps/{name}")
     }
 
+    /// Creates a ConfigMap, and returns its path and a blocking reference to it.
+    async fn owner(&self, name: &str) -> (String, Value) {
+        let created = self.fixture.create(&format!("{CORE}/configmaps"), json!({"metadata": {"name": name}})).await;
+        let reference = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name,
+            "uid": (created.text(&["metadata", "uid"])), "blockOwnerDeletion": true});
+        (format!("{CORE}/configmaps/{name}"), reference)
+    }
+
+    /// Starts a poll of the aggregated APIs by changing the APIService.
+    async fn start_poll(&self, priority: i64) {
+        assert_eq!(self.fixture.patch(API_SERVICE, &json!({"spec": {"versionPriority": priority}})).await.code, 200);
+    }
+
+    /// Waits for a write of a Widget, and returns its body.
+    async fn wait_for_write(&self, server: &EchoServer, method: &str, name: &str) -> Value {
+        self.fixture.wait_for(API_SERVICE, |_| server.body_of(method, &widget_path(name)).is_some()).await;
+        server.body_of(method, &widget_path(name)).expect("a request")
+    }
+
     async fn wait_for_owners(&self, path: &str, count: usize) {
         self.fixture
             .wait_for(path, |it| it.code == 200 && it.body.list("metadata.ownerReferences").len() == count)
@@ -73,6 +94,38 @@ impl Cluster {
         let body = text(self.send("GET", &format!("{CLUSTER}/apis"), &[("accept", AGGREGATED)], "").await).await;
         (json::parse(body.as_bytes()).expect("JSON").text("kind").to_owned(), body.contains("example.com/v1"))
     }
+}
+
+fn widget_path(name: &str) -> String {
+    format!("/apis/example.com/v1/namespaces/default/widgets/{name}")
+}
+
+/// Returns a Widget whose name is also its UID.
+fn owned_widget(name: &str, owners: &[&Value]) -> Value {
+    let owners: Vec<Value> = owners.iter().copied().cloned().collect();
+    json!({"metadata": {"namespace": "default", "name": name, "uid": name, "resourceVersion": "7",
+        "ownerReferences": owners}})
+}
+
+fn reference_to(api_version: &str, kind: &str, name: &str) -> Value {
+    json!({"apiVersion": api_version, "kind": kind, "name": name, "uid": name})
+}
+
+/// Makes the server list these Widgets.
+fn serve_widgets(server: &EchoServer, items: &[Value]) {
+    server.reply(LIST, 200, &json!({"items": (items.to_vec())}));
+    serve_discovery(server);
+}
+
+fn serve_discovery(server: &EchoServer) {
+    let verbs = json!(["delete", "get", "list", "patch"]);
+    let resource = json!({"name": "widgets", "kind": "Widget", "namespaced": true, "verbs": verbs});
+    server.reply("/apis/example.com/v1", 200, &json!({"resources": [resource]}));
+}
+
+/// Returns the patch that sets the owner references of an [`owned_widget`].
+fn owners_patch(name: &str, owners: Value) -> Value {
+    json!({"metadata": {"uid": name, "resourceVersion": "7", "ownerReferences": owners}})
 }
 
 #[tokio::test]
@@ -220,6 +273,98 @@ async fn collects_only_the_dependents_of_deleted_aggregated_owners() {
     for name in ["foreground", "orphan"] {
         assert_eq!(server.request_for(&widget(name)).method, "PATCH");
     }
+}
+
+#[tokio::test]
+async fn collects_only_the_aggregated_dependents_of_deleted_owners() {
+    let cluster = Cluster::start().await;
+    let (server, (_, live)) = (cluster.extension().await, cluster.owner("live").await);
+    let deleted = reference_to("v1", "ConfigMap", "deleted");
+    let [failing, removed] = ["failing", "removed"].map(|name| reference_to("example.com/v1", "Widget", name));
+    server.reply(&widget_path("failing"), 503, &Value::Null);
+    server.reply(&widget_path("removed"), 404, &json!({"reason": "NotFound", "details": {"name": "removed"}}));
+    let widgets = [
+        owned_widget("kept", &[&live]),
+        owned_widget("unproven", &[&failing]),
+        owned_widget("shared", &[&live, &deleted]),
+        owned_widget("garbage", &[&deleted, &removed]),
+    ];
+    serve_widgets(&server, &widgets);
+    cluster.start_poll(99).await;
+
+    let options = cluster.wait_for_write(&server, "DELETE", "garbage").await;
+    assert_eq!(options.field("preconditions"), &json!({"uid": "garbage", "resourceVersion": "7"}));
+    assert_eq!(options.text("propagationPolicy"), "Background");
+    assert_eq!(server.body_of("PATCH", &widget_path("shared")), Some(owners_patch("shared", json!([live]))));
+    for name in ["kept", "unproven", "shared"] {
+        assert_eq!(server.body_of("DELETE", &widget_path(name)), None, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn orphan_deletion_removes_the_references_of_aggregated_dependents_first() {
+    let cluster = Cluster::start().await;
+    let (server, (path, owner)) = (cluster.extension().await, cluster.owner("owner").await);
+    serve_widgets(&server, &[owned_widget("child", &[&owner])]);
+    // The list is fixed, so a poll after the deletion of the owner would see a stale reference.
+    cluster.fixture.patch(&path, &json!({"metadata": {"finalizers": ["example.com/hold"]}})).await;
+    cluster.fixture.delete(&format!("{path}?propagationPolicy=Orphan")).await;
+    cluster.fixture.wait_for(&path, |it| it.body.list("metadata.finalizers").len() == 1).await;
+    assert_eq!(server.body_of("PATCH", &widget_path("child")), Some(owners_patch("child", Value::Null)));
+    assert_eq!(cluster.fixture.get(ORPHANED).await.code, 404);
+}
+
+#[tokio::test]
+async fn foreground_deletion_waits_for_aggregated_dependents() {
+    let cluster = Cluster::start().await;
+    let (server, (path, owner)) = (cluster.extension().await, cluster.owner("owner").await);
+    serve_widgets(&server, &[owned_widget("child", &[&owner])]);
+    cluster.fixture.delete(&format!("{path}?propagationPolicy=Foreground")).await;
+    cluster.wait_for_write(&server, "DELETE", "child").await;
+    // Only an owner that still waits causes another list.
+    serve_widgets(&server, &[owned_widget("late", &[&owner])]);
+    cluster.wait_for_write(&server, "DELETE", "late").await;
+    assert_eq!(cluster.fixture.get(&path).await.code, 200);
+    serve_widgets(&server, &[]);
+    cluster.fixture.wait_for(&path, |it| it.code == 404).await;
+}
+
+#[tokio::test]
+async fn aggregated_owner_orphans_its_aggregated_dependents() {
+    let cluster = Cluster::start().await;
+    let (server, mut owner) = (cluster.extension().await, owned_widget("owner", &[]));
+    owner.set("metadata.deletionTimestamp", "2020-01-01T00:00:00Z");
+    owner.set("metadata.finalizers", json!(["orphan"]));
+    serve_widgets(&server, &[owner, owned_widget("child", &[&reference_to("example.com/v1", "Widget", "owner")])]);
+    cluster.start_poll(99).await;
+    assert!(cluster.wait_for_write(&server, "PATCH", "owner").await.list("metadata.finalizers").is_empty());
+    assert_eq!(server.body_of("PATCH", &widget_path("child")), Some(owners_patch("child", Value::Null)));
+}
+
+#[tokio::test]
+async fn incomplete_list_neither_blocks_deletions_nor_loses_orphans() {
+    let cluster = Cluster::start().await;
+    let server = cluster.extension().await;
+    let (orphan, foreground) = (cluster.owner("orphan").await, cluster.owner("foreground").await);
+    let widgets = [owned_widget("kept", &[&orphan.1]), owned_widget("garbage", &[&foreground.1])];
+    server.reply(LIST, 200, &json!({"metadata": {"continue": "next"}, "items": (widgets.to_vec())}));
+    server.reply(&format!("{LIST}&continue=next"), 500, &Value::Null);
+    serve_discovery(&server);
+    for (path, policy) in [(&orphan.0, "Orphan"), (&foreground.0, "Foreground")] {
+        cluster.fixture.delete(&format!("{path}?propagationPolicy={policy}")).await;
+        cluster.fixture.wait_for(path, |it| it.code == 404).await;
+    }
+    assert_eq!(server.body_of("DELETE", &widget_path("garbage")), None);
+
+    serve_widgets(&server, &widgets);
+    cluster.start_poll(99).await;
+    cluster.wait_for_write(&server, "DELETE", "garbage").await;
+    assert_eq!(server.body_of("PATCH", &widget_path("kept")), Some(owners_patch("kept", Value::Null)));
+    assert_eq!(server.body_of("DELETE", &widget_path("kept")), None);
+
+    serve_widgets(&server, &[]);
+    cluster.start_poll(98).await;
+    cluster.fixture.wait_for(ORPHANED, |it| it.code == 200 && !it.body.has("data")).await;
 }
 
 #[tokio::test]
