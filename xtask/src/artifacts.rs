@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
 
-use crate::run::{cargo, executable, output, root};
+use crate::run::{cargo, executable, output, root, run, step, target_dir};
 use crate::runner::results_dir;
 
 /// No test runs the benchmarks, and Clippy checks them.
@@ -70,6 +70,12 @@ pub(crate) fn program(name: &str) -> Result<PathBuf> {
     };
     let program = built.iter().find(|artifact| !artifact.profile.test && artifact.target.name == name);
     Ok(program.with_context(|| format!("the test build has no program {name}"))?.executable.clone())
+}
+
+/// Builds all programs with the release profile, and returns their directory.
+pub(crate) fn release_programs() -> Result<PathBuf> {
+    step("release build", || run(cargo().args(["build", "--locked", "--release", "--workspace", "--bins"])))?;
+    Ok(std::path::absolute(target_dir())?.join("release"))
 }
 
 /// Returns every test executable.

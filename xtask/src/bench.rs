@@ -13,8 +13,8 @@ use serde::Deserialize;
 
 use self::results::{Outcome, Report, Saved};
 use crate::release::archive::sha256;
-use crate::run::{all, cargo, info, output, root, run, step, target_dir};
-use crate::{assets, baseline, node};
+use crate::run::{all, info, output, root, run, step, target_dir};
+use crate::{artifacts, assets, baseline, node};
 
 /// `cargo xtask bench`
 #[derive(Args)]
@@ -56,8 +56,7 @@ struct Binaries {
 
 /// Runs the selected benchmarks one after another. A failure does not stop the others.
 pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
-    step("release build", || run(cargo().args(["build", "--locked", "--release", "--workspace", "--bins"])))?;
-    let bench = absolute(target_dir())?.join("release/allotment-bench");
+    let bench = artifacts::release_programs()?.join("allotment-bench");
     let benchmarks = select(&bench, &arguments.names)?;
     let is_full = arguments.names.is_empty() && std::env::var_os("ALLOT_BENCH_PERCENT").is_none();
     let baseline = match std::env::var_os("ALLOT_BASELINE") {

@@ -2,7 +2,7 @@
 //!
 //! A Rust test joins a part with `#[ignore = "soak(PART): reason"]`. Every part sets `ALLOTMENT_SOAK`.
 
-use std::ops::Range;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
@@ -10,14 +10,17 @@ use clap::ValueEnum;
 use crate::checks::{cargo_job, compiling_task, task};
 use crate::runner::{Job, Plan, Weight};
 use crate::rust_tests::{self, Mode, Programs, Test, add_node_tests};
-use crate::{assets, cgroup_v2, conformance};
+use crate::{artifacts, assets, cgroup_v2, conformance};
 
 const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
 const JOB_TIMEOUT_MINUTES: u64 = 180;
-const SEEDS_PER_PART: u64 = 500;
-const SEEDS_PER_JOB: usize = 50;
+const SEEDS: usize = 2_000;
+const SEEDS_PER_JOB: usize = 200;
+/// The scenarios of the simulation, and the distance between their seeds. The last two are slow.
+const SCENARIOS: [(&str, usize); 5] =
+    [("requests", 1), ("catalog", 1), ("placement", 1), ("chain", 10), ("virtual", 5)];
 /// The names that a test can give in its `#[ignore]` attribute.
-const TEST_PARTS: [&str; 6] = ["slow", "bootstrap", "bugs", "seeds", "node", "versions"];
+const TEST_PARTS: [&str; 5] = ["slow", "bootstrap", "bugs", "node", "versions"];
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Part {
@@ -29,14 +32,8 @@ pub(crate) enum Part {
     Bootstrap,
     /// Searches 1,000 simulation seeds for each injected bug
     Bugs,
-    /// Simulation seeds 1 to 500
-    Seeds1,
-    /// Simulation seeds 501 to 1,000
-    Seeds2,
-    /// Simulation seeds 1,001 to 1,500
-    Seeds3,
-    /// Simulation seeds 1,501 to 2,000
-    Seeds4,
+    /// 2,000 simulation seeds, in a release build
+    Seeds,
     /// All tests on a real kubelet, worker nodes in both modes, and the chart with Helm 3 and on etcd
     Node,
     /// All conformance tests, in a virtual cluster, on local nodes and on the test node
@@ -72,17 +69,12 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
         let tests = tests.iter().filter(|test| test.soak_part() == part && !test.needs_node());
         tests.flat_map(|test| rust_tests::jobs(&[test], &MODES, programs)).collect()
     };
-    let seeds =
-        |index: u64| seed_jobs(index * SEEDS_PER_PART + 1..(index + 1) * SEEDS_PER_PART + 1, || jobs_of(Some("seeds")));
     let jobs = match part {
         Part::Cases => jobs_of(None),
         Part::Slow => jobs_of(Some("slow")),
         Part::Bootstrap => jobs_of(Some("bootstrap")),
         Part::Bugs => jobs_of(Some("bugs")),
-        Part::Seeds1 => seeds(0),
-        Part::Seeds2 => seeds(1),
-        Part::Seeds3 => seeds(2),
-        Part::Seeds4 => seeds(3),
+        Part::Seeds => seed_jobs()?,
         Part::Node => add_node_jobs(plan, tests).map(|()| Vec::new())?,
         Part::Conformance => conformance::add_job(plan, &[]).map(|()| Vec::new())?,
         Part::CgroupV2 => cgroup_v2::add_job(plan).map(|()| Vec::new())?,
@@ -102,16 +94,18 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
     Ok(())
 }
 
-fn seed_jobs(seeds: Range<u64>, scenarios: impl Fn() -> Vec<Job>) -> Vec<Job> {
+/// A debug build would need more than ten CPU hours for these seeds.
+fn seed_jobs() -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
-    for from in seeds.step_by(SEEDS_PER_JOB) {
-        for mut job in scenarios() {
-            job.name += &format!(" from {from}");
-            job.command.env("FROM", from.to_string()).env("SEEDS", SEEDS_PER_JOB.to_string());
-            jobs.push(job);
+    let simulation = artifacts::release_programs()?.join("allotment-sim");
+    for first in (1..=SEEDS).step_by(SEEDS_PER_JOB) {
+        for (scenario, step) in SCENARIOS {
+            let (last, mut command) = (first + SEEDS_PER_JOB - 1, Command::new(&simulation));
+            command.args(["check", scenario, &first.to_string(), &last.to_string(), &format!("--step={step}")]);
+            jobs.push(Job::new(format!("simulation {scenario}, seeds {first} to {last}"), Weight::Core, command));
         }
     }
-    jobs
+    Ok(jobs)
 }
 
 fn add_node_jobs(plan: &mut Plan, tests: &[Test]) -> Result<()> {

@@ -9,12 +9,6 @@ const SEEDS: u64 = 6;
 const REGRESSION_SEEDS: [u64; 1] = [35];
 /// The seeds of the slow scenario with virtual clusters in a normal test run.
 const VIRTUAL_SEEDS: [u64; 1] = [10];
-/// Number of seeds in a soak test.
-const SOAK: u64 = 2_000;
-
-fn env_number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
 
 #[expect(clippy::print_stderr, reason = "prints the violations of every failing seed")]
 fn check_seeds(seeds: impl Iterator<Item = u64>, run: impl Fn(u64) -> Outcome) {
@@ -28,7 +22,7 @@ fn check_seeds(seeds: impl Iterator<Item = u64>, run: impl Fn(u64) -> Outcome) {
     }
     assert!(
         failed.is_empty(),
-        "seeds {failed:?} failed; reproduce one with: cargo run -p allotment-sim --example seed -- N"
+        "seeds {failed:?} failed; reproduce one with: cargo run -p allotment-sim -- trace SCENARIO SEED"
     );
 }
 
@@ -43,42 +37,13 @@ fn catalog_invariants_hold_under_faults() {
 }
 
 #[test]
-#[ignore = "soak(seeds): takes hours"]
-fn request_invariants_hold_for_thousands_of_seeds() {
-    let from = env_number("FROM", 1);
-    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate(seed, None));
-}
-
-#[test]
-#[ignore = "soak(seeds): takes hours"]
-fn catalog_invariants_hold_for_thousands_of_seeds() {
-    let from = env_number("FROM", 1);
-    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_catalog(seed, None));
-}
-
-#[test]
 fn placement_invariants_hold_under_faults() {
     check_seeds(1..=SEEDS / 3, |seed| simulate_placement(seed, None));
 }
 
 #[test]
-#[ignore = "soak(seeds): takes hours"]
-fn placement_invariants_hold_for_thousands_of_seeds() {
-    let from = env_number("FROM", 1);
-    check_seeds(from..from + env_number("SEEDS", SOAK), |seed| simulate_placement(seed, None));
-}
-
-#[test]
 fn chain_invariants_hold_under_faults() {
     check_seeds(1..=SEEDS / 2, |seed| simulate_chain(seed, None));
-}
-
-#[test]
-#[ignore = "soak(seeds): takes hours"]
-fn chain_invariants_hold_for_a_tenth_of_thousands_of_seeds() {
-    let from = env_number("FROM", 1);
-    // A seed of this scenario takes as long as ten of the others.
-    check_seeds((from..from + env_number("SEEDS", SOAK)).step_by(10), |seed| simulate_chain(seed, None));
 }
 
 #[test]
@@ -91,13 +56,6 @@ fn syncer_invariants_hold_under_faults() {
 fn seed_determines_trace_of_the_syncer() {
     let (first, second) = (simulate_virtual(2, None).trace, simulate_virtual(2, None).trace);
     assert_eq!(first.difference(&second), None);
-}
-
-#[test]
-#[ignore = "soak(seeds): takes hours"]
-fn syncer_invariants_hold_for_a_fifth_of_thousands_of_seeds() {
-    let from = env_number("FROM", 1);
-    check_seeds((from..from + env_number("SEEDS", SOAK)).step_by(5), |seed| simulate_virtual(seed, None));
 }
 
 #[test]

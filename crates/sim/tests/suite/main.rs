@@ -1,6 +1,6 @@
 //! Simulation runs with and without injected bugs.
 //!
-//! Reproduce a failing seed with `cargo run -p allotment-sim --example seed -- N`.
+//! Reproduce a failing seed with `cargo run -p allotment-sim -- trace SCENARIO SEED`.
 
 mod clean;
 mod controlplanes;

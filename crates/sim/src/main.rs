@@ -1,0 +1,99 @@
+//! Runs the simulation outside the test harness, so that a release build can check thousands of seeds.
+
+use std::panic::catch_unwind;
+use std::process::ExitCode;
+
+use allotment_sim::{
+    Bug, Outcome, SyncerBug, simulate, simulate_catalog, simulate_chain, simulate_placement, simulate_virtual,
+};
+use clap::{Parser, ValueEnum};
+
+/// Runs the deterministic simulation of the platform
+#[derive(Parser)]
+enum Command {
+    /// Print the trace and the violations of one seed
+    Trace {
+        scenario: Scenario,
+        seed: u64,
+        /// A bug to inject, such as LostUpdate
+        bug: Option<String>,
+    },
+    /// Run a range of seeds, and print the violations of those that fail
+    Check {
+        scenario: Scenario,
+        first: u64,
+        last: u64,
+        /// The distance between two seeds
+        #[arg(long, default_value = "1")]
+        step: std::num::NonZeroUsize,
+    },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Scenario {
+    Requests,
+    Catalog,
+    Placement,
+    Chain,
+    Virtual,
+}
+
+fn main() -> ExitCode {
+    let result = match Command::parse() {
+        Command::Trace { scenario, seed, bug } => trace(scenario, seed, bug.as_deref()),
+        Command::Check { scenario, first, last, step } => check(scenario, (first..=last).step_by(step.get()).collect()),
+    };
+    result.map_or_else(
+        |message| {
+            eprintln!("{message}");
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
+
+fn trace(scenario: Scenario, seed: u64, bug: Option<&str>) -> Result<(), String> {
+    let outcome = scenario.run(seed, bug)?;
+    outcome.trace.lines.iter().for_each(|line| println!("{line}"));
+    verdict(&outcome)
+}
+
+fn check(scenario: Scenario, seeds: Vec<u64>) -> Result<(), String> {
+    let fails = |seed: &u64| {
+        let result = catch_unwind(|| verdict(&scenario.run(*seed, None)?));
+        let result = result.unwrap_or_else(|_| Err("the simulation panicked".to_owned()));
+        result.inspect_err(|message| eprintln!("seed {seed}: {message}")).is_err()
+    };
+    let failed: Vec<u64> = seeds.iter().copied().filter(fails).collect();
+    if seeds.is_empty() {
+        return Err("the range has no seeds; the first must not exceed the last".to_owned());
+    }
+    if !failed.is_empty() {
+        return Err(format!("seeds {failed:?} failed; reproduce one with the command `trace`"));
+    }
+    println!("the invariants hold for {} seeds", seeds.len());
+    Ok(())
+}
+
+fn verdict(outcome: &Outcome) -> Result<(), String> {
+    if outcome.violations.is_empty() { Ok(()) } else { Err(outcome.violations.join("\n")) }
+}
+
+impl Scenario {
+    fn run(self, seed: u64, bug: Option<&str>) -> Result<Outcome, String> {
+        let platform_bug = || find_bug(&Bug::ALL, bug);
+        Ok(match self {
+            Scenario::Requests => simulate(seed, platform_bug()?),
+            Scenario::Catalog => simulate_catalog(seed, platform_bug()?),
+            Scenario::Placement => simulate_placement(seed, platform_bug()?),
+            Scenario::Chain => simulate_chain(seed, platform_bug()?),
+            Scenario::Virtual => simulate_virtual(seed, find_bug(&SyncerBug::ALL, bug)?),
+        })
+    }
+}
+
+fn find_bug<B: Copy + std::fmt::Debug>(bugs: &[B], name: Option<&str>) -> Result<Option<B>, String> {
+    let Some(name) = name else { return Ok(None) };
+    let bug = bugs.iter().find(|bug| format!("{bug:?}") == name);
+    Ok(Some(*bug.ok_or_else(|| format!("unknown bug {name}; this scenario has {bugs:?}"))?))
+}
