@@ -8,6 +8,9 @@ use allotment_sim::{
 };
 use clap::{Parser, ValueEnum};
 
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// Runs the deterministic simulation of the platform
 #[derive(Parser)]
 enum Command {
