@@ -43,7 +43,10 @@ impl Scope<'_> {
             (None, _) => {}
             (Some((pod, references)), Some(copy)) => return self.follow(source, pod.clone(), &references, copy).await,
             (Some((pod, _)), None) if has_started(pod) || pod.is_terminating() => self.finish(pod).await?,
-            (Some((pod, _)), None) if stale.is_some() || pod.has("spec.schedulingGates") || is_finished(pod) => {}
+            (Some(_), None) if stale.is_some() => {}
+            (Some((pod, _)), None) if pod.has("spec.schedulingGates") || is_finished(pod) => {
+                self.delete_tokens(source).await?;
+            }
             (Some((pod, references)), None) => return self.start(source, pod, &references).await,
         }
         Ok(Next::Change)
@@ -62,11 +65,13 @@ impl Scope<'_> {
             Err(error) => {
                 let names = [std::slice::from_ref(source), &references.sources].concat();
                 match self.rejection(error, pod.namespace(), &names) {
-                    Ok(message) => self.delete_tokens(source).await.map(|()| message)?,
+                    Ok(message) => message,
                     Err(error) => return Err(self.report_outage(pod, error).await),
                 }
             }
         };
+        // The tokens of this attempt, or of an earlier Pod with this name, would take the cluster's quota.
+        self.delete_tokens(source).await?;
         self.tenant.set_status(Kind::Pod, pod, status::of_waiting(pod, &message, self.now())).await?;
         Ok(self.report_rejection(source, pod, &message).await)
     }
@@ -113,10 +118,7 @@ impl Scope<'_> {
         dns.and(data).and(tokens)?;
         let mut desired = match self.render(pod, true).await? {
             Ok(desired) => desired,
-            Err(obstacle) => {
-                self.delete_tokens(&Source::of(Kind::Pod, pod)).await?;
-                return Ok(Some(obstacle.to_string()));
-            }
+            Err(obstacle) => return Ok(Some(obstacle.to_string())),
         };
         desired.take("spec.ephemeralContainers");
         let name = desired.text("metadata.name").to_owned();

@@ -306,6 +306,25 @@ async fn check_rollout(pods: usize) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tokens_of_a_replaced_pod_are_deleted_while_its_successor_waits() {
+    let volume = json!({"name": "data", "persistentVolumeClaim": {"claimName": "missing"}});
+    for (field, obstacle) in [("volumes", volume), ("schedulingGates", json!({"name": "example.com/gate"}))] {
+        let fixture = Fixture::new(1 << 30).await;
+        let (host, name) = (fixture.api("host"), Source::new(Kind::Pod, "default", "first").host_name());
+        let has_tokens = async || host.get(Kind::Secret, &namespace("v-busy"), &name).await.unwrap().is_some();
+        assert!(has_tokens().await);
+        // The syncer then sees the successor before the host has deleted the first copy.
+        fixture.use_burst().await;
+        fixture.delete_pod("first").await;
+        let spec = json!({"containers": [{"name": "main", "image": "app"}], field: [obstacle]});
+        let pod = json!({"metadata": {"name": "first", "namespace": "default"}, "spec": spec});
+        fixture.api("v-busy").create(Kind::Pod, pod).await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+        assert!(!fixture.has_copy("v-busy", "first") && !has_tokens().await, "{field}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn rollout_is_limited_but_faster_than_upstream_and_delays_no_neighbor_or_deletion() {
     check_rollout(40).await;
 }
