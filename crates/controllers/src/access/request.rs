@@ -424,6 +424,8 @@ impl AccessController {
                     let Some(id) = self.cluster(&cluster).as_deref().map(cluster_id) else { continue };
                     rbac::set_cluster_id(takes.iter_mut().chain(&mut gives), &id);
                     let access_uid = request.uid().unwrap_or_default();
+                    // A change that was planned from a stale cache can undo what the last check saw.
+                    self.last_checks().remove(&access_uid);
                     changed.insert(cluster.uid.clone(), (access_uid.clone(), cluster.key.clone()));
                     observation = self.change(&cluster, &admin, &access_uid, (&takes, &gives)).await?;
                 }

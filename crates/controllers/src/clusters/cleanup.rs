@@ -159,13 +159,20 @@ impl CleanupController {
         };
         let cached = in_use(self.cache.read().access_in(uid));
         // Confirm with a live read before treating an owner as inactive.
-        let active = if cached.len() < owners.len() {
+        let (active, inactive) = if cached.len() < owners.len() {
             let requests = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;
-            in_use(requests.items.iter().collect())
+            let active = in_use(requests.items.iter().collect());
+            let is_inactive = |uid: String| owners.contains(&uid) && !active.contains(&uid);
+            let inactive = requests.iter().filter(|request| request.uid().is_some_and(is_inactive));
+            let inactive: Vec<ObjectKey> = inactive.map(|request| ObjectKey::of(&request.metadata)).collect();
+            (active, inactive)
         } else {
-            cached
+            (cached, Vec::new())
         };
-        rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await?;
+        let removal = rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await;
+        // A request that was granted again meanwhile may have lost the objects that it relies on.
+        inactive.into_iter().for_each(|key| self.cache.mark_drift_of(key));
+        removal?;
         if let Some(write) = prune_leftovers(cluster, &active) {
             self.executor.apply(&write).await?;
         }

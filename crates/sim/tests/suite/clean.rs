@@ -5,8 +5,8 @@ use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulat
 /// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
 const SEEDS: u64 = 6;
 /// Seeds that once found a bug. Seed 35 found a busy loop in the API server's built-in controllers when all their
-/// workers were blocked.
-const REGRESSION_SEEDS: [u64; 1] = [35];
+/// workers were blocked. In seed 41, a sweep deleted the Role of an access that had just been granted again.
+const REGRESSION_SEEDS: [u64; 2] = [35, 41];
 /// The seeds of the slow scenario with virtual clusters in a normal test run.
 const VIRTUAL_SEEDS: [u64; 1] = [10];
 

@@ -71,7 +71,13 @@ impl RequestsCache {
             let found = state.access.iter().find(|(_, access)| access.metadata.uid.as_deref() == Some(uid));
             found.map(|(key, _)| key.clone())
         };
-        let Some(key) = self.read_consistent().and_then(|state| find(&state)) else { return };
+        if let Some(key) = self.read_consistent().and_then(|state| find(&state)) {
+            self.mark_drift_of(key);
+        }
+    }
+
+    /// Works like [`Self::mark_drift`] for a known key.
+    pub(crate) fn mark_drift_of(&self, key: ObjectKey) {
         self.write().needs_drift_check.insert(key.clone());
         self.queues.access.add(key);
     }
