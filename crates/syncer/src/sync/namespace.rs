@@ -36,6 +36,11 @@ impl Scope<'_> {
             sources.extend(self.keys(kind).await?);
             sources.extend(self.map_copies(kind, Source::of_copy).await);
         }
+        // A volume is the only trace of a claim that was deleted just before a crash.
+        let volumes = self.list(Kind::PersistentVolume, None).await?;
+        for claim in volumes.iter().map(|volume| volume.field("spec.claimRef")).filter(|claim| claim.has("name")) {
+            sources.push(Source::new(Kind::PersistentVolumeClaim, claim.text("namespace"), claim.text("name")));
+        }
         sources.iter().for_each(|source| self.enqueue(&Work::Object(source.clone())));
         for kind in [Kind::ConfigMap, Kind::Secret].into_iter().filter(|_| has_namespace) {
             let copies = self

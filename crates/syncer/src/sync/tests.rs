@@ -467,6 +467,27 @@ async fn bound_volume_outlives_a_missing_claim_but_not_a_deleted_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restart_deletes_the_volume_of_a_deleted_claim() {
+    let (fixture, kind) = (Fixture::new(1 << 30).await, Kind::PersistentVolumeClaim);
+    let (busy, copy) = (fixture.api("v-busy"), fixture.bind_claim().await);
+    let has_volume = async || {
+        sleep(Duration::from_secs(5)).await;
+        busy.get(Kind::PersistentVolume, "", "volume").await.unwrap().is_some()
+    };
+    assert!(has_volume().await);
+
+    // The syncer stops after it has deleted the copy and removed its finalizer.
+    fixture.syncer.remove(&fixture.syncer.state(&namespace("v-busy")).unwrap().cluster);
+    fixture.api("host").delete(kind, &copy, None).await.unwrap();
+    let mut claim = busy.get(kind, "default", "data").await.unwrap().unwrap().to_value();
+    claim.take("metadata.finalizers");
+    busy.delete(kind, &busy.update(kind, "", claim).await.unwrap(), None).await.unwrap();
+    assert!(has_volume().await);
+    fixture.add_cluster("v-busy");
+    assert!(!has_volume().await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn namespace_of_a_missing_cluster_stays_only_for_its_volumes() {
     let fixture = Fixture::new(1 << 30).await;
     fixture.bind_claim().await;
