@@ -64,7 +64,10 @@ fn check_namespace(model: &VirtualModel, tenants: &[String], namespace: &Object)
 }
 
 fn check_copy(model: &VirtualModel, kind: Kind, copy: &Object) -> Checked {
-    require(model.source_of(copy).is_some(), "outlived its source")?;
+    // As in Kubernetes, a claim can be deleted just before its Pod is bound. The host then keeps it until that Pod ends.
+    let uses = |pod: &Object| pod.namespace() == copy.namespace() && claim_names(pod).any(|name| name == copy.name());
+    let is_protected = kind == CLAIM && copy.is_terminating() && model.marked(Kind::Pod).any(uses);
+    require(model.source_of(copy).is_some() || is_protected, "outlived its source")?;
     match kind {
         Kind::ConfigMap | Kind::Secret => {
             let users = [Kind::Pod, Kind::Ingress].into_iter().flat_map(|kind| model.marked(kind));
