@@ -42,6 +42,8 @@ impl Scope<'_> {
         if self.is_used(source).await {
             return self.copy_data(source).await;
         }
+        // A deletion that reports an error may still have happened.
+        self.state.memory().copies.insert(source.clone(), false);
         self.delete_data(source).await?;
         self.state.memory().copies.remove(source);
         Ok(())
