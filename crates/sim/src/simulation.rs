@@ -116,7 +116,8 @@ async fn run_scenario(platform: &mut SimulatedPlatform, mut rng: Rng) -> Vec<Str
     if !violations.is_empty() || has_violations(platform) {
         return violations;
     }
-    tokio::time::sleep(workload::GRACE_WAIT).await;
+    // A Cluster's grace period starts when its last access expires.
+    tokio::time::sleep(workload::ACCESS_TTL + workload::GRACE_WAIT).await;
     violations = check_converged(platform, "after the grace period", true).await;
     if !violations.is_empty() || has_violations(platform) {
         return violations;

@@ -28,6 +28,8 @@ const NAMES: usize = 4;
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// A wait that outlasts every `idleGrace` in the workload.
 pub(crate) const GRACE_WAIT: Duration = Duration::from_secs(150);
+/// The `ttl` of some AccessRequests.
+pub(crate) const ACCESS_TTL: Duration = Duration::from_secs(180);
 /// Maximum number of store steps before a scheduled crash.
 const MAX_CRASH_STEPS: usize = 60;
 
@@ -213,7 +215,7 @@ async fn access(platform: &SimulatedPlatform, rng: &mut Rng, client: &Client) {
     let key = ObjectKey::new(target.namespace.clone(), format!("a{}", rng.below(NAMES)));
     let mut spec = json!({ field: { "name": target.name }, "permissions": permissions(rng) });
     if rng.per_mille(150) {
-        spec["ttl"] = json!("3m");
+        spec["ttl"] = json!(format!("{}m", ACCESS_TTL.as_secs() / 60));
     }
     let object = json!({
         "apiVersion": API_VERSION, "kind": "AccessRequest",
