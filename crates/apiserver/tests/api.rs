@@ -103,6 +103,22 @@ async fn recovers_from_lost_store_response() {
     assert_eq!(fixture.send("POST", CONFIG_MAPS, &config_map("b", "")).await.code, 504);
 }
 
+#[tokio::test(start_paused = true)]
+async fn write_with_unknown_outcome_reserves_its_address_only_briefly_and_against_other_services() {
+    let fixture = Fixture::new().await;
+    let create = async |name: &str, address: &str| {
+        let spec = json!({"clusterIP": address, "ports": [{"port": 80_i64}]});
+        let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec});
+        fixture.send("POST", "/api/v1/namespaces/default/services", &service).await.code
+    };
+    fixture.store.set_faults(Faults { lost_requests: 1000, ..Faults::default() });
+    assert_eq!((create("retried", "10.0.0.8").await, create("abandoned", "10.0.0.9").await), (504, 504));
+    fixture.store.set_faults(Faults::default());
+    assert_eq!((create("retried", "10.0.0.8").await, create("other", "10.0.0.9").await), (201, 422));
+    tokio::time::sleep(Duration::from_secs(180)).await;
+    assert_eq!(create("other", "10.0.0.9").await, 201);
+}
+
 #[tokio::test]
 async fn dropped_caller_does_not_cancel_write() {
     let fixture = Fixture::new().await;

@@ -15,15 +15,17 @@
 //! Each tenant of a shared cluster can hold only a share of the node ports and of the cluster IPs.
 //!
 //! ## Caveats
-//! A write whose response was lost may still be committed. Its values stay reserved, up to [`MAX_UNCONFIRMED`], but
-//! only in this process.
+//! A write whose response was lost may still be committed. Other Services cannot take its values for
+//! [`UNCONFIRMED_TIMEOUT`], up to [`MAX_UNCONFIRMED`] values, but only in this process.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{ListQuery, LockGuard, Resource, Revision, Scope};
+use tokio::time::Instant;
 
 use super::{Context, ServerOptions, TenantState};
 use crate::builtin::{self, Allocation, AllocationError, AllocationPool};
@@ -31,6 +33,8 @@ use crate::status::{ApiError, ErrorSubject};
 
 /// Maximum reservations kept for writes with an unknown outcome. A range has ten times as many values.
 const MAX_UNCONFIRMED: usize = 256;
+/// The time after which such a write is either stored or has failed. It is far longer than any timeout of a store.
+const UNCONFIRMED_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The number of shares into which a shared cluster divides each range.
 const SHARES: usize = 32;
@@ -55,7 +59,8 @@ struct Index {
 struct Reservations {
     /// The namespace of the write that reserves each value.
     reserved: BTreeMap<Allocation, Arc<str>>,
-    unconfirmed: VecDeque<Allocation>,
+    /// The values of writes with an unknown outcome, oldest first, each with its Service and its expiry.
+    unconfirmed: VecDeque<(Allocation, Name, Instant)>,
 }
 
 /// The values reserved by a write in flight. Dropping it releases them.
@@ -63,22 +68,18 @@ struct Reservations {
 #[must_use = "dropping the reservation releases it immediately"]
 pub(crate) struct Reservation {
     tenant: Arc<TenantState>,
+    service: Name,
     allocations: Vec<Allocation>,
     _lock: Option<LockGuard>,
 }
 
 impl Reservation {
     /// Keeps the values reserved, because the outcome of the write is unknown.
-    pub(crate) fn keep(mut self) {
-        let mut reservations = self.tenant.service_allocator.reservations();
-        for allocation in self.allocations.drain(..) {
-            reservations.unconfirmed.push_back(allocation);
-            if reservations.unconfirmed.len() > MAX_UNCONFIRMED
-                && let Some(oldest) = reservations.unconfirmed.pop_front()
-            {
-                reservations.reserved.remove(&oldest);
-            }
-        }
+    pub(crate) fn keep(self) {
+        let expiry = Instant::now() + UNCONFIRMED_TIMEOUT;
+        let unconfirmed = &mut self.tenant.service_allocator.reservations().unconfirmed;
+        unconfirmed.extend(self.allocations.iter().map(|allocation| (*allocation, self.service.clone(), expiry)));
+        unconfirmed.drain(..unconfirmed.len().saturating_sub(MAX_UNCONFIRMED));
     }
 }
 
@@ -146,9 +147,12 @@ impl ServiceAllocator {
         index.refresh(cx).await.map_err(ReserveError::Failed)?;
         let own: Name = (Arc::from(namespace), Arc::from(name));
         let mut reservations = tenant.service_allocator.reservations();
+        reservations.unconfirmed.retain(|(.., expiry)| Instant::now() < *expiry);
+        // Only one write of a Service can win, so a retry may use the same values.
+        let unconfirmed = || reservations.unconfirmed.iter().filter(|(_, service, _)| *service != own);
         let is_taken = |allocation: Allocation| {
             let others = index.owners.get(&allocation).is_some_and(|owners| owners.iter().any(|owner| *owner != own));
-            others || reservations.reserved.contains_key(&allocation)
+            others || reservations.reserved.contains_key(&allocation) || unconfirmed().any(|it| it.0 == allocation)
         };
         let random_below = |bound: u32| {
             let mut bytes = [0; 4];
@@ -164,7 +168,9 @@ impl ServiceAllocator {
         let allocations: Vec<Allocation> = after.difference(&before).copied().collect();
         if let Some(prefix) = prefix {
             let others = index.services.iter().filter(|(name, _)| name.0.starts_with(&prefix) && **name != own);
-            let reserved = reservations.reserved.iter().filter(|(_, namespace)| namespace.starts_with(&prefix));
+            let reserved =
+                reservations.reserved.iter().chain(unconfirmed().map(|(value, service, _)| (value, &service.0)));
+            let reserved = reserved.filter(|(_, namespace)| namespace.starts_with(&prefix));
             let others = others.flat_map(|(_, (_, held))| held).chain(reserved.map(|(allocation, _)| allocation));
             if let Some(detail) = exceeded_share(&prefix, &others.copied().collect(), &before, &after, options) {
                 let subject = ErrorSubject { group: "", resource: "services", name };
@@ -175,7 +181,7 @@ impl ServiceAllocator {
         drop(reservations);
         drop(index);
         let lock = (!allocations.is_empty()).then_some(lock);
-        Ok(Reservation { tenant, allocations, _lock: lock })
+        Ok(Reservation { tenant, service: own, allocations, _lock: lock })
     }
 }
 
