@@ -327,6 +327,7 @@ fn check_access(model: &mut Model, change: &Change<AccessRequest>, now: Timestam
     if model.granted_since.get(&uid).is_some_and(|(cluster, _)| *cluster == info.cluster_uid) {
         return;
     }
+    model.ever_granted.insert(uid.clone());
     model.granted_since.insert(uid, (info.cluster_uid.clone(), now));
     let secret = allotment_core::write::ObjectKey::new(&key.namespace, &info.secret_ref.name);
     if !model.secrets.contains_key(&secret) {
@@ -345,6 +346,8 @@ fn check_access(model: &mut Model, change: &Change<AccessRequest>, now: Timestam
 }
 
 /// Checks that a deleted AccessRequest was revoked, or is listed as a leftover in the Cluster's status.
+///
+/// A second controller can create the objects of a request that is never Granted. Only the sweep removes those.
 fn check_access_deleted(
     model: &Model,
     key: &allotment_core::write::ObjectKey,
@@ -356,7 +359,8 @@ fn check_access_deleted(
         model.remote.keys().any(|location| location.resource == "serviceaccounts" && location.key.name == name);
     let listed = model.clusters.values().flat_map(|cluster| cluster.status.iter().flat_map(|status| &status.leftovers));
     let forced = before.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(names::FORCE_DELETE));
-    if remains && !forced && !listed.into_iter().any(|left| left.uid == uid_of(&before.metadata)) {
+    let was_granted = model.ever_granted.contains(uid_of(&before.metadata));
+    if remains && was_granted && !forced && !listed.into_iter().any(|left| left.uid == uid_of(&before.metadata)) {
         violations.push(format!("AccessRequest {key} was deleted, but its ServiceAccount remains"));
     }
 }

@@ -46,6 +46,8 @@ pub(crate) struct Model {
     pub(crate) limits: BTreeMap<String, Vec<(Timestamp, Option<i32>)>>,
     /// Every placement so far, as Cluster UID and ClusterRequest UID.
     pub(crate) tenancies: BTreeSet<(String, String)>,
+    /// The UID of every AccessRequest that has been Granted.
+    pub(crate) ever_granted: BTreeSet<String>,
     /// Every permission that each AccessRequest has requested, by its UID.
     pub(crate) requested: BTreeMap<String, Vec<Permission>>,
     /// Cluster UID and grant time of each granted AccessRequest, by its UID.

@@ -123,7 +123,6 @@ impl Cluster<'_> {
                 require(claims.any(|claim| claim.uid() == object.text("spec.claimRef.uid")), "outlived its claim")
             }
             Kind::Service if !object.has("spec.selector") => Ok(()),
-            Kind::Service if copy.is_err() && self.has_lost_address(object) => Ok(()),
             Kind::Service => {
                 let (copy, selector) = (copy?, values(object, "spec.selector", ""));
                 let selects = translated(copy, "spec.selector") == selector && !copy.has("spec.selector.edited");
@@ -155,12 +154,6 @@ impl Cluster<'_> {
             claim.and_then(|claim| self.model.copy_of(CLAIM, claim)).is_some_and(|copy| !copy.is_terminating())
         };
         !is_running(pod) && !claim_names(pod).all(is_usable)
-    }
-
-    /// Returns whether the host gave a Service's address to another one after the operator had deleted its copy.
-    fn has_lost_address(&self, service: &Object) -> bool {
-        let address = service.text("spec.clusterIP");
-        address != "None" && self.model.all(HOST, Kind::Service).any(|other| other.text("spec.clusterIP") == address)
     }
 
     /// Returns whether a running Pod or an Ingress names a ConfigMap or a Secret.
