@@ -255,7 +255,8 @@ impl Scope<'_> {
     /// Removes a Pod that has no host Pod any more, as a kubelet does after its containers have stopped.
     async fn finish(&self, pod: &Object) -> Result<()> {
         let ended = self.tenant.set_status(Kind::Pod, pod, status::of_ended(pod, self.now())).await?;
-        if ended.int(GRACE) != Some(0) {
+        // The API server shortens the grace period before it removes the Pod, and can fail between the two writes.
+        if ended.int(GRACE) != Some(0) || ended.list("metadata.finalizers").is_empty() {
             self.tenant.delete(Kind::Pod, &ended, Some(0)).await?;
         }
         Ok(())

@@ -14,9 +14,10 @@ use allotment_controllers::providers::{ClusterContext, Endpoint};
 use allotment_controllers::runtimes::logical::{self, TenantError};
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
+use allotment_machinery::object::Encoded;
 use allotment_macros::async_impl;
 use allotment_pki::{KeySource as _, RandomKeys, ServiceAccountKeys, sha256};
-use allotment_store::{HistoryLimits, Key, Memory, Resource, Write};
+use allotment_store::{Expect, HistoryLimits, Key, Memory, Resource, Write};
 use allotment_workloads::Fields as _;
 use http::{Method, Request, Response};
 use kube::client::Body;
@@ -464,6 +465,21 @@ async fn bound_volume_outlives_a_missing_claim_but_not_a_deleted_one() {
 
     busy.delete(kind, &recovered, None).await.unwrap();
     assert_eq!(read().await, (None, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn interrupted_deletion_of_a_pod_is_completed() {
+    let fixture = Fixture::new(1 << 30).await;
+    let (busy, store) = (fixture.api("v-busy"), &fixture.syncer.leader.replica.sources.0);
+    let mut pod = busy.get(Kind::Pod, "default", "first").await.unwrap().unwrap().to_value();
+    pod.set("metadata.deletionTimestamp", "2026-07-01T00:00:00Z");
+    pod.set("metadata.deletionGracePeriodSeconds", 0_i64);
+    let (tenant, resource) = (Tenant::logical("v-busy"), Resource::new("pods", ""));
+    let key = Key { tenant, resource, namespace: "default".into(), name: "first".into() };
+    let expect = Expect::Revision(store.get(&key).await.unwrap().unwrap().revision);
+    store.commit(Write::Put { key, expect, body: Encoded::of(pod.as_object().unwrap()).unwrap() }).await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(busy.get(Kind::Pod, "default", "first").await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]
