@@ -17,6 +17,9 @@ use crate::controllers::CurrentControllers;
 /// Maximum number of quotas in a report. Even with the longest names, the report then fits into a ConfigMap.
 const MAX_REPORTED_QUOTAS: usize = 1000;
 
+/// The name of a nested control plane's owner marker. It is also a name prefix, so the store counts its size separately.
+pub(crate) const OWNER_MARKER: &str = "OWNER-";
+
 const PURPOSE_SETTING: &str = "the Purpose's spec.tenantMaxObjects or spec.tenantMaxBytes";
 const NESTED_SETTING: &str = "--tenant-max-objects or the NestedEtcd's spec.resources.limits.memory";
 
@@ -65,13 +68,18 @@ impl Quotas {
         Some(current)
     }
 
-    /// Returns the size of a cluster's built-in template, which does not count. It differs between releases.
+    /// Returns the size of a cluster's built-in template and owner marker, which do not count. The template differs
+    /// between releases.
     fn exempt(&self, tenant: &StorageTenant) -> Usage {
-        match self.store.origin(tenant) {
+        let marker = self.index.nested(tenant.as_str()).map(|_| self.store.prefix_usage(tenant, OWNER_MARKER));
+        // A user's objects must not become exempt by sharing the prefix.
+        let marker = marker.filter(|usage| usage.objects == 1).unwrap_or_default();
+        let template = match self.store.origin(tenant) {
             Some(Origin::Template(usage)) => usage,
             // A copy has the built-in objects too, but the other objects of its snapshot count.
             _ => self.bootstrap,
-        }
+        };
+        template + marker
     }
 
     /// Returns the limit on all snapshots of a namespace that adds one of `source`. A full source alone fits.

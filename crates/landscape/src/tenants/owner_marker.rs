@@ -12,10 +12,10 @@ use futures::future::try_join_all;
 use serde::Deserialize;
 
 use super::failed;
+use crate::quotas::OWNER_MARKER;
 
 /// A resource in the core group, which no CRD can define.
 pub(super) const RESOURCE: &str = "ownermarkers";
-const NAME: &str = "owner";
 /// The markers that are read at once. Their reads share round trips to a shared store.
 const MAX_CONCURRENCY: usize = 64;
 
@@ -64,12 +64,17 @@ async fn read(store: &dyn Store, tenant: &Tenant) -> Result<Option<Marker>, Tena
 }
 
 fn marker_key(tenant: &Tenant) -> Key {
-    Key { tenant: tenant.clone(), resource: Resource::new(RESOURCE, ""), namespace: "".into(), name: NAME.into() }
+    Key {
+        tenant: tenant.clone(),
+        resource: Resource::new(RESOURCE, ""),
+        namespace: "".into(),
+        name: OWNER_MARKER.into(),
+    }
 }
 
 fn encode(marker: &Marker) -> Option<Encoded> {
     let (id, host, owner) = (marker.tenant.as_str(), marker.host.as_str(), marker.owner.as_str());
-    let object = json!({"metadata": {"name": NAME, "uid": id}, "tenant": id, "host": host, "owner": owner});
+    let object = json!({"metadata": {"name": OWNER_MARKER, "uid": id}, "tenant": id, "host": host, "owner": owner});
     Encoded::of(object.as_object()?)
 }
 
