@@ -14,9 +14,9 @@ const SYNCER_SEEDS: [u64; 10] = [15, 54, 109, 49, 10, 81, 89, 112, 1, 9];
 /// For each bug, a seed that finds it and part of the expected violation.
 const FOUND_AT: [(Bug, u64, &str); 14] = [
     (Bug::LostUpdate, 10, "lost the record of"),
-    (Bug::DoubleGrant, 1, "was replaced by another"),
+    (Bug::DoubleGrant, 2, "was replaced by another"),
     (Bug::RevokeForgotten, 3, "bindings.rbac.authorization.k8s.io"),
-    (Bug::StaleRead, 27, "released live ClusterRequest"),
+    (Bug::StaleRead, 29, "released live ClusterRequest"),
     (Bug::EventDropped, 20, "is stuck terminating"),
     (Bug::WriteForgotten, 7, "was never a tenant of its Grant's Cluster"),
     (Bug::StatusBeforeGrant, 1, "reports Granted but has no Grant"),
