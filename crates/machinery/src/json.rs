@@ -220,6 +220,18 @@ fn plain_length(text: &[u8]) -> usize {
     words.len() * 8 + rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f)).unwrap_or(rest.len())
 }
 
+/// Returns the position of `key` in entries that are sorted by key.
+///
+/// A scan of a few entries is faster than a binary search, because the lengths alone rule out most of them.
+pub(crate) fn position_of<K: AsRef<str>, V>(entries: &[(K, V)], key: &str) -> Option<usize> {
+    const MAX_SCANNED: usize = 24;
+    if entries.len() <= MAX_SCANNED {
+        entries.iter().position(|(candidate, _)| candidate.as_ref() == key)
+    } else {
+        entries.binary_search_by(|(candidate, _)| compare_keys(candidate.as_ref(), key)).ok()
+    }
+}
+
 /// Orders keys like [`str::cmp`]. Most keys differ in their first byte, which saves a call to `memcmp`.
 pub(crate) fn compare_keys(left: &str, right: &str) -> Ordering {
     left.as_bytes().first().cmp(&right.as_bytes().first()).then_with(|| left.cmp(right))

@@ -3,7 +3,7 @@
 //! API objects have few fields and are read far more often than modified. A sorted vector needs one allocation,
 //! iterates in canonical order and compares without hashing.
 
-use super::{Value, compare_keys};
+use super::{Value, compare_keys, position_of};
 
 /// The key of an entry. Up to 24 bytes need no allocation, which covers nearly all field names.
 pub(crate) type Key = compact_str::CompactString;
@@ -36,17 +36,17 @@ impl Map {
 
     /// Returns the value for `key`.
     pub fn get(&self, key: &str) -> Option<&Value> {
-        self.find(key).ok().map(|index| &self.entries[index].1)
+        position_of(&self.entries, key).map(|index| &self.entries[index].1)
     }
 
     /// Returns the mutable value for `key`.
     pub fn get_mut(&mut self, key: &str) -> Option<&mut Value> {
-        self.find(key).ok().map(|index| &mut self.entries[index].1)
+        position_of(&self.entries, key).map(|index| &mut self.entries[index].1)
     }
 
     /// Returns whether `key` is present.
     pub fn contains_key(&self, key: &str) -> bool {
-        self.find(key).is_ok()
+        self.get(key).is_some()
     }
 
     /// Sets `key` and returns the previous value.
@@ -66,7 +66,7 @@ impl Map {
 
     /// Removes `key` and returns its value.
     pub fn remove(&mut self, key: &str) -> Option<Value> {
-        self.find(key).ok().map(|index| self.entries.remove(index).1)
+        position_of(&self.entries, key).map(|index| self.entries.remove(index).1)
     }
 
     /// Returns the value for `key`, inserting the result of `default` if it is absent.

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use super::pattern::Pattern;
-use crate::json::{Number, Value, compare_keys};
+use crate::json::{Number, Value, position_of};
 
 /// The type of a schema node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -218,10 +218,7 @@ impl Schema {
 
     /// Returns the schema of the declared property `name`.
     pub fn property(&self, name: &str) -> Option<&Schema> {
-        self.properties
-            .binary_search_by(|(candidate, _)| compare_keys(candidate, name))
-            .ok()
-            .map(|index| self.properties[index].1.get())
+        position_of(&self.properties, name).map(|index| self.properties[index].1.get())
     }
 
     /// Returns the schema of the field `name`, falling back to `additionalProperties`.

@@ -310,7 +310,7 @@ fn add_zero_values(message: &'static Message, out: &mut Map, root: bool) {
             }
             continue;
         }
-        if root && field.name == "metadata" || out.contains_key(field.name) {
+        if is_omitted(field) || root && field.name == "metadata" || out.contains_key(field.name) {
             continue;
         }
         if let Some(value) = unset_value(field) {
@@ -319,20 +319,21 @@ fn add_zero_values(message: &'static Message, out: &mut Map, root: bool) {
     }
 }
 
-/// Returns Go's encoding of an unset field, or `None` if it is omitted. Unlike `omitzero`, `omitempty` does not omit
-/// structs.
-fn unset_value(field: &Field) -> Option<Value> {
+/// Returns whether Go omits the field when it is unset. Unlike `omitzero`, `omitempty` does not omit structs.
+fn is_omitted(field: &Field) -> bool {
     let is_struct = matches!(
         field.ty,
         Type::Message(_) | Type::Time | Type::MicroTime | Type::IntOrString | Type::Quantity | Type::RawExtension
     );
-    if field.pointer {
-        return (!field.omit_empty).then_some(Value::Null);
-    }
-    if field.omit_zero || field.omit_empty && !is_struct {
+    if field.pointer { field.omit_empty } else { field.omit_zero || field.omit_empty && !is_struct }
+}
+
+/// Returns Go's encoding of an unset field, or `None` if it is omitted.
+fn unset_value(field: &Field) -> Option<Value> {
+    if is_omitted(field) {
         return None;
     }
-    zero(&field.ty)
+    if field.pointer { Some(Value::Null) } else { zero(&field.ty) }
 }
 
 /// Returns Go's encoding of the field `name` when it is unset.
