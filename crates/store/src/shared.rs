@@ -54,9 +54,11 @@ impl From<Write> for Proposal {
 }
 
 impl Proposal {
-    /// Returns whether the write affects an entire tenant. Such a write can be prepared only when nothing is pending.
-    pub(crate) fn is_tenant_wide(&self) -> bool {
-        matches!(self, Proposal::Instantiate { .. } | Proposal::DropTenant { .. })
+    pub(crate) fn tenant(&self) -> &Tenant {
+        match self {
+            Proposal::Put { key, .. } | Proposal::Delete { key, .. } => &key.tenant,
+            Proposal::Instantiate { tenant, .. } | Proposal::DropTenant { tenant } => tenant,
+        }
     }
 }
 
@@ -118,7 +120,7 @@ impl Shared {
 
     /// Checks the precondition against the state and `pending`, and computes the change for `revision`.
     pub(crate) fn prepare(&self, pending: &Pending, proposal: Proposal, revision: u64) -> Result<Prepared, StoreError> {
-        debug_assert!(pending.is_empty() || !proposal.is_tenant_wide());
+        debug_assert!(pending.is_empty() || !matches!(proposal, Proposal::DropTenant { .. }));
         self.read().check_bases(&proposal)?;
         match proposal {
             Proposal::Put { key, expect, body } => {

@@ -31,7 +31,7 @@ use crate::key::is_base;
 use crate::record::{put_change, put_template};
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
-use crate::{Outcome, StoreError};
+use crate::{Outcome, StoreError, Tenant};
 pub(super) use rewrite::advance;
 pub(super) use space::SpaceGauge;
 
@@ -162,6 +162,8 @@ struct Batch {
     pending: Pending,
     responses: Vec<(Responder, Result<Outcome, StoreError>)>,
     templates: Vec<String>,
+    /// The tenants that the batch creates.
+    created: BTreeSet<Tenant>,
 }
 
 #[derive(Debug)]
@@ -294,13 +296,23 @@ impl Writer {
             pending: Pending::new(),
             responses: Vec::new(),
             templates: Vec::new(),
+            created: BTreeSet::new(),
         }
     }
 
-    /// Adds a write to the batch. A tenant-wide write gets a batch of its own, and a full batch is committed.
+    /// Returns whether a write reads or changes state that [`Pending`] does not track: templates, bases or a whole tenant.
+    fn needs_own_batch(&self, proposal: &Proposal) -> bool {
+        match proposal {
+            Proposal::Put { .. } | Proposal::Delete { .. } => false,
+            Proposal::Instantiate { tenant, template } => tenant.is_base() || !self.templates.contains(&template.id),
+            Proposal::DropTenant { .. } => true,
+        }
+    }
+
+    /// Adds a write to the batch, and commits a full batch. A write to a new tenant waits until that tenant is published.
     async fn stage(&mut self, mut batch: Batch, proposal: Proposal, responder: Responder) -> Batch {
-        let tenant_wide = proposal.is_tenant_wide();
-        if tenant_wide && !batch.changes.is_empty() {
+        let is_alone = self.needs_own_batch(&proposal);
+        if (is_alone && !batch.changes.is_empty()) || batch.created.contains(proposal.tenant()) {
             self.commit(batch).await;
             batch = self.new_batch();
         }
@@ -316,7 +328,7 @@ impl Writer {
             Err(error) => Err(error),
         };
         batch.responses.push((responder, response));
-        if (tenant_wide && !batch.changes.is_empty()) || batch.frame.len() >= MAX_BATCH_BYTES {
+        if (is_alone && !batch.changes.is_empty()) || batch.frame.len() >= MAX_BATCH_BYTES {
             self.commit(batch).await;
             batch = self.new_batch();
         }
@@ -324,12 +336,12 @@ impl Writer {
     }
 
     fn add(&self, batch: &mut Batch, change: Change) {
-        if let Change::Instantiated(_, template) = &change
-            && !is_base(&template.id)
-            && !self.templates.contains(&template.id)
-        {
-            put_template(&mut batch.frame, template);
-            batch.templates.push(template.id.clone());
+        if let Change::Instantiated(tenant, template) = &change {
+            batch.created.insert(tenant.clone());
+            if !is_base(&template.id) && !self.templates.contains(&template.id) {
+                put_template(&mut batch.frame, template);
+                batch.templates.push(template.id.clone());
+            }
         }
         put_change(&mut batch.frame, &change);
         batch.changes.push(change);

@@ -305,6 +305,26 @@ async fn read_only_file_system_rejects_writes_without_data_loss() {
 }
 
 #[tokio::test]
+async fn new_tenants_share_a_sync_and_accept_the_writes_that_follow_them() {
+    let open = |disk| Embedded::open_on(Arc::new(disk), crate::Options::default());
+    let disk = Disk::default();
+    let store = open(disk.clone()).await.expect("opens");
+    let first = create_tenant(&store, "first").await;
+    let create = |id| Write::Instantiate { tenant: Tenant::logical(id), template: empty_template() };
+    let put = |id| Write::Put { key: key(id, "a", "one"), expect: Expect::Absent, body: body("one") };
+    let writes = [put("first"), create("a"), create("b"), create("c"), put("b"), create("d"), create("d")];
+    let syncs = disk.syncs();
+    let outcomes = futures::future::try_join_all(writes.map(|write| store.commit(write))).await.expect("commits");
+    let revisions: Vec<u64> = outcomes.iter().map(|outcome| outcome.revision.0 - first.0).collect();
+    assert_eq!(revisions, [1, 2, 3, 4, 5, 6, 6], "the repeated creation changes nothing");
+    assert_eq!(disk.syncs() - syncs, 2);
+
+    let recovered = open(disk.after_power_cut(1)).await.expect("opens");
+    assert_eq!(recovered.tenants().await.expect("lists").len(), 5);
+    assert!(recovered.get(&key("b", "a", "one")).await.expect("read succeeds").is_some());
+}
+
+#[tokio::test]
 async fn stays_read_only_after_disk_failure_until_reopened() {
     let disk = Disk::default();
     let store =
