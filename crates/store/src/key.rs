@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// Amount added to the latest known revision, like etcd's `--bump-revision`. It exceeds any plausible number of lost
@@ -22,28 +23,46 @@ impl fmt::Display for Revision {
 }
 
 /// A storage tenant: the key space of the platform, or of a logical cluster identified by its UID.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Tenant(Arc<str>);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Tenant {
+    /// The first bytes of the name, as a number with the same order. A search among thousands of tenants then reads only
+    /// the name that it finds.
+    prefix: u64,
+    name: Arc<str>,
+}
+
+impl fmt::Debug for Tenant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Tenant").field(&self.name).finish()
+    }
+}
+
+impl Hash for Tenant {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.name.hash(state);
+    }
+}
 
 impl Tenant {
     /// Returns the platform's tenant.
     pub fn platform() -> Self {
-        Tenant(Arc::from("platform"))
+        Tenant::logical("platform")
     }
 
     /// Returns the tenant of the logical cluster `id`.
     pub fn logical(id: &str) -> Self {
-        Tenant(Arc::from(id))
+        let prefix = std::array::from_fn(|index| id.as_bytes().get(index).copied().unwrap_or(0));
+        Tenant { prefix: u64::from_be_bytes(prefix), name: Arc::from(id) }
     }
 
     /// Returns the tenant's name.
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.name
     }
 
     /// Returns whether this is the platform's tenant.
     pub fn is_platform(&self) -> bool {
-        &*self.0 == "platform"
+        self.as_str() == "platform"
     }
 
     /// Returns the base `id`, whose storage is charged to `owner`. The owner's name must not contain a dot.
@@ -101,7 +120,7 @@ impl Resource {
 // Both types compare like their strings, so maps can be queried with a `&str`.
 impl Borrow<str> for Tenant {
     fn borrow(&self) -> &str {
-        &self.0
+        &self.name
     }
 }
 
@@ -128,4 +147,23 @@ pub struct Scope {
     pub resource: Resource,
     /// `None` selects all namespaces.
     pub namespace: Option<Arc<str>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::Tenant;
+
+    #[test]
+    fn tenants_compare_and_hash_like_their_names() {
+        let names = ["", "a", "a\0", "ab", "b", "abcdefgh", "abcdefgh1", "abcdefgh2", "abcdefgi", "é", ".base.a.b"];
+        let hashed = HashSet::from(names.map(Tenant::logical));
+        for left in names {
+            assert!(hashed.contains(left), "{left:?}");
+            for right in names {
+                assert_eq!(Tenant::logical(left).cmp(&Tenant::logical(right)), left.cmp(right), "{left:?} {right:?}");
+            }
+        }
+    }
 }

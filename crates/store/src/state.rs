@@ -249,12 +249,8 @@ impl State {
 
     fn collection_mut(&mut self, tenant: &Tenant, resource: &Resource) -> &mut Collection {
         let compact_revision = self.default_compact_revision(tenant);
-        let space = self.space(tenant);
-        if !space.collections.contains_key(resource) {
-            let collection = Collection { objects: Objects::default(), history: ScopeHistory::new(compact_revision) };
-            space.collections.insert(resource.clone(), collection);
-        }
-        space.collections.get_mut(resource).expect("inserted above")
+        let empty = || Collection { objects: Objects::default(), history: ScopeHistory::new(compact_revision) };
+        self.space(tenant).collections.entry(resource.clone()).or_insert_with(empty)
     }
 
     /// Inserts or replaces an object without recording an event.
