@@ -8,8 +8,9 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 use allotment_store::Resource;
 
-use super::client::{Client, ReconcileError};
+use super::client::{Client, Object, ReconcileError};
 use super::graph::ObjectKey;
+use super::index::may_be_deleting;
 use super::kubernetes_service;
 use crate::server::Component;
 
@@ -29,9 +30,9 @@ pub(super) async fn ensure(client: &Client, namespace: &Arc<str>) -> Result<(), 
         namespace: Arc::from(namespace),
         name: Arc::from(name),
     };
-    match client.get(&key("namespaces", "", namespace)).await? {
-        Some(found) if !found.is_deleting() => {}
-        _ => return Ok(()),
+    let Some(entry) = client.entry(&key("namespaces", "", namespace)).await? else { return Ok(()) };
+    if may_be_deleting(&entry) && Object::read(entry).is_none_or(|found| found.is_deleting()) {
+        return Ok(());
     }
     if **namespace == *kubernetes_service::NAMESPACE {
         kubernetes_service::ensure(client).await?;
@@ -40,7 +41,7 @@ pub(super) async fn ensure(client: &Client, namespace: &Arc<str>) -> Result<(), 
         return Ok(());
     }
     let account = key("serviceaccounts", namespace, DEFAULT_ACCOUNT);
-    if client.get(&account).await?.is_none() {
+    if client.entry(&account).await?.is_none() {
         client.create(&account, object(json!({"metadata": {}}))).await?;
     }
     let certificates = key("configmaps", namespace, ROOT_CA_CONFIG_MAP);

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Event, Resource, Revision, StoreError, WatchScope};
+use allotment_store::{Event, EventKind, Resource, Revision, StoreError, WatchScope};
 use tokio::sync::Notify;
 
 use super::{ApiServer, TenantState};
@@ -141,7 +141,9 @@ impl ApiServer {
                 && !tenant.inherited.contains(&event.entry)
             {
                 tenant.apply(&event, self);
-                if event.entry.resource.as_str() == CLUSTER_ROLES {
+                // An entry that is older than its event comes from the template, whose roles are already aggregated.
+                let is_from_template = event.kind == EventKind::Added && event.entry.revision < event.revision;
+                if event.entry.resource.as_str() == CLUSTER_ROLES && !is_from_template {
                     self.aggregation().enqueue(&event.tenant);
                 }
             }

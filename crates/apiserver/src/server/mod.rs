@@ -381,8 +381,11 @@ impl ApiServer {
         if self.shared.tenant_locks.is_removed(&config.tenant) {
             return Err(ApiError::unavailable(format!("tenant {} was removed", config.tenant.as_str())));
         }
-        let write = Write::Instantiate { tenant: config.tenant.clone(), template: Arc::clone(&config.template) };
-        self.store().commit(write).await.map_err(|error| ApiError::internal(error.to_string()))?;
+        // After a restart, the key space exists. Only the view of a shared store can be stale.
+        if self.store().is_shared() || self.store().origin(&config.tenant).is_none() {
+            let write = Write::Instantiate { tenant: config.tenant.clone(), template: Arc::clone(&config.template) };
+            self.store().commit(write).await.map_err(|error| ApiError::internal(error.to_string()))?;
+        }
         self.start_serving(config).await
     }
 
