@@ -1,15 +1,18 @@
 //! An ordered map from object keys to values.
 //!
-//! `BTreeMap` is compiled again for each value type, and the caches hold dozens of kinds. This map keeps positions in the
-//! B-tree and the values in a vector, so all kinds share one B-tree type.
+//! `BTreeMap` is compiled again for each value type, and the caches hold dozens of kinds. This map keeps the values in a
+//! vector and indexes their positions, so all kinds share the types of the indexes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use super::ObjectKey;
 
 #[derive(Debug)]
 pub(super) struct KeyMap<V> {
-    positions: BTreeMap<ObjectKey, usize>,
+    positions: BTreeMap<Arc<ObjectKey>, usize>,
+    /// The same positions, for lookups. A search of the B-tree compares dozens of strings scattered in memory.
+    hashed: HashMap<Arc<ObjectKey>, usize>,
     values: Vec<Option<V>>,
     /// The positions of removed values, for reuse.
     vacant: Vec<usize>,
@@ -17,7 +20,7 @@ pub(super) struct KeyMap<V> {
 
 impl<V> Default for KeyMap<V> {
     fn default() -> Self {
-        KeyMap { positions: BTreeMap::new(), values: Vec::new(), vacant: Vec::new() }
+        KeyMap { positions: BTreeMap::new(), hashed: HashMap::new(), values: Vec::new(), vacant: Vec::new() }
     }
 }
 
@@ -27,27 +30,32 @@ impl<V> KeyMap<V> {
     }
 
     pub(super) fn get(&self, key: &ObjectKey) -> Option<&V> {
-        self.values[*self.positions.get(key)?].as_ref()
+        self.values[*self.hashed.get(key)?].as_ref()
     }
 
     pub(super) fn insert(&mut self, key: ObjectKey, value: V) {
-        let free = self.vacant.last().copied().unwrap_or(self.values.len());
-        let position = *self.positions.entry(key).or_insert(free);
-        if position == free && self.vacant.pop().is_none() {
+        let position = self.hashed.get(&key).copied().unwrap_or_else(|| {
+            let (key, free) = (Arc::new(key), self.vacant.pop().unwrap_or(self.values.len()));
+            self.positions.insert(Arc::clone(&key), free);
+            self.hashed.insert(key, free);
+            free
+        });
+        if position == self.values.len() {
             self.values.push(None);
         }
         self.values[position] = Some(value);
     }
 
     pub(super) fn remove(&mut self, key: &ObjectKey) -> Option<V> {
-        let position = self.positions.remove(key)?;
+        let position = self.hashed.remove(key)?;
+        self.positions.remove(key);
         self.vacant.push(position);
         self.values[position].take()
     }
 
     /// Iterates in key order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&ObjectKey, &V)> {
-        self.positions.iter().map(|(key, position)| (key, self.value(*position)))
+        self.positions.iter().map(|(key, position)| (&**key, self.value(*position)))
     }
 
     /// Iterates in key order, starting at `first`.
@@ -55,7 +63,7 @@ impl<V> KeyMap<V> {
         &'a self,
         first: &ObjectKey,
     ) -> impl Iterator<Item = (&'a ObjectKey, &'a V)> + use<'a, V> {
-        self.positions.range::<ObjectKey, _>(first..).map(|(key, position)| (key, self.value(*position)))
+        self.positions.range::<ObjectKey, _>(first..).map(|(key, position)| (&**key, self.value(*position)))
     }
 
     /// Returns the values in key order.

@@ -28,7 +28,7 @@ pub(crate) struct PlannedCluster {
 
 impl Snapshot {
     pub(super) fn set_cluster(&mut self, key: ObjectKey, cluster: Option<Arc<Cluster>>) {
-        let (old, new) = (self.clusters.take(&key), cluster);
+        let (old, new) = (self.clusters.remove(&key), cluster);
         let change = Change::between(old.as_deref(), new.as_deref());
         self.index(&key, &change);
         self.record_deletion(&change);
@@ -51,10 +51,7 @@ impl Snapshot {
                 self.clusters.insert(key.clone(), new);
                 self.dirty_clusters.insert(key.clone());
             }
-            None => {
-                self.clusters.remove(&key);
-                self.dirty_clusters.remove(&key);
-            }
+            None => _ = self.dirty_clusters.remove(&key),
         }
         for purpose in spares {
             self.dirty_clusters.extend(self.unused_spares.get(&purpose).into_iter().flatten().cloned());

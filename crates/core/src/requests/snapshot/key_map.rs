@@ -1,81 +1,49 @@
-//! A deterministic map that is optimized for lookups by name.
+//! A hash map that never exposes its order, so that decisions stay deterministic.
 //!
 //! With 100,000 string keys, a `BTreeMap` lookup compares about twenty strings scattered in memory, which would
-//! dominate the cost of a decision. This map searches a tree of hashes and then compares one string. The hash order is
-//! never exposed.
+//! dominate the cost of a decision.
+
+#![expect(clippy::disallowed_types, reason = "the keys are sorted before anything iterates over them")]
 
 use std::borrow::Borrow;
-use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::collections::{BTreeSet, HashMap};
+use std::hash::Hash;
 
 #[derive(Clone, Debug)]
 pub(crate) struct KeyMap<K, V> {
-    /// Buckets by key hash. Almost every bucket has one entry.
-    entries: BTreeMap<u64, Vec<(K, V)>>,
+    entries: HashMap<K, V>,
 }
 
 impl<K: Hash + Ord, V> KeyMap<K, V> {
     pub(super) fn new() -> Self {
-        KeyMap { entries: BTreeMap::new() }
+        KeyMap { entries: HashMap::new() }
     }
 
     pub(crate) fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        let bucket = self.entries.get(&hash(key))?;
-        bucket.iter().find(|(existing, _)| existing.borrow() == key).map(|(_, value)| value)
+        self.entries.get(key)
     }
 
-    pub(super) fn get_mut<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
-    where
-        K: Borrow<Q>,
-    {
-        let bucket = self.entries.get_mut(&hash(key))?;
-        bucket.iter_mut().find(|(existing, _)| existing.borrow() == key).map(|(_, value)| value)
+    pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.entries.get_mut(key)
     }
 
-    pub(crate) fn contains_key<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> bool
-    where
-        K: Borrow<Q>,
-    {
-        self.get(key).is_some()
+    pub(crate) fn contains_key(&self, key: &K) -> bool {
+        self.entries.contains_key(key)
     }
 
     /// Inserts a value and returns the previous one.
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let bucket = self.entries.entry(hash(&key)).or_insert_with(|| Vec::with_capacity(1));
-        match bucket.iter_mut().find(|(existing, _)| *existing == key) {
-            Some((_, existing)) => Some(std::mem::replace(existing, value)),
-            None => {
-                bucket.push((key, value));
-                None
-            }
-        }
+        self.entries.insert(key, value)
     }
 
-    pub(super) fn remove<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<V>
-    where
-        K: Borrow<Q>,
-    {
-        let hash = hash(key);
-        let bucket = self.entries.get_mut(&hash)?;
-        let index = bucket.iter().position(|(existing, _)| existing.borrow() == key);
-        let value = index.map(|index| bucket.swap_remove(index).1);
-        if bucket.is_empty() {
-            self.entries.remove(&hash);
+    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+        if self.entries.len() < self.entries.capacity() / 8 {
+            self.entries.shrink_to(2 * self.entries.len());
         }
-        value
-    }
-
-    /// Removes a value but keeps its bucket. The caller must follow with [`KeyMap::insert`] or [`KeyMap::remove`].
-    pub(super) fn take<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<V>
-    where
-        K: Borrow<Q>,
-    {
-        let bucket = self.entries.get_mut(&hash(key))?;
-        let index = bucket.iter().position(|(existing, _)| existing.borrow() == key)?;
-        Some(bucket.swap_remove(index).1)
+        self.entries.remove(key)
     }
 
     /// Inserts the value, or removes the key for `None`. Returns the previous value.
@@ -88,7 +56,7 @@ impl<K: Hash + Ord, V> KeyMap<K, V> {
 
     /// Returns all keys in order. This is slow, because it sorts them.
     pub(super) fn keys(&self) -> impl Iterator<Item = &K> {
-        let keys: BTreeSet<&K> = self.entries.values().flatten().map(|(key, _)| key).collect();
+        let keys: BTreeSet<&K> = self.entries.keys().collect();
         keys.into_iter()
     }
 }
@@ -110,28 +78,13 @@ impl<K: Hash + Ord, M: Ord + Clone> KeyMap<K, BTreeSet<M>> {
     }
 }
 
-/// Hashes with a fixed seed, so that all processes behave the same. Deliberate collisions only lengthen a bucket.
-fn hash<Q: Hash + ?Sized>(key: &Q) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    key.hash(&mut hasher);
-    hasher.finish()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::prelude::*;
 
     use super::*;
-
-    /// A key with frequent hash collisions.
-    #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-    struct CollidingKey(u8);
-
-    impl Hash for CollidingKey {
-        fn hash<H: Hasher>(&self, state: &mut H) {
-            (self.0 % 3).hash(state);
-        }
-    }
 
     proptest! {
         #[test]
@@ -139,19 +92,12 @@ mod tests {
             let (mut map, mut model) = (KeyMap::new(), BTreeMap::new());
             for (key, value) in steps {
                 let before = match value {
-                    Some(value) => model.insert(CollidingKey(key), value),
-                    None => model.remove(&CollidingKey(key)),
+                    Some(value) => model.insert(key, value),
+                    None => model.remove(&key),
                 };
-                if before.is_some_and(|before| before % 2 == 0) {
-                    prop_assert_eq!(map.take(&CollidingKey(key)), before);
-                    prop_assert_eq!(map.get(&CollidingKey(key)), None);
-                    prop_assert_eq!(map.put(CollidingKey(key), value), None);
-                } else {
-                    prop_assert_eq!(map.put(CollidingKey(key), value), before);
-                }
-                prop_assert!(map.entries.values().all(|bucket| !bucket.is_empty()));
+                prop_assert_eq!(map.put(key, value), before);
                 prop_assert_eq!(map.keys().collect::<Vec<_>>(), model.keys().collect::<Vec<_>>());
-                for key in (0..12).map(CollidingKey) {
+                for key in 0..12 {
                     prop_assert_eq!(map.get(&key), model.get(&key));
                     prop_assert_eq!(map.contains_key(&key), model.contains_key(&key));
                     prop_assert_eq!(map.get_mut(&key), model.get_mut(&key));
@@ -163,9 +109,9 @@ mod tests {
         fn set_member_behaves_like_btree_map(steps in prop::collection::vec((0u8..6, 0u8..4, any::<bool>()), 0..200)) {
             let (mut map, mut model) = (KeyMap::new(), BTreeMap::new());
             for (key, member, present) in steps {
-                map.set_member(CollidingKey(key), &member, present);
-                super::super::set_member(&mut model, CollidingKey(key), &member, present);
-                for key in (0..6).map(CollidingKey) {
+                map.set_member(key, &member, present);
+                super::super::set_member(&mut model, key, &member, present);
+                for key in 0..6 {
                     prop_assert_eq!(map.get(&key), model.get(&key));
                 }
             }
