@@ -64,7 +64,10 @@ impl Controller {
             let event = new_event(self.env.now(), join.object, "Normal", TenancyReason::ProjectJoined, &join.message);
             with_timeout(emit(&self.client, &event)).await?;
         }
-        Ok(Step::after_write(self.write(&plan).await?))
+        let is_cached = self.write(&plan).await?;
+        // A group's status changes with each of its projects. The cache enqueues the next update with a delay.
+        let is_group_status = matches!((plan.resource, &plan.action), (Resource::ProjectGroup, Action::PatchStatus(_)));
+        Ok(if is_group_status { Step::AWAIT_CHANGE } else { Step::after_write(is_cached) })
     }
 
     async fn confirm(&self, precondition: &Precondition) -> Result<bool, kube::Error> {

@@ -93,6 +93,13 @@ impl Snapshot {
 
     /// Records a ProjectGroup.
     pub fn set_group(&mut self, name: &str, group: Option<Arc<ProjectGroup>>) {
+        if let Some((indexed, group)) = self.groups.get_mut(name).zip(group.as_ref())
+            && differs_only_in_status(&indexed.object, group)
+        {
+            indexed.object = Arc::clone(group);
+            self.affected.group_statuses.insert(name.to_owned());
+            return;
+        }
         let changes_policy = self.policy.set_group(name, group.as_deref());
         let indexed = group.clone().map(|object| Group {
             name: name.to_owned(),
@@ -327,4 +334,10 @@ fn update<T: Ord>(index: &mut Index<T>, name: &str, entry: T, present: bool) {
     } else if index.get_mut(name).is_some_and(|entries| entries.remove(&entry) && entries.is_empty()) {
         index.remove(name);
     }
+}
+
+fn differs_only_in_status(old: &ProjectGroup, new: &ProjectGroup) -> bool {
+    let mut metadata = old.metadata.clone();
+    metadata.resource_version.clone_from(&new.metadata.resource_version);
+    old.status != new.status && old.spec == new.spec && metadata == new.metadata
 }

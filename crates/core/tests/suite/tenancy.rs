@@ -81,6 +81,18 @@ fn drift_and_wiped_statuses_are_repaired() {
 }
 
 #[test]
+fn status_of_a_group_affects_only_its_delayed_status_update() {
+    check(|api| {
+        api.put(ProjectGroup, "bank", json!({"metadata": {"resourceVersion": "2"}, "status": {"projects": null}}));
+        let Affected { teams, group_statuses, .. } = api.snapshot.take_affected();
+        assert_eq!((teams.len(), group_statuses), (0, ["bank".to_owned()].into()));
+
+        api.put(ProjectGroup, "bank", json!({"spec": {"owner": {"name": "next"}}, "status": null}));
+        assert!(api.snapshot.take_affected().teams.iter().any(|team| team.name == "bank"), "roles must not wait");
+    });
+}
+
+#[test]
 fn group_is_deleted_after_everything_that_it_shared() {
     check(|api| {
         api.delete(ProjectGroup, "bank");
