@@ -1,7 +1,8 @@
 //! Records grants, denials and revocations as log lines and Events, outside the reconcile that caused them.
 //!
-//! One task logs and another writes Events, so a slow API server does not delay the log. Events are written one at a
-//! time, which leaves most of the API server's capacity to the controllers during a burst.
+//! One task logs and another writes Events, so a slow API server does not delay the log. During a burst, Events are
+//! written one at a time, which leaves most of the API server's capacity to the controllers. After it, or once their
+//! queue is half full, they are written concurrently and share syncs.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,12 +12,14 @@ use std::time::Duration;
 use allotment_api::reasons::EventReason;
 use allotment_core::decisions::Decision;
 use allotment_machinery::sync::IgnorePoison;
+use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Client, Resource};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::events::{emit, new_event};
@@ -26,6 +29,10 @@ use super::{Change, Env, Labels, LogThrottle, Registry, redacted_error, with_tim
 const MAX_QUEUED: usize = 16_384;
 /// Number of deleted requests to remember. It exceeds the usual lag of a watch.
 const MAX_DELETED: usize = 256;
+/// The time without a decision after which a burst has ended.
+const BURST_TIMEOUT: Duration = Duration::from_millis(250);
+/// Twice the scheduler's concurrency, so that the Events catch up with it.
+const MAX_CONCURRENT_EVENTS: usize = 2 * super::MAX_CONCURRENCY;
 const MAX_ATTEMPTS: usize = 3;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const KINDS: [&str; 2] = ["ClusterRequest", "AccessRequest"];
@@ -126,18 +133,79 @@ async fn log_records(
 
 async fn emit_events(mut records: Receiver<(Timestamp, Record)>, client: Client) {
     let throttle = LogThrottle::default();
-    while let Some((time, Record { object, decision })) = records.recv().await {
-        let Decision { outcome, requester, target, reason, message, .. } = decision;
-        let type_ = if outcome == EventReason::Denied { "Warning" } else { "Normal" };
-        let message = format!("{target}, requested by {requester}: {reason}: {message}");
-        let event = new_event(time, object, type_, outcome, &message);
-        for _ in 0..MAX_ATTEMPTS {
-            let Err(error) = with_timeout(emit(&client, &event)).await else { break };
-            let error = redacted_error(&error);
-            if let Some(suppressed) = throttle.record(&error) {
-                warn!(error, suppressed, "failed to write an Event");
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
+    let (mut batch, mut limit) = (Vec::new(), 1);
+    let mut last_arrival = Instant::now();
+    while records.recv_many(&mut batch, limit).await > 0 {
+        let backlog = records.len();
+        join_all(batch.drain(..).map(|(time, record)| emit_event(&client, &throttle, time, record))).await;
+        if records.len() > backlog {
+            last_arrival = Instant::now();
         }
+        let yields = last_arrival.elapsed() < BURST_TIMEOUT && backlog < MAX_QUEUED / 2;
+        limit = if yields { 1 } else { MAX_CONCURRENT_EVENTS };
+    }
+}
+
+async fn emit_event(client: &Client, throttle: &LogThrottle, time: Timestamp, Record { object, decision }: Record) {
+    let Decision { outcome, requester, target, reason, message, .. } = decision;
+    let type_ = if outcome == EventReason::Denied { "Warning" } else { "Normal" };
+    let message = format!("{target}, requested by {requester}: {reason}: {message}");
+    let event = new_event(time, object, type_, outcome, &message);
+    for _ in 0..MAX_ATTEMPTS {
+        let Err(error) = with_timeout(emit(client, &event)).await else { break };
+        let error = redacted_error(&error);
+        if let Some(suppressed) = throttle.record(&error) {
+            warn!(error, suppressed, "failed to write an Event");
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::{Request, Response};
+    use kube::client::Body;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn backlog_of_events_is_written_concurrently_after_a_burst() {
+        const LATENCY: Duration = Duration::from_millis(10);
+        let written = Arc::new(AtomicU64::new(0));
+        let counter = written.clone();
+        let service = tower::service_fn(move |_: Request<Body>| {
+            counter.fetch_add(1, Ordering::Relaxed);
+            async {
+                tokio::time::sleep(LATENCY).await;
+                Ok::<_, std::io::Error>(Response::new(Body::empty()))
+            }
+        });
+        let (events, to_emit) = channel(MAX_QUEUED);
+        let burst = async move {
+            for _ in 0..1000 {
+                events
+                    .try_send((
+                        Timestamp::UNIX_EPOCH,
+                        Record { object: ObjectReference::default(), decision: granted() },
+                    ))
+                    .unwrap();
+                tokio::time::sleep(LATENCY / 10).await;
+            }
+            Instant::now()
+        };
+        let burst = async { (burst.await, written.load(Ordering::Relaxed)) };
+        let ((ended, during), ()) = tokio::join!(burst, emit_events(to_emit, Client::new(service, "default")));
+        assert!(during <= 101, "{during} Events were written during the burst");
+        assert_eq!(written.load(Ordering::Relaxed), 1000);
+        assert!(ended.elapsed() < 100 * LATENCY, "{:?}", ended.elapsed());
+    }
+
+    fn granted() -> Decision {
+        let request = |status| {
+            let request = serde_json::json!({"metadata": {}, "spec": {"purposes": []}, "status": status});
+            serde_json::from_value(request).unwrap()
+        };
+        let (before, after) = (request(None), request(Some(serde_json::json!({"status": "Granted"}))));
+        allotment_core::decisions::request_decision(&before, Some(&after)).unwrap()
     }
 }

@@ -7,11 +7,12 @@ use allotment_machinery::text::truncate;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, Time};
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 
-use super::Env;
+use super::operation::Target;
+use super::{Env, ObjectKey, Operation, is_conflict};
 
 /// Maximum message length (`validateEvent` in k8s.io/kubernetes/pkg/apis/core/validation).
 const MAX_MESSAGE_BYTES: usize = 1024;
@@ -40,10 +41,11 @@ where
 
 /// Creates an Event, or counts a repetition of it.
 pub async fn emit(client: &Client, event: &Event) -> Result<(), kube::Error> {
-    let params = PostParams { field_manager: Some(COMPONENT.to_owned()), ..PostParams::default() };
-    let api = Api::<Event>::namespaced(client.clone(), &event.namespace().unwrap_or_default());
-    match api.create(&params, event).await {
-        Err(kube::Error::Api(status)) if status.code == 409 => increment_count(&api, event).await,
+    let (key, body) = (ObjectKey::of(&event.metadata), serde_json::to_string(event).map_err(kube::Error::SerdeError)?);
+    match Operation::Create(&body).send_raw(client, COMPONENT, Target::of::<Event>(&key)).await {
+        Err(error) if is_conflict(&error) => {
+            Box::pin(increment_count(&Api::namespaced(client.clone(), &key.namespace), event)).await
+        }
         result => ignore_rejection(result.map(drop)),
     }
 }
