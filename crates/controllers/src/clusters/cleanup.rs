@@ -70,6 +70,21 @@ struct History {
     deleted: BTreeMap<String, BTreeSet<String>>,
 }
 
+/// Marks AccessRequests for a drift check when it is dropped, which includes a sweep that fails or times out.
+struct DriftCheck<'a> {
+    cache: &'a RequestsCache,
+    requests: Vec<ObjectKey>,
+}
+
+impl Drop for DriftCheck<'_> {
+    fn drop(&mut self) {
+        // After a panic, a write to the cache would panic again. The restarted controllers check every request.
+        if self.cache.read_consistent().is_some() {
+            self.requests.drain(..).for_each(|key| self.cache.mark_drift_of(key));
+        }
+    }
+}
+
 /// The pending cleanup of one cluster.
 struct Work {
     sweep: bool,
@@ -169,10 +184,10 @@ impl CleanupController {
         } else {
             (cached, Vec::new())
         };
-        let removal = rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await;
-        // A request that was granted again meanwhile may have lost the objects that it relies on.
-        inactive.into_iter().for_each(|key| self.cache.mark_drift_of(key));
-        removal?;
+        // A request that was granted again meanwhile may lose the objects that it relies on.
+        let drift_check = DriftCheck { cache: &self.cache, requests: inactive };
+        rbac::change(&admin.client, &removal_of_leftovers(objects, &active)).await?;
+        drop(drift_check);
         if let Some(write) = prune_leftovers(cluster, &active) {
             self.executor.apply(&write).await?;
         }
