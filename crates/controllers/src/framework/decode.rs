@@ -9,6 +9,7 @@ use std::borrow::Cow;
 
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::scan;
+use kube::api::ObjectMeta;
 use serde::de::DeserializeOwned;
 
 /// Decodes an object.
@@ -19,6 +20,12 @@ pub(super) fn decode<K: DeserializeOwned>(json: &str) -> serde_json::Result<K> {
 /// Decodes an object without its managed fields, which caches drop and which take longer to decode than the rest.
 pub(super) fn decode_for_cache<K: DeserializeOwned>(json: &str) -> serde_json::Result<K> {
     decode(&without_managed_fields(json))
+}
+
+/// Decodes only an object's metadata, without the managed fields.
+pub(crate) fn decode_metadata(json: &str) -> serde_json::Result<ObjectMeta> {
+    let metadata = scan::field(json, "metadata").unwrap_or_default();
+    decode(&replace_with_null(metadata, scan::field(metadata, "managedFields")))
 }
 
 /// Decodes like [`decode_for_cache`], unless `is_watched` returns true for the object's numeric resource version.

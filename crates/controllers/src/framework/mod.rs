@@ -19,6 +19,7 @@ mod metrics;
 mod object_cache;
 mod operation;
 mod queue;
+mod read;
 mod refresh;
 mod registry;
 mod shared;
@@ -36,6 +37,7 @@ pub use allotment_core::write::ObjectKey;
 pub(crate) use cache::{Cache, CacheState, Cached};
 pub use concurrency::ConcurrencyKey;
 pub(crate) use decision_log::DecisionLog;
+pub(crate) use decode::decode_metadata;
 pub use drift::{DesiredObject, EnsureOutcome, Repair};
 pub use env::Env;
 #[cfg(test)]
@@ -54,6 +56,8 @@ pub(crate) use metrics::Labels;
 pub use object_cache::{Change, ObjectCache};
 pub(crate) use operation::{Operation, with_timeout};
 pub use queue::Queue;
+#[doc(hidden)]
+pub use read::{get_for_reading, get_metadata};
 pub(crate) use refresh::Refresher;
 pub use registry::Controllers;
 pub(crate) use registry::Registry;

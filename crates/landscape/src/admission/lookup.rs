@@ -9,7 +9,7 @@ use std::time::Duration;
 use allotment_admission::lookup::Results;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::error_chain;
+use allotment_controllers::framework::{error_chain, get_metadata};
 use allotment_machinery::names::dns1123_subdomain;
 use async_trait::async_trait;
 use futures::future::try_join_all;
@@ -110,7 +110,7 @@ where
         return Ok(Latest::NotFound);
     }
     let has_name = |metadata: &ObjectMeta| metadata.name.as_deref() == Some(name);
-    let current = api.get_metadata_opt(name).await?.map(|object| object.metadata).filter(has_name);
+    let current = get_metadata(api, name).await?.filter(has_name);
     let Some(current) = current else { return Ok(Latest::NotFound) };
     if cached.is_some_and(|cached| cached.uid == current.uid && cached.resource_version == current.resource_version) {
         return Ok(Latest::Cached);

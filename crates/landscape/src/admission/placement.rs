@@ -19,6 +19,7 @@ use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_controllers::framework::get_for_reading;
 use allotment_controllers::placement::{BindError, hosts_shoots};
 use allotment_core::bypass::bypass_message;
 use allotment_core::placement::{Policy, ShootEntry, Snapshot, bound_status};
@@ -311,7 +312,7 @@ impl PlacementResolver<'_> {
         let claims = |project: &Project| project.namespace_name() == namespace;
         let mut claimants = Vec::new();
         if let Some(name) = self.context.controllers.get().and_then(|controllers| controllers.with_placement(read)?) {
-            claimants.extend(api.get_opt(&name).await?.filter(claims));
+            claimants.extend(get_for_reading(&api, &name).await?.filter(claims));
         }
         if claimants.is_empty() {
             for_each_object(&api, |project| claimants.extend(Some(project).filter(claims))).await?;
@@ -329,6 +330,6 @@ where
     if !dns1123_subdomain(name).is_empty() {
         return Ok(Found::Nothing);
     }
-    let object = api.get_opt(name).await.map_err(failed(format!("{} {name}", K::kind(&()))))?;
+    let object = get_for_reading(api, name).await.map_err(failed(format!("{} {name}", K::kind(&()))))?;
     Ok(object.map(Box::new).map_or(Found::Nothing, wrap))
 }

@@ -14,6 +14,7 @@ use allotment_api::tenancy::{ProjectGroup, SeedBinding, names};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_controllers::framework::get_for_reading;
 use allotment_core::tenancy::{TeamKey, TeamKind};
 use allotment_machinery::names::dns1123_label;
 use allotment_machinery::patch::merge;
@@ -117,7 +118,7 @@ impl TenancyResolver<'_> {
         if !dns1123_label(name).is_empty() {
             return Ok(Found::Nothing);
         }
-        let object = Api::<K>::all(self.client.clone()).get_opt(name).await;
+        let object = get_for_reading(&Api::<K>::all(self.client.clone()), name).await;
         Ok(object.map_err(failed(format!("{} {name:?}", K::kind(&()))))?.map(Box::new).map_or(Found::Nothing, found))
     }
 
