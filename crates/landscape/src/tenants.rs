@@ -182,6 +182,10 @@ impl Tenants for LogicalTenants {
         self.server.mark_orphaned(&StorageTenant::logical(id));
     }
 
+    async fn next_requested(&self) -> Vec<String> {
+        self.server.next_requested_tenants().await.iter().map(|tenant| tenant.as_str().to_owned()).collect()
+    }
+
     fn snapshots(&self) -> Option<&dyn Snapshots> {
         Some(self.snapshots.as_ref())
     }

@@ -22,12 +22,16 @@ pub(super) struct Lifecycle {
     resync_requested: Notify,
     /// Notified when a tenant leaves the `starting` set.
     started: Notify,
+    /// Notified when a tenant enters the `requested` set.
+    requested: Notify,
 }
 
 #[derive(Debug, Default)]
 struct TenantSets {
     /// The stored tenants that this process has not served yet, and until when their requests wait.
     starting: BTreeMap<Tenant, Instant>,
+    /// The starting tenants that have had a request.
+    requested: BTreeSet<Tenant>,
     suspended: BTreeSet<Tenant>,
     orphaned: BTreeSet<Tenant>,
     paused: BTreeSet<Tenant>,
@@ -55,6 +59,13 @@ impl Lifecycle {
         tenants.paused.remove(tenant);
         tenants.resync.remove(tenant);
         tenants.awaited.remove(tenant);
+    }
+
+    fn record_request(&self, tenant: &Tenant) {
+        let mut tenants = self.lock();
+        if tenants.starting.contains_key(tenant) && tenants.requested.insert(tenant.clone()) {
+            self.requested.notify_one();
+        }
     }
 
     fn finish_starting(&self, tenant: &Tenant) {
@@ -87,9 +98,18 @@ impl ApiServer {
         Ok(())
     }
 
+    /// Waits for requests to expected tenants, and returns those tenants, so that the caller can start them first. This
+    /// method is cancel-safe.
+    #[doc(hidden)]
+    pub async fn next_requested_tenants(&self) -> BTreeSet<Tenant> {
+        self.shared.lifecycle.requested.notified().await;
+        std::mem::take(&mut self.shared.lifecycle.lock().requested)
+    }
+
     /// Waits until an expected tenant is served, suspended or removed, or until the startup timeout.
     pub(crate) async fn wait_for_startup(&self, tenant: &Tenant) {
         let lifecycle = &self.shared.lifecycle;
+        lifecycle.record_request(tenant);
         loop {
             let started = lifecycle.started.notified();
             let Some(deadline) = lifecycle.lock().starting.get(tenant).copied() else { return };

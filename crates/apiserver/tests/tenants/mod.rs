@@ -393,7 +393,11 @@ async fn stored_tenant_is_never_reported_missing_after_a_restart() {
     };
 
     // The request arrives first, waits, and reaches the tenant's authentication.
-    let (waited, ()) = tokio::join!(biased; anonymous("a"), fixture.tenant("a"));
+    let start_requested = async {
+        assert_eq!(Vec::from_iter(fixture.server.next_requested_tenants().await), [Tenant::logical("a")]);
+        fixture.tenant("a").await;
+    };
+    let (_, waited, ()) = tokio::join!(biased; anonymous("absent"), anonymous("a"), start_requested);
     assert_eq!(waited, anonymous("a").await);
     assert!(matches!(waited, 401 | 403), "{waited}");
 

@@ -4,9 +4,11 @@
 //! - Two workers never process the same key at once. A key added during processing is queued again afterwards.
 //! - Keys are dequeued by ascending rank, then in insertion order.
 //! - A pending delay never holds back a key that is added without one.
+//! - The keys of the backlog become ready one at a time: when no other key is ready, and at every second dequeue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -45,6 +47,9 @@ struct State<K, R> {
     deadlines: BTreeSet<(Instant, K)>,
     deadline_of: BTreeMap<K, Instant>,
     failures: BTreeMap<K, u32>,
+    /// Keys that need a reconcile, but should not delay the others.
+    backlog: BTreeSet<K>,
+    is_turn_of_backlog: bool,
     arrivals: u64,
     panics: u64,
 }
@@ -60,6 +65,8 @@ impl<K, R> Default for Queue<K, R> {
                 deadlines: BTreeSet::new(),
                 deadline_of: BTreeMap::new(),
                 failures: BTreeMap::new(),
+                backlog: BTreeSet::new(),
+                is_turn_of_backlog: false,
                 arrivals: 0,
                 panics: 0,
             }),
@@ -80,24 +87,33 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
 
     /// Returns up to `limit` ready keys whose rank is in `ranks`, without dequeuing them.
     pub fn ready_within(&self, ranks: Range<R>, limit: usize) -> Vec<K> {
-        self.map_ready(ranks, limit, |_, key| key.clone())
-    }
-
-    /// Returns the ranks of the keys that [`Self::ready_within`] returns.
-    pub(crate) fn ranks_within(&self, ranks: Range<R>, limit: usize) -> Vec<R> {
-        self.map_ready(ranks, limit, |rank, _| rank.clone())
-    }
-
-    fn map_ready<T>(&self, ranks: Range<R>, limit: usize, select: impl Fn(&R, &K) -> T) -> Vec<T> {
         let state = self.lock();
-        let ready = state.ready.range((ranks.start, 0)..(ranks.end, 0));
-        ready.take(limit).map(|((rank, _), key)| select(rank, key)).collect()
+        state.ready.range((ranks.start, 0)..(ranks.end, 0)).take(limit).map(|(_, key)| key.clone()).collect()
+    }
+
+    /// Returns the lowest rank of a ready key that is above `rank`.
+    pub(crate) fn rank_after(&self, rank: &R) -> Option<R> {
+        let state = self.lock();
+        state.ready.range((Excluded((rank.clone(), u64::MAX)), Unbounded)).next().map(|((rank, _), _)| rank.clone())
     }
 
     /// Enqueues `key`.
     pub fn add(&self, key: K) {
         self.lock().add(key);
         self.changed.notify_one();
+    }
+
+    /// Enqueues `key` without delaying the keys that are added later. [`Queue::add`] takes it out of the backlog.
+    pub(crate) fn add_to_backlog(&self, key: K) {
+        let mut state = self.lock();
+        if !state.waiting.contains_key(&key) {
+            state.backlog.insert(key);
+            self.changed.notify_one();
+        }
+    }
+
+    pub(crate) fn backlog_len(&self) -> usize {
+        self.lock().backlog.len()
     }
 
     /// Enqueues `key` after `delay`, unless it is dequeued earlier.
@@ -160,7 +176,7 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
                 let mut state = self.lock();
                 state.promote(Instant::now());
                 if let Some(key) = state.take() {
-                    let more = !state.ready.is_empty();
+                    let more = !state.ready.is_empty() || !state.backlog.is_empty();
                     drop(state);
                     if more {
                         // A notification wakes only one worker, so pass it on while keys remain.
@@ -198,13 +214,13 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
     /// Returns the number of keys that are ready or being processed.
     pub fn len(&self) -> usize {
         let state = self.lock();
-        state.ready.len() + state.processing.len()
+        state.ready.len() + state.backlog.len() + state.processing.len()
     }
 
     /// Returns whether the key is ready or being processed.
     pub(crate) fn contains(&self, key: &K) -> bool {
         let state = self.lock();
-        state.waiting.contains_key(key) || state.processing.contains_key(key)
+        state.waiting.contains_key(key) || state.backlog.contains(key) || state.processing.contains_key(key)
     }
 
     /// Returns whether no key is ready or being processed. Delayed keys do not count.
@@ -220,6 +236,7 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
 
 impl<K: Clone + Ord, R: Clone + Default + Ord> State<K, R> {
     fn add(&mut self, key: K) {
+        self.backlog.remove(&key);
         if let Some(dirty) = self.processing.get_mut(&key) {
             *dirty = true;
             return;
@@ -271,6 +288,13 @@ impl<K: Clone + Ord, R: Clone + Default + Ord> State<K, R> {
     }
 
     fn take(&mut self) -> Option<K> {
+        self.is_turn_of_backlog = !self.is_turn_of_backlog;
+        let mut is_due = self.is_turn_of_backlog;
+        while (std::mem::take(&mut is_due) || self.ready.is_empty())
+            && let Some(key) = self.backlog.pop_first()
+        {
+            self.add(key);
+        }
         let (_, key) = self.ready.pop_first()?;
         self.waiting.remove(&key);
         // This reconcile supersedes any pending delayed one.
@@ -397,5 +421,32 @@ mod tests {
         }
         taken.sort_unstable();
         assert_eq!(taken, ["a", "b", "c"]);
+    }
+
+    #[tokio::test]
+    async fn backlog_yields_to_later_keys_but_does_not_starve() {
+        let queue = Queue::<u32>::default();
+        (0..100).for_each(|key| queue.add_to_backlog(key));
+        queue.add(99);
+        assert_eq!((queue.len(), queue.take().await), (100, 99));
+
+        // Another key is always ready.
+        let mut from_backlog = Vec::new();
+        for key in 1000..1400 {
+            queue.add(key);
+            from_backlog.extend(Some(queue.take().await).filter(|key| *key < 100));
+        }
+        assert_eq!(from_backlog, Vec::from_iter(0..99));
+    }
+
+    #[tokio::test]
+    async fn backlog_skips_a_key_that_is_being_processed() {
+        let queue = Queue::<u32>::default();
+        queue.add(1);
+        queue.take().await;
+        (1..=2).for_each(|key| queue.add_to_backlog(key));
+        assert_eq!(queue.take().await, 2);
+        queue.done(&1);
+        assert_eq!(queue.take().await, 1);
     }
 }

@@ -25,7 +25,7 @@ pub struct ProviderRegistry {
     /// The settings of the provider `nested`, until the controllers start it.
     nested: Option<ControlPlaneOptions>,
     has_gardener: bool,
-    snapshot_runtime: Option<Arc<LogicalRuntime>>,
+    logical_runtime: Option<Arc<LogicalRuntime>>,
     admission_check: Option<Arc<dyn AdmissionCheck>>,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
@@ -45,7 +45,7 @@ impl ProviderRegistry {
             fleets: FleetOptions::default(),
             nested: None,
             has_gardener: false,
-            snapshot_runtime: None,
+            logical_runtime: None,
             admission_check: None,
             external: None,
         }
@@ -62,11 +62,11 @@ impl ProviderRegistry {
     #[doc(hidden)]
     #[must_use]
     pub fn with_snapshots(self, runtime: Arc<LogicalRuntime>) -> Self {
-        ProviderRegistry { snapshot_runtime: Some(runtime), ..self }
+        ProviderRegistry { logical_runtime: Some(runtime), ..self }
     }
 
-    pub(crate) fn snapshot_runtime(&self) -> Option<Arc<LogicalRuntime>> {
-        self.snapshot_runtime.clone()
+    pub(crate) fn logical_runtime(&self) -> Option<Arc<LogicalRuntime>> {
+        self.logical_runtime.clone()
     }
 
     /// Sets the runner for external providers.

@@ -18,7 +18,9 @@ use super::snapshots;
 use super::spares::SparesController;
 use crate::access::AccessController;
 use crate::admission_check::SchedulerKey;
-use crate::clusters::{CleanupController, LifecycleController, ProvisioningController, remove_stray_records};
+use crate::clusters::{
+    CleanupController, LifecycleController, ProvisioningController, remove_stray_records, serve_requested_first,
+};
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};
 use crate::providers::{
@@ -56,7 +58,8 @@ pub(crate) fn register(
     let scheduling_lock = SchedulingLock::default();
     let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
 
-    if let Some(runtime) = providers.snapshot_runtime() {
+    if let Some(runtime) = providers.logical_runtime() {
+        registry.task(serve_requested_first(cache.clone(), runtime.clone()));
         snapshots::register(registry, &cache, runtime, env.clone(), scheduling_lock.clone());
     }
     let scheduler = Scheduler::new(client.clone(), cache.clone(), env.clone(), scheduling_lock.clone());

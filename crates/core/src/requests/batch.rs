@@ -86,19 +86,22 @@ pub fn schedule_batch(
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Vec<Step> {
     let requests = requests.into_iter().filter_map(|key| snapshot.queue_order(&key)).collect();
-    schedule(snapshot, BatchQueue::new(requests, None), now, proposals)
+    schedule(snapshot, BatchQueue::new(requests, &mut std::iter::empty(), None), now, proposals)
 }
 
 /// Works like [`schedule_batch`], but also schedules the waiting requests that precede one of `requests` and are not
 /// `excluded`. Call [`Snapshot::take_dirty`] after each change, because it finds the waiting requests that may fit.
+///
+/// `queued` yields more requests, in order. The batch reads only as many as it takes.
 pub fn schedule_with_waiting(
     snapshot: &mut Snapshot,
     requests: Vec<QueueOrder>,
+    queued: &mut dyn Iterator<Item = QueueOrder>,
     excluded: &BTreeSet<ObjectKey>,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Vec<Step> {
-    schedule(snapshot, BatchQueue::new(requests, Some(excluded)), now, proposals)
+    schedule(snapshot, BatchQueue::new(requests, queued, Some(excluded)), now, proposals)
 }
 
 fn schedule(

@@ -4,3 +4,4 @@ mod catalog;
 mod grants;
 mod lease;
 mod provider_events;
+mod restart;

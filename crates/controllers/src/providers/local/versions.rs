@@ -1,5 +1,7 @@
 //! The Kubernetes versions that the `local` provider offers, read from `versions.txt`.
 
+use std::sync::LazyLock;
+
 use allotment_api::requests::SupportedVersion;
 use allotment_core::requests::{SupportedVersions, Version};
 use allotment_machinery::version::{self, VersionRequest};
@@ -15,13 +17,13 @@ pub(super) fn offered() -> Vec<OfferedVersion> {
 
 /// Resolves a full, partial or empty version to an offered one. The error is a message for users.
 pub(super) fn resolve(text: &str) -> Result<String, String> {
-    let supported: Vec<_> = offered()
-        .into_iter()
-        .map(|offer| SupportedVersion { version: offer.version, deprecated: offer.deprecated })
-        .collect();
+    static SUPPORTED: LazyLock<SupportedVersions> = LazyLock::new(|| {
+        let convert = |offer: OfferedVersion| SupportedVersion { version: offer.version, deprecated: offer.deprecated };
+        SupportedVersions::of(&offered().into_iter().map(convert).collect::<Vec<_>>())
+    });
     let requested =
         (!text.is_empty()).then(|| Version::parse(text).ok_or_else(|| format!("{text:?} is not a valid version")));
-    let chosen = SupportedVersions::of(&supported).choose(requested.transpose()?.as_ref());
+    let chosen = SUPPORTED.choose(requested.transpose()?.as_ref());
     chosen.map(|chosen| chosen.text).map_err(|_| {
         format!(
             "spec.kubernetes.version: {text:?} is not offered, or is deprecated and must be given in full; see \

@@ -11,7 +11,9 @@ use allotment_api::requests::{
 };
 use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::lifetime;
-use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, requested_nodes, same_for_provider};
+use allotment_core::requests::{
+    Object, ObjectKind, asks_to_delete_released, is_provisioned, requested_nodes, same_for_provider,
+};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -91,7 +93,11 @@ impl Cached<State> for Cluster {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         fleets::enqueue_cluster(state, queues, change);
         let states = change.before.as_ref().zip(change.after.as_ref());
-        if !states.is_some_and(|(before, after)| same_for_provider(before, after)) {
+        let is_running = |cluster: &Cluster| is_provisioned(cluster) && cluster.metadata.deletion_timestamp.is_none();
+        if change.before.is_none() && change.after.as_deref().is_some_and(is_running) {
+            // After a restart, new and changed Clusters must not wait for all the others.
+            queues.provisioning.add_to_backlog(change.key.clone());
+        } else if !states.is_some_and(|(before, after)| same_for_provider(before, after)) {
             queues.provisioning.add(change.key.clone());
         }
         queues.cleanup.add(change.key.clone());

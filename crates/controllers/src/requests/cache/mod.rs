@@ -231,11 +231,12 @@ impl RequestsCache {
         let mut state = self.write();
         // A rank holds the request's position, which saves a lookup for each of the many queued requests.
         let new = Rank::undecided();
-        let ranks = self.queues.requests.ranks_within(Some(new.start)..Some(new.end), MAX_NEW_PER_BATCH);
-        let queued = ranks.into_iter().flatten().map(Rank::into_order);
-        let mut batch: Vec<QueueOrder> = queued.filter(|order| !excluded.contains(order.key())).collect();
-        batch.extend(requests.into_iter().filter_map(|key| state.snapshot.queue_order(&key)));
-        schedule_with_waiting(&mut state.snapshot, batch, excluded, now, proposals)
+        let after = |rank: &Option<Rank>| self.queues.requests.rank_after(rank);
+        let ranks = std::iter::successors(after(&Some(new.start)), after).flatten().take_while(|rank| *rank < new.end);
+        let mut queued =
+            ranks.take(MAX_NEW_PER_BATCH).map(Rank::into_order).filter(|order| !excluded.contains(order.key()));
+        let batch: Vec<QueueOrder> = requests.into_iter().filter_map(|key| state.snapshot.queue_order(&key)).collect();
+        schedule_with_waiting(&mut state.snapshot, batch, &mut queued, excluded, now, proposals)
     }
 
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents

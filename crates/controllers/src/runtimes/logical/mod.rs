@@ -25,6 +25,7 @@ mod record;
 mod snapshots;
 mod tenants;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_api::reasons::ClusterConditionReason;
@@ -34,17 +35,17 @@ use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshot_signatures::signature_of;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams, Request};
 use kube::{Api, Client, ResourceExt};
 
 use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, ObjectKey, Writer, is_conflict, with_timeout, without_worker};
+use crate::framework::{Env, ObjectKey, Writer, get_for_reading, is_conflict, with_timeout, without_worker};
 use crate::moved::has_cluster_id;
 
 pub use nested::NestedLogicalRuntime;
 pub use record::PLANES_NAMESPACE;
-use record::{PAGE_SIZE, from_secret, record_name, to_secret};
+use record::{Listed, PAGE_SIZE, from_secret, record_name, to_secret};
 pub use snapshots::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 pub use tenants::{NestedServer, NestedTenants, Tenant, TenantError, Tenants};
 
@@ -173,27 +174,38 @@ impl LogicalRuntime {
     /// or the process crashed. A record with data is kept as an orphan: its Cluster may have lost its finalizer by
     /// mistake.
     pub(crate) async fn remove_stray_records(&self, is_managed: &IsManaged<'_>) -> Result<(), ProviderError> {
-        let mut params = ListParams::default().labels(&record::selector()).limit(PAGE_SIZE);
-        loop {
-            let page = with_timeout(self.secrets.list_metadata(&params)).await?;
-            for listed in &page.items {
-                if let Some((cluster, uid)) = record::owner(&listed.metadata)
-                    && !is_managed(&cluster, uid)
-                    && !self.is_active(&cluster, uid).await?
-                    && let Some(secret) = self.secrets.get_opt(&listed.name_any()).await?
-                    && let Some(id) = record::tenant_in(&secret, self.tenants.home())
-                {
-                    if self.is_absent(id).await? {
-                        records::delete(&self.secrets, &secret).await?;
-                        tracing::info!(%cluster, "deleted the unused control plane record of a deleted Cluster");
-                    } else if self.read_cluster(&cluster, uid).await?.is_none() {
-                        self.tenants.mark_orphaned(id);
-                    }
+        for Listed { cluster, uid, tenant } in self.list_records().await? {
+            if !is_managed(&cluster, &uid)
+                && !self.is_active(&cluster, &uid).await?
+                && let Some(secret) = self.secrets.get_opt(&record_name(&uid)).await?
+                && record::tenant_in(&secret, self.tenants.home()) == Some(&tenant)
+            {
+                if self.is_absent(&tenant).await? {
+                    records::delete(&self.secrets, &secret).await?;
+                    tracing::info!(%cluster, "deleted the unused control plane record of a deleted Cluster");
+                } else if self.read_cluster(&cluster, &uid).await?.is_none() {
+                    self.tenants.mark_orphaned(&tenant);
                 }
             }
-            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        }
+        Ok(())
+    }
+
+    /// Returns the Cluster of each storage tenant that has a record.
+    pub(crate) async fn clusters_by_tenant(&self) -> Result<BTreeMap<String, ObjectKey>, ProviderError> {
+        Ok(self.list_records().await?.into_iter().map(|record| (record.tenant, record.cluster)).collect())
+    }
+
+    async fn list_records(&self) -> Result<Vec<Listed>, kube::Error> {
+        let (client, collection) = (self.secrets.clone().into_client(), Request::new(self.secrets.resource_url()));
+        let (mut params, mut records) =
+            (ListParams::default().labels(&record::selector()).limit(PAGE_SIZE), Vec::new());
+        loop {
+            let request = collection.list(&params).map_err(kube::Error::BuildRequest)?;
+            let text = with_timeout(client.request_text(request)).await?;
+            params.continue_token = record::read_page(&text, &mut records).map_err(kube::Error::SerdeError)?;
             if params.continue_token.is_none() {
-                return Ok(());
+                return Ok(records);
             }
         }
     }
@@ -201,7 +213,7 @@ impl LogicalRuntime {
     /// Returns admin access to the Cluster's control plane.
     pub async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
         let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
-        let secret = self.secrets.get_opt(&record_name(&context.uid)).await?.ok_or_else(absent)?;
+        let secret = get_for_reading(&self.secrets, &record_name(&context.uid)).await?.ok_or_else(absent)?;
         let id = record::tenant_id(&secret, context)?;
         if !self.tenants.is_served(id) {
             return Err(absent());
@@ -270,7 +282,7 @@ impl LogicalRuntime {
 
     async fn read_cluster(&self, key: &ObjectKey, uid: &str) -> Result<Option<Cluster>, ProviderError> {
         let clusters = Api::<Cluster>::namespaced(self.secrets.clone().into_client(), &key.namespace);
-        Ok(clusters.get_opt(&key.name).await?.filter(|cluster| has_cluster_id(cluster, uid)))
+        Ok(get_for_reading(&clusters, &key.name).await?.filter(|cluster| has_cluster_id(cluster, uid)))
     }
 
     pub(crate) async fn read_record(&self, context: &ClusterContext) -> Result<Option<Tenant>, ProviderError> {
@@ -279,7 +291,7 @@ impl LogicalRuntime {
 
     /// Returns the record, and whether it says that the control plane has had data.
     async fn read_marked_record(&self, context: &ClusterContext) -> Result<Option<(Tenant, bool)>, ProviderError> {
-        let Some(secret) = self.secrets.get_opt(&record_name(&context.uid)).await? else { return Ok(None) };
+        let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(None) };
         Ok(Some((from_secret(&secret, context)?, secret.annotations().contains_key(record::HAS_DATA))))
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names::CLUSTER_UID;
+use allotment_machinery::json::scan;
 use allotment_pki::{CertificateAuthority, KeySource, PkiError, PrivateKey};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -11,7 +12,7 @@ use kube::api::ObjectMeta;
 use super::Tenant;
 use crate::contract::{ClusterContext, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, ObjectKey};
+use crate::framework::{Env, ObjectKey, decode_metadata};
 
 /// The namespace for all Secrets that hold or can issue admin credentials.
 pub const PLANES_NAMESPACE: &str = "allot-planes";
@@ -114,6 +115,27 @@ pub(super) fn owner(metadata: &ObjectMeta) -> Option<(ObjectKey, &str)> {
     let uid = metadata.labels.as_ref()?.get(CLUSTER_UID)?;
     let key = ObjectKey::parse(metadata.annotations.as_ref()?.get(CLUSTER)?)?;
     (metadata.name == Some(record_name(uid))).then_some((key, uid.as_str()))
+}
+
+/// The Cluster and the storage tenant of a record.
+#[derive(Debug, PartialEq)]
+pub(super) struct Listed {
+    pub(super) cluster: ObjectKey,
+    pub(super) uid: String,
+    pub(super) tenant: String,
+}
+
+/// Appends the records in a page of Secrets, without decoding their keys. Returns the token for the next page.
+pub(super) fn read_page(page: &str, records: &mut Vec<Listed>) -> serde_json::Result<Option<String>> {
+    let read = |secret: &str| {
+        let metadata = decode_metadata(secret).ok()?;
+        let (cluster, uid) = owner(&metadata)?;
+        let ByteString(tenant) = serde_json::from_str(scan::field(scan::seek(secret, "data")?, TENANT)?).ok()?;
+        Some(Listed { cluster, uid: uid.to_owned(), tenant: String::from_utf8(tenant).ok()? })
+    };
+    records.extend(scan::seek(page, "items").into_iter().flat_map(scan::items).filter_map(read));
+    let metadata: kube::core::ListMeta = serde_json::from_str(scan::field(page, "metadata").unwrap_or_default())?;
+    Ok(metadata.continue_.filter(|token| !token.is_empty()))
 }
 
 /// Returns the ID of the storage tenant, unless it belongs to another store than `home`.

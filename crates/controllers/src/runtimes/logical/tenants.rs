@@ -79,6 +79,13 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn mark_orphaned(&self, _id: &str) {}
 
+    /// Waits for requests to tenants that have not been served since the server started, and returns their IDs. It must be
+    /// cancel-safe.
+    #[doc(hidden)]
+    async fn next_requested(&self) -> Vec<String> {
+        std::future::pending().await
+    }
+
     /// Returns the snapshots in the store, or `None` if the server does not support them.
     fn snapshots(&self) -> Option<&dyn Snapshots> {
         None

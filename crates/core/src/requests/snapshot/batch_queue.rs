@@ -4,6 +4,7 @@
 //! that are being reconciled or are backing off.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::iter::Peekable;
 
 use super::Snapshot;
 use crate::requests::queue::QueueOrder;
@@ -17,6 +18,8 @@ const MAX_WAITING_PER_BATCH: usize = 256;
 pub(crate) struct BatchQueue<'a> {
     /// The caller's remaining requests, in order. The batch ends with the last one.
     requests: VecDeque<QueueOrder>,
+    /// More of the caller's requests, in order. Each joins `requests` when it is next.
+    queued: Peekable<&'a mut dyn Iterator<Item = QueueOrder>>,
     /// The waiting requests to skip. `None` skips all of them.
     excluded: Option<&'a BTreeSet<ObjectKey>>,
     /// The next member of each group whose previous member was placed.
@@ -29,11 +32,16 @@ pub(crate) struct BatchQueue<'a> {
 }
 
 impl<'a> BatchQueue<'a> {
-    pub(crate) fn new(mut requests: Vec<QueueOrder>, excluded: Option<&'a BTreeSet<ObjectKey>>) -> Self {
+    pub(crate) fn new(
+        mut requests: Vec<QueueOrder>,
+        queued: &'a mut dyn Iterator<Item = QueueOrder>,
+        excluded: Option<&'a BTreeSet<ObjectKey>>,
+    ) -> Self {
         requests.sort();
         requests.dedup();
         BatchQueue {
             requests: requests.into(),
+            queued: queued.peekable(),
             excluded,
             successors: BTreeSet::new(),
             current: None,
@@ -48,6 +56,12 @@ impl<'a> BatchQueue<'a> {
     pub(crate) fn pop(&mut self, snapshot: &mut Snapshot) -> Option<ObjectKey> {
         if self.waiting_read == MAX_WAITING_PER_BATCH {
             return None;
+        }
+        let first = self.requests.front();
+        if let Some(next) = self.queued.next_if(|next| first.is_none_or(|first| next <= first))
+            && Some(&next) != first
+        {
+            self.requests.push_front(next);
         }
         let waiting = self.pop_waiting(snapshot);
         self.is_current_waiting = waiting.is_some();

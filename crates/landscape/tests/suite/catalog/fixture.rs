@@ -13,7 +13,7 @@ use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
-use allotment_store::{HistoryLimits, Memory, Tenant};
+use allotment_store::{HistoryLimits, Memory, Store, Tenant};
 use jiff::Timestamp;
 use kube::Client;
 
@@ -91,12 +91,20 @@ impl Drop for Fixture {
 
 impl Fixture {
     pub(crate) async fn new() -> Self {
+        let fixture = Fixture::on(Arc::new(Memory::new(0, HistoryLimits::default()))).await;
+        for name in ["team", "other"] {
+            fixture.post("/api/v1/namespaces", json!({"metadata": {"name": name}})).await.accepted();
+        }
+        fixture
+    }
+
+    pub(crate) async fn on(store: Arc<dyn Store>) -> Self {
         let clock = Arc::new(ManualClock::default());
         let env = Env { clock: clock.clone(), entropy: Arc::<Counter>::default() };
         let key = || RandomKeys.generate().expect("a key");
         let authority = CertificateAuthority::new("test", key(), 1_767_225_600, 10 * 365 * 24 * 3600);
         let config = Config {
-            store: Arc::new(Memory::new(0, HistoryLimits::default())),
+            store,
             seams: env.clone(),
             keys: Arc::new(RandomKeys),
             authority: authority.expect("an authority"),
@@ -107,11 +115,7 @@ impl Fixture {
         };
         let landscape = Landscape::serve(config).await.expect("a landscape");
         landscape.ensure().await.expect("installation succeeds");
-        let fixture = Fixture { landscape, clock, tasks: Tasks::default() };
-        for name in ["team", "other"] {
-            fixture.post("/api/v1/namespaces", json!({"metadata": {"name": name}})).await.accepted();
-        }
-        fixture
+        Fixture { landscape, clock, tasks: Tasks::default() }
     }
 
     pub(crate) fn client(&self, user: &str, groups: &[&str]) -> Client {
