@@ -103,12 +103,35 @@ fn read_keys(mut input: Input<'_>, keys: &mut Vec<String>) -> Option<()> {
                 add(format!("{resource} {namespace}{separator}{name} in storage tenant {tenant}"));
                 input.entry()?;
             }
-            (INSTANTIATE | DROP, tenant) => {
+            (kind @ (INSTANTIATE | DROP), tenant) => {
                 add(format!("storage tenant {tenant}"));
-                break;
+                if kind == INSTANTIATE {
+                    let _template = input.text()?;
+                }
             }
             _ => break,
         }
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::Tenant;
+    use crate::history::{Change, SharedTemplate};
+    use crate::record::put_change;
+
+    #[test]
+    fn names_the_writes_after_a_new_tenant() {
+        let template = Arc::new(SharedTemplate::from_entries("template".to_owned(), Vec::new()));
+        let (mut records, mut keys) = (Vec::new(), Vec::new());
+        for id in ["a", "b"] {
+            put_change(&mut records, &Change::Instantiated(Tenant::logical(id), template.clone()));
+        }
+        read_keys(Input::new(&records), &mut keys);
+        assert_eq!(keys, ["storage tenant a", "storage tenant b"]);
+    }
 }
