@@ -137,28 +137,36 @@ async fn emit_events(mut records: Receiver<(Timestamp, Record)>, client: Client)
     let mut last_arrival = Instant::now();
     while records.recv_many(&mut batch, limit).await > 0 {
         let backlog = records.len();
-        join_all(batch.drain(..).map(|(time, record)| emit_event(&client, &throttle, time, record))).await;
+        let sent = join_all(batch.drain(..).map(|(time, record)| emit_event(&client, &throttle, time, record))).await;
         if records.len() > backlog {
             last_arrival = Instant::now();
         }
         let yields = last_arrival.elapsed() < BURST_TIMEOUT && backlog < MAX_QUEUED / 2;
-        limit = if yields { 1 } else { MAX_CONCURRENT_EVENTS };
+        // During an outage, each Event is dropped after its attempts, so only one at a time may try.
+        limit = if yields || sent.contains(&false) { 1 } else { MAX_CONCURRENT_EVENTS };
     }
 }
 
-async fn emit_event(client: &Client, throttle: &LogThrottle, time: Timestamp, Record { object, decision }: Record) {
+/// Returns whether the API server responded.
+async fn emit_event(
+    client: &Client,
+    throttle: &LogThrottle,
+    time: Timestamp,
+    Record { object, decision }: Record,
+) -> bool {
     let Decision { outcome, requester, target, reason, message, .. } = decision;
     let type_ = if outcome == EventReason::Denied { "Warning" } else { "Normal" };
     let message = format!("{target}, requested by {requester}: {reason}: {message}");
     let event = new_event(time, object, type_, outcome, &message);
     for _ in 0..MAX_ATTEMPTS {
-        let Err(error) = with_timeout(emit(client, &event)).await else { break };
+        let Err(error) = with_timeout(emit(client, &event)).await else { return true };
         let error = redacted_error(&error);
         if let Some(suppressed) = throttle.record(&error) {
             warn!(error, suppressed, "failed to write an Event");
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
+    false
 }
 
 #[cfg(test)]
@@ -183,12 +191,7 @@ mod tests {
         let (events, to_emit) = channel(MAX_QUEUED);
         let burst = async move {
             for _ in 0..1000 {
-                events
-                    .try_send((
-                        Timestamp::UNIX_EPOCH,
-                        Record { object: ObjectReference::default(), decision: granted() },
-                    ))
-                    .unwrap();
+                events.try_send(granted()).unwrap();
                 tokio::time::sleep(LATENCY / 10).await;
             }
             Instant::now()
@@ -200,12 +203,27 @@ mod tests {
         assert!(ended.elapsed() < 100 * LATENCY, "{:?}", ended.elapsed());
     }
 
-    fn granted() -> Decision {
+    #[tokio::test(start_paused = true)]
+    async fn outage_drops_one_event_at_a_time() {
+        let service =
+            tower::service_fn(|_: Request<Body>| async { Err::<Response<Body>, _>(std::io::Error::other("down")) });
+        let (events, to_emit) = channel(MAX_QUEUED);
+        for _ in 0..100 {
+            events.try_send(granted()).unwrap();
+        }
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(emit_events(to_emit, Client::new(service, "default")));
+        tokio::time::sleep(Duration::from_secs(29)).await;
+        assert_eq!(MAX_QUEUED - events.capacity(), 90);
+    }
+
+    fn granted() -> (Timestamp, Record) {
         let request = |status| {
             let request = serde_json::json!({"metadata": {}, "spec": {"purposes": []}, "status": status});
             serde_json::from_value(request).unwrap()
         };
         let (before, after) = (request(None), request(Some(serde_json::json!({"status": "Granted"}))));
-        allotment_core::decisions::request_decision(&before, Some(&after)).unwrap()
+        let decision = allotment_core::decisions::request_decision(&before, Some(&after)).unwrap();
+        (Timestamp::UNIX_EPOCH, Record { object: ObjectReference::default(), decision })
     }
 }
