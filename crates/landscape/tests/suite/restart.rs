@@ -1,15 +1,17 @@
 //! Tests the order in which a restarted platform serves its logical clusters.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_apiserver::service::ApiService;
 use allotment_machinery::json;
+use allotment_store::{Faults, HistoryLimits, Memory, Store as _};
 use kube::client::Body;
 use tower::ServiceExt as _;
 
 use crate::catalog::fixture::Fixture;
 
-const CLUSTERS: usize = 150;
+const CLUSTERS: usize = 90;
 
 async fn create_cluster(fixture: &Fixture, name: String) {
     let cluster = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Cluster", "metadata": {"name": name},
@@ -24,8 +26,8 @@ async fn settle() {
 
 #[tokio::test(start_paused = true)]
 async fn requested_cluster_is_served_before_the_others() {
-    let first = Fixture::new().await;
-    let store = first.landscape.server().store().clone();
+    let store = Arc::new(Memory::new(0, HistoryLimits::default()));
+    let first = Fixture::on(store.clone()).await;
     first.controllers().synced().await;
     for index in 1..CLUSTERS {
         create_cluster(&first, format!("c{index}")).await;
@@ -37,7 +39,9 @@ async fn requested_cluster_is_served_before_the_others() {
     let last = store.tenants().await.expect("the tenants").into_iter().find(|tenant| !others.contains(tenant));
     drop(first);
 
-    let second = Fixture::on(store).await;
+    let second = Fixture::on(store.clone()).await;
+    // With latency, the order of the reconciles decides the result, and not the order in which tasks are polled.
+    store.set_faults(Faults { delay: Duration::from_millis(2), ..Faults::default() });
     let server = second.landscape.server();
     server.expect_stored_tenants().await.expect("the tenants");
     let path = format!("/clusters/{}/api/v1/namespaces", last.expect("a new tenant").as_str());

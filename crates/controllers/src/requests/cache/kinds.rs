@@ -93,10 +93,8 @@ impl Cached<State> for Cluster {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         fleets::enqueue_cluster(state, queues, change);
         let states = change.before.as_ref().zip(change.after.as_ref());
-        let is_running = |cluster: &Cluster| is_provisioned(cluster) && cluster.metadata.deletion_timestamp.is_none();
-        if change.before.is_none() && change.after.as_deref().is_some_and(is_running) {
-            // After a restart, new and changed Clusters must not wait for all the others.
-            queues.provisioning.add_to_backlog(change.key.clone());
+        if let (None, Some(cluster)) = (&change.before, &change.after) {
+            enqueue_listed(queues, &change.key, cluster);
         } else if !states.is_some_and(|(before, after)| same_for_provider(before, after)) {
             queues.provisioning.add(change.key.clone());
         }
@@ -105,6 +103,16 @@ impl Cached<State> for Cluster {
         if let (Some(before), None) = (&change.before, &change.after) {
             queues.providers.add(ObjectKey::cluster_wide(before.spec.cluster_provider_ref.name.clone()));
         }
+    }
+}
+
+/// Enqueues one of possibly many Clusters for provisioning, as after a restart. The running ones must not delay those
+/// that are new, changed or requested.
+fn enqueue_listed(queues: &Queues, key: &ObjectKey, cluster: &Cluster) {
+    if is_provisioned(cluster) && cluster.metadata.deletion_timestamp.is_none() {
+        queues.provisioning.add_to_backlog(key.clone());
+    } else {
+        queues.provisioning.add(key.clone());
     }
 }
 
@@ -141,8 +149,8 @@ impl Cached<State> for ClusterProvider {
         // The package selects a Cluster's provider, and provisioning waits for the profile. Both change rarely, so a
         // full scan is acceptable.
         let is_affected = |cluster: &Cluster| cluster.spec.cluster_provider_ref.name == change.key.name;
-        for (key, _) in state.clusters.iter().filter(|(_, cluster)| is_affected(cluster)) {
-            queues.provisioning.add(key.clone());
+        for (key, cluster) in state.clusters.iter().filter(|(_, cluster)| is_affected(cluster)) {
+            enqueue_listed(queues, key, cluster);
         }
     }
 }

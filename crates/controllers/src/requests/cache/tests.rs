@@ -1,4 +1,4 @@
-//! Tests of the request queue order and the Secret index.
+//! Tests of the order of the queues and the Secret index.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::runtime::watcher::Event;
@@ -25,6 +25,22 @@ async fn dequeues_requests_by_priority_and_age() {
         taken.push(cache.queues.requests.take().await.name);
     }
     assert_eq!(taken, ["r37", "r00", "r01"]);
+}
+
+#[tokio::test]
+async fn running_clusters_stay_in_the_backlog_when_their_provider_is_listed() {
+    let cache = cache();
+    for (name, status) in [("a", "True"), ("b", "True"), ("new", "False")] {
+        let cluster = json!({"metadata": {"namespace": "n", "name": name},
+            "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}},
+            "status": {"conditions": [{"type": "Provisioned", "status": status, "reason": "", "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z"}]}});
+        cache.apply_event(Event::Apply(serde_json::from_value::<Cluster>(cluster).expect("a Cluster")));
+    }
+    let provider = json!({"metadata": {"name": "p"}, "spec": {"package": "builtin:local"}});
+    cache.apply_event(Event::Apply(serde_json::from_value::<ClusterProvider>(provider).expect("a provider")));
+    assert_eq!(cache.queues.provisioning.backlog_len(), 2);
+    assert_eq!(cache.queues.provisioning.take().await.name, "new");
 }
 
 fn secret(name: &str, owner_uid: &str, version: &str) -> AccessSecret {
