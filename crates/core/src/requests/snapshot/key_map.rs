@@ -7,11 +7,18 @@
 
 use std::borrow::Borrow;
 use std::collections::{BTreeSet, HashMap};
+use std::fmt::{self, Debug};
 use std::hash::Hash;
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct KeyMap<K, V> {
     entries: HashMap<K, V>,
+}
+
+impl<K: Debug + Hash + Ord, V: Debug> Debug for KeyMap<K, V> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_map().entries(self.keys().map(|key| (key, &self.entries[key]))).finish()
+    }
 }
 
 impl<K: Hash + Ord, V> KeyMap<K, V> {
