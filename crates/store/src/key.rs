@@ -24,22 +24,25 @@ impl fmt::Display for Revision {
 
 /// A storage tenant: the key space of the platform, or of a logical cluster identified by its UID.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Tenant {
+pub struct Tenant(Name);
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Name {
     /// The first bytes of the name, as a number with the same order. A search among thousands of tenants then reads only
     /// the name that it finds.
     prefix: u64,
-    name: Arc<str>,
+    text: Arc<str>,
 }
 
 impl fmt::Debug for Tenant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Tenant").field(&self.name).finish()
+        f.debug_tuple("Tenant").field(&self.0.text).finish()
     }
 }
 
 impl Hash for Tenant {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
+        self.0.text.hash(state);
     }
 }
 
@@ -52,12 +55,12 @@ impl Tenant {
     /// Returns the tenant of the logical cluster `id`.
     pub fn logical(id: &str) -> Self {
         let prefix = std::array::from_fn(|index| id.as_bytes().get(index).copied().unwrap_or(0));
-        Tenant { prefix: u64::from_be_bytes(prefix), name: Arc::from(id) }
+        Tenant(Name { prefix: u64::from_be_bytes(prefix), text: Arc::from(id) })
     }
 
     /// Returns the tenant's name.
     pub fn as_str(&self) -> &str {
-        &self.name
+        &self.0.text
     }
 
     /// Returns whether this is the platform's tenant.
@@ -120,7 +123,7 @@ impl Resource {
 // Both types compare like their strings, so maps can be queried with a `&str`.
 impl Borrow<str> for Tenant {
     fn borrow(&self) -> &str {
-        &self.name
+        &self.0.text
     }
 }
 
