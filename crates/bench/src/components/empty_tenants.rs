@@ -7,8 +7,8 @@ use allotment_apiserver::auth::AccessConfig;
 use allotment_apiserver::builtin;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
-use allotment_machinery::env::{Clock, Entropy};
 use allotment_store::{Embedded, Options, Resource, Store, Tenant};
+use allotment_system::env::{RandomBytes, WallClock, now};
 use anyhow::Result;
 
 use crate::figure::{grouped, growth, kibibytes, millis, p50, plain};
@@ -20,26 +20,6 @@ const CLUSTERS: usize = 3000;
 const NEWEST: &str = "1.36.0";
 const OLDEST: &str = "1.30.14";
 
-#[derive(Debug)]
-struct WallClock;
-
-impl Clock for WallClock {
-    fn now(&self) -> jiff::Timestamp {
-        jiff::Timestamp::now()
-    }
-}
-
-#[derive(Debug)]
-struct Random;
-
-impl Entropy for Random {
-    fn fill(&self, out: &mut [u8]) {
-        for part in out.chunks_mut(8) {
-            part.copy_from_slice(&uuid::Uuid::new_v4().as_bytes()[8..8 + part.len()]);
-        }
-    }
-}
-
 #[tokio::main]
 pub(crate) async fn run() -> Result<()> {
     let dir = tempfile::Builder::new().prefix("allot-tenants-").tempdir()?;
@@ -47,12 +27,12 @@ pub(crate) async fn run() -> Result<()> {
     let server = ApiServer::start(ServerConfig {
         store: Arc::clone(&store),
         clock: Arc::new(WallClock),
-        entropy: Arc::new(Random),
+        entropy: Arc::new(RandomBytes),
         builtin: Registry::new(builtin::kinds()),
         admission: Vec::new(),
         readiness: Vec::new(),
     });
-    let template = Arc::new(bootstrap_template(WallClock.now()));
+    let template = Arc::new(bootstrap_template(now()));
     let (count, mut times, mut batches) = (scaled(CLUSTERS), Vec::new(), Vec::new());
     // The first batch pays for what all clusters share, such as the event history.
     for (batch, version) in [OLDEST, NEWEST, OLDEST].into_iter().enumerate() {

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use allotment_machinery::env::Entropy as _;
+use allotment_system::env::RandomBytes;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -63,7 +65,7 @@ pub(crate) async fn handover(binary: &Path) -> Result<()> {
 }
 
 async fn stop_leader(binary: &Path, etcd_url: &str) -> Result<[Figure; 1]> {
-    let (dirs, prefix) = ([tempdir()?, tempdir()?, tempdir()?], format!("/{}", uuid::Uuid::new_v4()));
+    let (dirs, prefix) = ([tempdir()?, tempdir()?, tempdir()?], format!("/{}", RandomBytes.uid()));
     let flags = ["--etcd-servers", etcd_url, "--etcd-prefix", &prefix];
     let (leader, survivors) = start_replicas(binary, &dirs, &flags).await?;
     let admin = survivors[0].ready_client().await?;
