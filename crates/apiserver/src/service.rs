@@ -33,7 +33,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::abandoned;
 use crate::audit::{AUDIT_ID, Audit, audit_id};
-use crate::auth::{self, Attributes, Decision, UserInfo};
+use crate::auth::{self, Action, Attributes, Decision, UserInfo};
 use crate::body::{RequestBody, ResponseBody};
 use crate::endpoints::render::{Rendered, encoded};
 use crate::endpoints::{self, Call};
@@ -350,6 +350,7 @@ pub(crate) async fn authenticate_and_authorize(
     let is_own_usage = info.path == OWN_USAGE_PATH && !tenant.tenant.is_platform() && user.name != auth::USER_ANONYMOUS;
     let decision = match is_own_usage || parts.extensions.get::<Preauthorized>().is_some() {
         true => Decision::Allow { reason: String::new() },
+        false if audit.is_logged() => auth::decide(server, tenant, &user, &Action::from_request(info, info.verb)).await,
         false => auth::authorize(server, tenant, &attributes).await,
     };
     audit.authorized(&decision);

@@ -106,6 +106,11 @@ impl Audit {
         }
     }
 
+    /// Returns whether the request is logged. That is final after [`Audit::authenticated`].
+    pub(crate) fn is_logged(&self) -> bool {
+        self.0.is_some()
+    }
+
     pub(crate) fn authorized(&mut self, decision: &Decision) {
         let Some(record) = &mut self.0 else { return };
         let (verdict, reason) = match decision {

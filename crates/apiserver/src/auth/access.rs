@@ -161,18 +161,31 @@ impl Access {
     }
 }
 
-/// Authorizes a request.
+/// Authorizes a request. The reason of an allowed request may be empty, because building it costs as much as deciding.
 pub(crate) async fn authorize(server: &ApiServer, tenant: &TenantState, attributes: &Attributes<'_>) -> Decision {
-    decide(server, tenant, attributes.user, &Action::from_request(attributes.request, attributes.verb)).await
+    evaluate(server, tenant, attributes.user, &Action::from_request(attributes.request, attributes.verb), false).await
 }
 
-/// Decides whether `user` may perform `action`.
+/// Decides whether `user` may perform `action`, and gives the reason.
 pub(crate) async fn decide(server: &ApiServer, tenant: &TenantState, user: &UserInfo, action: &Action<'_>) -> Decision {
+    evaluate(server, tenant, user, action, true).await
+}
+
+async fn evaluate(
+    server: &ApiServer,
+    tenant: &TenantState,
+    user: &UserInfo,
+    action: &Action<'_>,
+    explains: bool,
+) -> Decision {
     if user.is_in(GROUP_MASTERS) {
         return Decision::Allow { reason: String::new() };
     }
-    let decision =
-        tenant.access.rbac.with_policy(server.store(), tenant, |policy| policy.try_decide(user, action)).await;
+    let decision = tenant
+        .access
+        .rbac
+        .with_policy(server.store(), tenant, |policy| policy.try_decide(user, action, explains))
+        .await;
     // An earlier process may have exited after writing roles but before aggregating them.
     if tenant.access.rbac.take_fresh() {
         server.aggregation().enqueue(&tenant.tenant);

@@ -14,6 +14,7 @@ use http::request::Parts;
 use jiff::Timestamp;
 
 use super::origin::{self, ORIGIN};
+use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED};
 use super::{PeerCertificates, ServiceAccountIssuer, UserInfo, oidc};
 use crate::server::{ApiServer, TenantState};
@@ -341,7 +342,7 @@ async fn check_bindings(
         let message = format!("service account UID ({}) does not match claim ({})", found.uid, account.uid);
         return Err(TokenRejection::Invalid(message));
     }
-    if found.is_deleted_at(now) {
+    if is_deleted_at(&found, now) {
         return Err(TokenRejection::Invalid(format!("service account {namespace}/{} has been deleted", account.name)));
     }
     let node = bound.node.as_ref().filter(|_| bound.pod.is_none());
@@ -351,8 +352,8 @@ async fn check_bindings(
     for (resource, namespace, object) in objects {
         let Some(object) = object else { continue };
         let found = get_object(server, tenant, resource, namespace, &object.name).await?.ok_or_else(invalidated)?;
-        let same = if claims.is_legacy() { found.contains_token(token) } else { found.uid == object.uid };
-        if !same || found.is_deleted_at(now) {
+        let same = if claims.is_legacy() { contains_token(&found, token) } else { found.uid == object.uid };
+        if !same || is_deleted_at(&found, now) {
             return Err(invalidated());
         }
         if resource == "secrets" {
@@ -370,11 +371,11 @@ async fn node_of_pod(
 ) -> Result<Option<BoundObject>, TokenRejection> {
     let Some(pod) = &claims.kubernetes.pod else { return Ok(None) };
     let pod = get_object(server, tenant, "pods", &claims.kubernetes.namespace, &pod.name).await?;
-    let Some(name) = pod.as_ref().and_then(|pod| pod.object.at(&["spec", "nodeName"])?.as_str()) else {
+    let Some(name) = pod.and_then(|pod| pod.text(&["spec", "nodeName"])) else {
         return Ok(None);
     };
-    let uid = get_object(server, tenant, "nodes", "", name).await?.map(|node| node.uid).unwrap_or_default();
-    Ok(Some(BoundObject { name: name.to_owned(), uid }))
+    let uid = get_object(server, tenant, "nodes", "", &name).await?.map(|node| node.uid).unwrap_or_default();
+    Ok(Some(BoundObject { name, uid }))
 }
 
 fn user_from_claims(claims: &Claims) -> UserInfo {
@@ -398,25 +399,14 @@ fn user_from_claims(claims: &Claims) -> UserInfo {
     user
 }
 
-/// A stored object that a token is bound to.
-#[derive(Debug)]
-pub(super) struct StoredObject {
-    pub(super) uid: String,
-    pub(super) deleted_at: Option<i64>,
-    pub(super) object: Value,
+fn contains_token(secret: &StoredObject, token: &str) -> bool {
+    let stored = secret.text(&["data", "token"]).unwrap_or_default();
+    // Compare digests, so timing does not leak the Secret.
+    token_digest(stored.as_bytes()) == token_digest(STANDARD.encode(token).as_bytes())
 }
 
-impl StoredObject {
-    /// Returns whether this is a Secret that contains `token`.
-    fn contains_token(&self, token: &str) -> bool {
-        let stored = self.object.at(&["data", "token"]).and_then(Value::as_str).unwrap_or_default();
-        // Compare digests, so timing does not leak the Secret.
-        token_digest(stored.as_bytes()) == token_digest(STANDARD.encode(token).as_bytes())
-    }
-
-    fn is_deleted_at(&self, now: i64) -> bool {
-        self.deleted_at.is_some_and(|at| at < now - DELETION_LEEWAY_SECS)
-    }
+fn is_deleted_at(object: &StoredObject, now: i64) -> bool {
+    object.deleted_at.is_some_and(|at| at < now - DELETION_LEEWAY_SECS)
 }
 
 /// Reads the current object from the store.
@@ -437,11 +427,6 @@ pub(super) async fn get_object(
     let Some(entry) = entry.map_err(|error| TokenRejection::Failed(ApiError::internal(error.to_string())))? else {
         return Ok(None);
     };
-    let object = json::parse(&entry.body())
-        .map_err(|_| TokenRejection::Failed(ApiError::internal("failed to decode a stored object")))?;
-    let text = |field: &str| object.at(&["metadata", field]).and_then(Value::as_str);
-    let uid = text("uid").unwrap_or_default().to_owned();
-    let deleted_at = text("deletionTimestamp").and_then(|time| time.parse::<Timestamp>().ok());
-    let deleted_at = deleted_at.map(Timestamp::as_second);
-    Ok(Some(StoredObject { uid, deleted_at, object }))
+    let object = StoredObject::new(entry.body().into_owned());
+    object.map(Some).ok_or_else(|| TokenRejection::Failed(ApiError::internal("failed to decode a stored object")))
 }

@@ -15,6 +15,7 @@ pub(crate) mod origin;
 mod pod_epochs;
 mod rbac;
 mod reviews;
+mod stored_object;
 mod token;
 mod user;
 mod watch_guard;

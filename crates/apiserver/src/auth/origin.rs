@@ -19,9 +19,10 @@ use allotment_pki::{BoundObject, Claims};
 use allotment_store::{Key, ListQuery, Resource, Scope};
 use jiff::Timestamp;
 
-use super::authenticate::{StoredObject, TokenRejection, get_object};
+use super::authenticate::{TokenRejection, get_object};
 use super::pod_epochs::{self, EPOCH};
 use super::rbac::RBAC_GROUP;
+use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, split_service_account};
 use super::{Action, ActionTarget, Decision, GROUP_MASTERS, UserInfo, decide};
 use crate::server::{ApiServer, Context, TenantState};
@@ -124,7 +125,7 @@ pub(super) async fn expiry(
 }
 
 fn deadline(origin: &str, account: &StoredObject) -> Option<i64> {
-    pod_epochs::deadline(&account.object, origin.split_once('/')?.1)
+    pod_epochs::deadline(account, origin.split_once('/')?.1)
 }
 
 /// Returns the name of an origin's account.
@@ -134,8 +135,7 @@ pub(super) fn account_name(origin: &str) -> &str {
 
 /// Returns the origin of what a managed account creates now: `NAME`, or `NAME/EPOCH` if it has an epoch.
 fn current_origin(name: &str, account: &StoredObject) -> String {
-    let epoch = account.object.as_object().and_then(|account| annotation(account, EPOCH));
-    epoch.map_or_else(|| name.to_owned(), |epoch| format!("{name}/{epoch}"))
+    account.annotation(EPOCH).map_or_else(|| name.to_owned(), |epoch| format!("{name}/{epoch}"))
 }
 
 /// Returns the name of an object's origin.
@@ -162,12 +162,12 @@ pub(super) async fn of_token(
             BoundObject { name: current_origin(&bound.serviceaccount.name, account), uid: account.uid.clone() };
         return if is_live(account) { Ok(Some(origin)) } else { invalid("has been revoked") };
     }
-    let secret = secret.filter(|_| claims.is_legacy()).and_then(|secret| secret.object.as_object());
+    let secret = secret.filter(|_| claims.is_legacy());
     // Only a token Secret records its origin, so a copy of the token in another Secret must not count.
-    if secret.is_some_and(|secret| !is_token_secret(secret)) {
+    if secret.is_some_and(|secret| secret.text(&["type"]).as_deref() != Some(TOKEN_SECRET_TYPE)) {
         return invalid("has been invalidated");
     }
-    let name = claimed.as_ref().map(|claimed| claimed.name.as_str()).or_else(|| of_object(secret?));
+    let name = claimed.as_ref().map(|claimed| claimed.name.as_str()).or_else(|| secret?.annotation(ORIGIN));
     let Some(name) = name else { return Ok(None) };
     match managed.live_uid(server, tenant, name).await? {
         Some(uid) if claimed.as_ref().is_none_or(|claimed| claimed.uid == uid) => {
@@ -191,7 +191,7 @@ pub(super) async fn inherit(
     {
         // The bindings of a deleted account still apply to its name.
         let account = get_object(server, tenant, "serviceaccounts", namespace, name).await.map_err(lookup_failed)?;
-        if account.is_none_or(|account| !has_origin(&account.object)) {
+        if account.is_none_or(|account| account.annotation(ORIGIN).is_none()) {
             return Err(reserved(name, "impersonate it"));
         }
     }
@@ -202,7 +202,7 @@ pub(super) async fn inherit(
 
 /// Authorizes a TokenRequest. Returns whether the account is managed.
 pub(super) fn check_token_request(cx: &Context, account: &StoredObject) -> Result<bool, ApiError> {
-    let managed = cx.server.managed_accounts(&cx.tenant).filter(|_| !has_origin(&account.object));
+    let managed = cx.server.managed_accounts(&cx.tenant).filter(|_| account.annotation(ORIGIN).is_none());
     let is_managed = managed.is_some_and(|managed| managed.matches(&cx.info.namespace, &cx.info.name));
     if is_managed && !is_owner(&cx.user) {
         return Err(reserved(&cx.info.name, "get its tokens"));
@@ -371,7 +371,7 @@ fn is_owner(user: &UserInfo) -> bool {
 }
 
 fn is_live(account: &StoredObject) -> bool {
-    account.deleted_at.is_none() && !has_origin(&account.object)
+    account.deleted_at.is_none() && account.annotation(ORIGIN).is_none()
 }
 
 fn has_origin(object: &Value) -> bool {

@@ -8,6 +8,7 @@ use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::{Encoded, metadata_mut};
 use allotment_store::{Expect, Key, Resource, StoreError, Write};
 
+use super::stored_object::StoredObject;
 use crate::server::Context;
 use crate::status::ApiError;
 
@@ -21,8 +22,8 @@ const GRACE_SECS: i64 = 180;
 const MAX_RETIRED: usize = 100;
 
 /// Returns the Unix time at which a retired epoch ends.
-pub(super) fn deadline(account: &Value, epoch: &str) -> Option<i64> {
-    retired(account).find(|(retired, _)| *retired == epoch).map(|(_, deadline)| deadline)
+pub(super) fn deadline(account: &StoredObject, epoch: &str) -> Option<i64> {
+    retired(account.annotation(RETIRED)?).find(|(retired, _)| *retired == epoch).map(|(_, deadline)| deadline)
 }
 
 /// Gives the Pod account a new epoch, if it exists.
@@ -49,7 +50,8 @@ pub(super) async fn retire(cx: &Context, namespace: &str, name: &str) -> Result<
 
 fn with_epoch(account: &Value, epoch: String, now: jiff::Timestamp) -> Option<Encoded> {
     let now = now.as_second();
-    let all = std::iter::once((annotation(account, EPOCH), now + GRACE_SECS)).chain(retired(account));
+    let all =
+        std::iter::once((annotation(account, EPOCH), now + GRACE_SECS)).chain(retired(annotation(account, RETIRED)));
     let valid = all.filter(|(_, deadline)| *deadline > now).take(MAX_RETIRED);
     let list: Vec<String> = valid.map(|(epoch, deadline)| format!("{epoch}={deadline}")).collect();
     let mut account = account.as_object()?.clone();
@@ -59,8 +61,8 @@ fn with_epoch(account: &Value, epoch: String, now: jiff::Timestamp) -> Option<En
     Encoded::of(&account)
 }
 
-fn retired(account: &Value) -> impl Iterator<Item = (&str, i64)> {
-    let entries = annotation(account, RETIRED).split(',').filter_map(|entry| entry.split_once('='));
+fn retired(annotation: &str) -> impl Iterator<Item = (&str, i64)> {
+    let entries = annotation.split(',').filter_map(|entry| entry.split_once('='));
     entries.filter_map(|(epoch, deadline)| Some((epoch, deadline.parse().ok()?)))
 }
 

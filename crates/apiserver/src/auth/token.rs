@@ -8,8 +8,9 @@ use allotment_pki::{BoundObject, Claims, KubernetesClaims, SECRET_TOKEN_ISSUER, 
 use jiff::{SignedDuration, Timestamp};
 
 use super::ServiceAccountIssuer;
-use super::authenticate::{StoredObject, TokenRejection, get_object};
+use super::authenticate::{TokenRejection, get_object};
 use super::origin::{self, MAX_MANAGED_LIFETIME_SECS, ORIGIN};
+use super::stored_object::StoredObject;
 use super::user::service_account_user;
 use crate::registry::Connect;
 use crate::server::{ApiServer, Context, TenantState};
@@ -259,7 +260,7 @@ async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> 
         }
     };
     if kind == "Pod" {
-        let account = found.object.at(&["spec", "serviceAccountName"]).and_then(Value::as_str).unwrap_or_default();
+        let account = found.text(&["spec", "serviceAccountName"]).unwrap_or_default();
         if account != cx.info.name {
             let message = format!(
                 "cannot bind token for serviceaccount {:?} to pod running with different serviceaccount name.",
@@ -267,7 +268,7 @@ async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> 
             );
             return Err(ApiError::bad_request(message));
         }
-        bound.node = node_of(cx, &found.object).await?;
+        bound.node = node_of(cx, &found).await?;
     }
     let uid = text("uid");
     if !uid.is_empty() && uid != found.uid {
@@ -287,14 +288,14 @@ async fn bind(cx: &Context, reference: &Value, bound: &mut KubernetesClaims) -> 
 }
 
 /// Returns a reference to a Pod's node. The UID is empty if the Node does not exist.
-async fn node_of(cx: &Context, pod: &Value) -> Result<Option<BoundObject>, ApiError> {
-    let name = pod.at(&["spec", "nodeName"]).and_then(Value::as_str).unwrap_or_default();
+async fn node_of(cx: &Context, pod: &StoredObject) -> Result<Option<BoundObject>, ApiError> {
+    let name = pod.text(&["spec", "nodeName"]).unwrap_or_default();
     if name.is_empty() {
         return Ok(None);
     }
-    match get_required(&cx.server, &cx.tenant, "nodes", "", name).await {
-        Ok(node) => Ok(Some(BoundObject { name: name.to_owned(), uid: node.uid })),
-        Err(error) if error.code == 404 => Ok(Some(BoundObject { name: name.to_owned(), uid: String::new() })),
+    match get_required(&cx.server, &cx.tenant, "nodes", "", &name).await {
+        Ok(node) => Ok(Some(BoundObject { name, uid: node.uid })),
+        Err(error) if error.code == 404 => Ok(Some(BoundObject { name, uid: String::new() })),
         Err(error) => Err(error),
     }
 }

@@ -107,12 +107,12 @@ impl UserInfo {
 
 /// Returns the user name of a service account.
 pub fn service_account_user(namespace: &str, name: &str) -> String {
-    format!("{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}")
+    [SERVICE_ACCOUNT_PREFIX, namespace, ":", name].concat()
 }
 
 /// Returns the groups of the service accounts in `namespace`.
 pub(crate) fn service_account_groups(namespace: &str) -> Vec<String> {
-    vec![GROUP_SERVICE_ACCOUNTS.to_owned(), format!("{GROUP_SERVICE_ACCOUNTS}:{namespace}")]
+    vec![GROUP_SERVICE_ACCOUNTS.to_owned(), [GROUP_SERVICE_ACCOUNTS, ":", namespace].concat()]
 }
 
 /// Splits a service account's user name into namespace and name. Returns `None` for other users.

@@ -10,6 +10,7 @@ use percent_encoding::percent_decode_str;
 use crate::auth::UserInfo;
 use crate::status::ApiError;
 
+const HEADER_PREFIX: &str = "impersonate-";
 const HEADER_USER: &str = "impersonate-user";
 const HEADER_GROUP: &str = "impersonate-group";
 const HEADER_UID: &str = "impersonate-uid";
@@ -17,6 +18,9 @@ const HEADER_EXTRA_PREFIX: &str = "impersonate-extra-";
 
 /// Returns the user that the headers request, without implied groups. An empty user name means no impersonation.
 pub(super) fn requested_user(headers: &HeaderMap) -> Result<Option<UserInfo>, ApiError> {
+    if !headers.keys().any(|name| name.as_str().starts_with(HEADER_PREFIX)) {
+        return Ok(None);
+    }
     let text = |value: &http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
     let first = |name: &str| headers.get(name).map(text).unwrap_or_default();
     let mut requested = UserInfo { name: first(HEADER_USER), uid: first(HEADER_UID), ..UserInfo::default() };

@@ -94,11 +94,11 @@ impl Subject {
 
 // A namespace cannot contain NUL, so no user name can make keys of different namespaces collide.
 pub(super) fn user_key(namespace: &str, name: &str) -> String {
-    format!("u{namespace}\0{name}")
+    ["u", namespace, "\0", name].concat()
 }
 
 pub(super) fn group_key(namespace: &str, name: &str) -> String {
-    format!("g{namespace}\0{name}")
+    ["g", namespace, "\0", name].concat()
 }
 
 /// A RoleBinding or ClusterRoleBinding.

@@ -71,16 +71,17 @@ impl Policy {
         }
     }
 
-    /// Decides like [`Grants::decide`], unless that is too expensive to do inline.
-    pub(crate) fn try_decide(&self, user: &UserInfo, action: &Action<'_>) -> Option<Decision> {
+    /// Decides like [`Grants::decide`], unless that is too expensive to do inline. An allowed action gets a reason only
+    /// if `explains` is set.
+    pub(crate) fn try_decide(&self, user: &UserInfo, action: &Action<'_>, explains: bool) -> Option<Decision> {
         let (mut steps, mut errors) = (INLINE_STEPS, Vec::new());
         for scope in scopes(action.namespace) {
             let names = self.binding_names(user, scope);
             steps = steps.checked_sub(names.iter().map(|names| names.len() * BINDING_STEPS).sum())?;
             for grant in self.grants_in(scope, &names) {
                 steps = steps.checked_sub(grant.steps())?;
-                if let Some(decision) = grant.allow(user, action, &mut errors) {
-                    return Some(decision);
+                if grant.allows(action, &mut errors) {
+                    return Some(Decision::Allow { reason: if explains { grant.reason(user) } else { String::new() } });
                 }
             }
         }
@@ -146,7 +147,8 @@ impl Grants {
     /// Decides whether any rule allows `user` to perform `action`.
     pub(crate) fn decide(&self, user: &UserInfo, action: &Action<'_>) -> Decision {
         let mut errors = Vec::new();
-        self.0.iter().find_map(|grant| grant.allow(user, action, &mut errors)).unwrap_or_else(|| no_opinion(&errors))
+        let allowing = self.0.iter().find(|grant| grant.allows(action, &mut errors));
+        allowing.map_or_else(|| no_opinion(&errors), |grant| Decision::Allow { reason: grant.reason(user) })
     }
 
     /// Returns the size of the roles.
@@ -168,21 +170,25 @@ impl Grants {
 }
 
 impl Grant {
-    /// Returns the work of [`Grant::allow`].
+    /// Returns the work of [`Grant::allows`] and [`Grant::reason`].
     fn steps(&self) -> usize {
         let of_role = |role: &Arc<Role>| role.bytes() / if role.rules.get().is_some() { BYTES_PER_STEP } else { 1 };
         self.binding.subjects.len() * SUBJECT_STEPS + self.role.as_ref().map_or(0, of_role)
     }
 
-    /// Returns the decision if the role allows the action. Adds to `errors` if the role does not exist.
-    fn allow(&self, user: &UserInfo, action: &Action<'_>, errors: &mut Vec<String>) -> Option<Decision> {
-        let role = self.role.as_ref().inspect_err(|error| errors.push((*error).clone())).ok()?;
-        role.rules().iter().find(|rule| action.is_allowed_by(rule))?;
+    /// Returns whether the role allows the action. Adds to `errors` if the role does not exist.
+    fn allows(&self, action: &Action<'_>, errors: &mut Vec<String>) -> bool {
+        let role = self.role.as_ref().inspect_err(|error| errors.push((*error).clone()));
+        role.is_ok_and(|role| role.rules().iter().any(|rule| action.is_allowed_by(rule)))
+    }
+
+    /// Describes the binding as the reason of a decision for `user`.
+    fn reason(&self, user: &UserInfo) -> String {
         let (binding, (namespace, name)) = (&self.binding, &self.name);
         let subject = binding.subjects.iter().find(|subject| subject.matches(user));
         let description =
             binding.role.as_ref().zip(subject).map(|(role, subject)| binding.describe(namespace, name, role, subject));
-        Some(Decision::Allow { reason: format!("RBAC: allowed by {}", description.unwrap_or_default()) })
+        format!("RBAC: allowed by {}", description.unwrap_or_default())
     }
 }
 

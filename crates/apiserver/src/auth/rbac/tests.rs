@@ -77,7 +77,12 @@ fn action(text: &str) -> Action<'_> {
 /// Decides in both ways, which must agree.
 fn decide(policy: &Policy, requester: &UserInfo, action: &Action<'_>) -> Decision {
     let decision = policy.grants(requester, action.namespace).decide(requester, action);
-    assert_eq!(policy.try_decide(requester, action).as_ref(), Some(&decision));
+    assert_eq!(policy.try_decide(requester, action, true).as_ref(), Some(&decision));
+    let unexplained = match &decision {
+        Decision::Allow { .. } => Decision::Allow { reason: String::new() },
+        denied => denied.clone(),
+    };
+    assert_eq!(policy.try_decide(requester, action, false), Some(unexplained));
     decision
 }
 
