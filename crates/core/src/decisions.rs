@@ -27,7 +27,7 @@ pub fn request_decision(before: &ClusterRequest, after: Option<&ClusterRequest>)
         let Some(status) = &request.status else { return Status::default() };
         Status { verdict: status.status, generation: None, reason: &status.reason, message: &status.message }
     }
-    let current = after.map_or(DELETED, status);
+    let current = after.map_or(deleted("the ClusterRequest was deleted"), status);
     let outcome = outcome(status(before), current)?;
     let request = after.filter(|_| outcome != EventReason::Revoked).unwrap_or(before);
     let target = match request.status.as_ref().and_then(|status| status.cluster_ref.as_ref()) {
@@ -45,7 +45,7 @@ pub fn access_decision(before: &AccessRequest, after: Option<&AccessRequest>) ->
         let generation = status.observed_generation;
         Status { verdict: status.status, generation, reason: &status.reason, message: &status.message }
     }
-    let current = after.map_or(DELETED, status);
+    let current = after.map_or(deleted("the AccessRequest was deleted"), status);
     // Access stays in effect while a provider applies a change.
     let outcome = outcome(status(before), current).filter(|_| current.reason != AccessReason::NotProvided.as_str())?;
     let AccessRequest { metadata, spec, .. } = after.unwrap_or(before);
@@ -69,9 +69,10 @@ struct Status<'a> {
     message: &'a str,
 }
 
-/// The state of a deleted request: no longer granted, but not denied.
-const DELETED: Status<'static> =
-    Status { verdict: Some(Verdict::Pending), generation: None, reason: "Deleted", message: "the request was deleted" };
+/// Returns the state of a deleted request: no longer granted, but not denied.
+fn deleted(message: &str) -> Status<'_> {
+    Status { verdict: Some(Verdict::Pending), generation: None, reason: "Deleted", message }
+}
 
 fn outcome(before: Status<'_>, after: Status<'_>) -> Option<EventReason> {
     let is_new = (before.verdict, before.generation) != (after.verdict, after.generation);
@@ -105,10 +106,10 @@ mod tests {
             (granted, Status { generation: Some(2), ..granted }, Some(EventReason::Granted)),
             (granted, empty, None),
             (granted, denied, Some(EventReason::Revoked)),
-            (granted, DELETED, Some(EventReason::Revoked)),
+            (granted, deleted(""), Some(EventReason::Revoked)),
             (empty, denied, Some(EventReason::Denied)),
             (denied, denied, None),
-            (denied, DELETED, None),
+            (denied, deleted(""), None),
         ] {
             assert_eq!(outcome(before, after), expected, "{:?} to {:?}", before.reason, after.reason);
         }

@@ -89,7 +89,12 @@ async fn revocation_ends_watches_and_is_recorded() {
         ("Granted", "ClusterRequest", "r", "requested by namespace team".to_owned()),
         ("Denied", "ClusterRequest", "odd", "Purpose unknown".to_owned()),
         ("Granted", "AccessRequest", "writer", format!("requested by {creator}: Success")),
-        ("Revoked", "AccessRequest", "deleted", format!("ClusterRequest team/r, requested by {creator}: Deleted")),
+        (
+            "Revoked",
+            "AccessRequest",
+            "deleted",
+            format!("ClusterRequest team/r, requested by {creator}: Deleted: the AccessRequest was deleted"),
+        ),
         ("Revoked", "AccessRequest", "expired", "Expired".to_owned()),
     ] {
         let line = format!("{outcome} {kind} team/{name} requester=");
