@@ -87,6 +87,13 @@ fn check_copy(model: &VirtualModel, kind: Kind, copy: &Object) -> Checked {
     }
 }
 
+/// Returns whether the host expanded a volume before the user lowered its request again. A volume cannot shrink.
+fn has_outgrown(copy: &Object, claim: &Object) -> bool {
+    let size = |object: &Object, path| object.text(path).strip_suffix("Gi")?.parse::<u32>().ok();
+    let [granted, requested] = [copy, claim].map(|object| size(object, "spec.resources.requests.storage"));
+    requested.is_some() && granted > requested && granted == size(copy, "status.capacity.storage")
+}
+
 /// One virtual cluster.
 struct Cluster<'a> {
     model: &'a VirtualModel,
@@ -113,8 +120,10 @@ impl Cluster<'_> {
                 require(image(copy) == image(object) && is_labeled, "differs from its copy")
             }
             CLAIM if object.text("status.phase") == "Lost" => require(copy.is_err(), "is lost, but has a copy"),
+            CLAIM if copy.is_err() && self.waits_for_predecessor(object) => Ok(()),
             CLAIM => {
-                require(is_same(copy?, &["spec.volumeName", "spec.resources", "status"]), "differs from its copy")?;
+                let has_size = is_same(copy?, &["spec.resources"]) || has_outgrown(copy?, object);
+                require(has_size && is_same(copy?, &["spec.volumeName", "status"]), "differs from its copy")?;
                 let volume = self.model.get(self.tenant, Kind::PersistentVolume, "", object.text("spec.volumeName"));
                 require(volume.is_some(), "has no volume")
             }
@@ -145,6 +154,14 @@ impl Cluster<'_> {
 
     fn pods(&self) -> impl Iterator<Item = &Object> {
         self.model.all(self.tenant, Kind::Pod)
+    }
+
+    /// Returns whether the copy of a deleted claim still has the name that a new claim needs. Only a Pod can keep it.
+    fn waits_for_predecessor(&self, claim: &Object) -> bool {
+        let prefix = format!("{}-{}-", claim.name(), claim.namespace());
+        let mut own = self.model.marked(CLAIM).filter(|copy| self.model.tenant_of(copy) == Some(self.tenant));
+        claim.text("status.phase") == "Pending"
+            && own.any(|copy| copy.is_terminating() && copy.name().starts_with(&prefix))
     }
 
     /// Returns whether a Pod cannot start because one of its claims was deleted on either side.
