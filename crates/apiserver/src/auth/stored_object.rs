@@ -1,7 +1,7 @@
 //! Reads single fields of an object that a token is bound to.
 //!
-//! Every request with a token reads its ServiceAccount, and often its Pod. Parsing all of them would take longer than
-//! serving a GET.
+//! Every request with a token reads its ServiceAccount, and often its Pod. It needs few of their fields, so the rest
+//! is not parsed.
 
 use allotment_machinery::json::{self, Value, scan};
 use bytes::Bytes;
