@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result};
 use serde::Deserialize;
 
 use crate::run::{cargo, executable, output, root, run, step, target_dir};
-use crate::runner::results_dir;
+use crate::runner::run_dir;
 
 /// No test runs the benchmarks, and Clippy checks them.
 const WORKSPACE: [&str; 3] = ["build", "--workspace", "--exclude=allotment-bench"];
@@ -103,8 +103,8 @@ pub(crate) fn build() -> Result<&'static [Artifact]> {
 /// Works like [`build`]. If every filter starts with the [label](Artifact::label) of an executable, it builds only those.
 pub(crate) fn build_for(filters: &[String]) -> Result<&'static [Artifact]> {
     parse_once(&BUILT, || {
-        if let Some(file) = std::env::var_os(PARENT_BUILD) {
-            return fs::read_to_string(file).context("cannot read the messages of the build");
+        if is_prebuilt() {
+            return fs::read_to_string(messages_file()?).context("cannot read the messages of the build");
         }
         let targets: Option<BTreeSet<[String; 2]>> = filters.iter().map(|filter| test_target(filter)).collect();
         let build_one = |target| compile(cargo().args(["test", "--no-run"]).args(ALL_FEATURES).args(target));
@@ -150,7 +150,10 @@ fn parse_once(cache: &OnceLock<Vec<Artifact>>, messages: impl FnOnce() -> Result
 }
 
 fn messages_file() -> Result<PathBuf> {
-    Ok(results_dir()?.join("build.json"))
+    match std::env::var_os(PARENT_BUILD) {
+        Some(file) => Ok(file.into()),
+        None => Ok(run_dir()?.join("build.json")),
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 mod job;
 mod pool;
 mod report;
+mod run_dir;
 mod times;
 
 use std::fs;
@@ -14,6 +15,7 @@ use anyhow::{Context as _, Result, ensure};
 
 pub(crate) use self::job::{Job, Weight};
 use self::report::Report;
+pub(crate) use self::run_dir::run_dir;
 use self::times::Times;
 use crate::run::{info, root, target_dir};
 
@@ -33,16 +35,16 @@ pub(crate) struct Plan {
 /// Runs the plan and prints the report. Returns whether nothing failed.
 pub(crate) fn run(mut plan: Plan) -> Result<bool> {
     ensure!(!plan.jobs.is_empty() || !plan.skipped.is_empty(), "no test is selected");
-    let logs = results_dir()?.join("logs");
+    let logs = run_dir()?.join("logs");
     if logs.exists() {
         fs::remove_dir_all(&logs).with_context(|| format!("cannot remove {}", logs.display()))?;
     }
     fs::create_dir(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
     let times_file = results_dir()?.join("times.tsv");
-    let mut times = Times::read(&times_file);
+    let (earlier, mut times) = (Times::read(&times_file), Times::default());
     // Long jobs start first, so that none of them runs alone at the end.
     plan.jobs.sort_by_cached_key(|job| {
-        let wall = times.wall(&job.name).unwrap_or(std::time::Duration::MAX);
+        let wall = earlier.wall(&job.name).unwrap_or(std::time::Duration::MAX);
         std::cmp::Reverse((job.weight == Weight::Background, wall, job.timeout, job.weight))
     });
 
@@ -51,7 +53,7 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
         times.record(&finished);
         report.record(&finished);
     })?;
-    times.write(&times_file)?;
+    times.add_to(&times_file)?;
     info(&format!("the time of each job is in {}", times_file.display()));
     if plan.rejects_skips {
         report.reject_skips(&fs::read_to_string(root().join(EXPECTED_SKIPS))?);
@@ -60,7 +62,7 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
 }
 
 /// Returns the directory for the logs and times of test runs.
-pub(crate) fn results_dir() -> Result<PathBuf> {
+fn results_dir() -> Result<PathBuf> {
     let dir = std::path::absolute(target_dir())?.join("test-results");
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     Ok(dir)

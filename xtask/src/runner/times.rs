@@ -11,6 +11,7 @@ use super::job::Finished;
 const HEADER: &str = "wall\tcpu\tstart\tweight\tjob\n";
 
 /// The last row of each job, by name. Times are in seconds.
+#[derive(Default)]
 pub(super) struct Times(BTreeMap<String, String>);
 
 impl Times {
@@ -30,10 +31,12 @@ impl Times {
         self.0.insert(finished.job.name.clone(), values);
     }
 
-    /// Writes the table with the longest job first.
-    pub(super) fn write(&self, file: &Path) -> Result<()> {
-        let mut rows: Vec<_> = self.0.iter().collect();
-        rows.sort_by_cached_key(|(name, _)| std::cmp::Reverse(self.wall(name)));
+    /// Updates the table in `file`, which another run may have changed. The longest job comes first.
+    pub(super) fn add_to(self, file: &Path) -> Result<()> {
+        let mut all = Times::read(file);
+        all.0.extend(self.0);
+        let mut rows: Vec<_> = all.0.iter().collect();
+        rows.sort_by_cached_key(|(name, _)| std::cmp::Reverse(all.wall(name)));
         let rows: Vec<String> = rows.iter().map(|(name, values)| format!("{values}\t{name}\n")).collect();
         std::fs::write(file, HEADER.to_owned() + &rows.concat())
             .with_context(|| format!("cannot write {}", file.display()))
