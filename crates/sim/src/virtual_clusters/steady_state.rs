@@ -1,6 +1,7 @@
 //! The syncer's invariants that hold after the platform and the host have converged.
 
 use allotment_machinery::json::Value;
+use allotment_machinery::quantity::Quantity;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::model::{CLAIM, CLUSTER_ID, DELETE_AFTER, HOST, SOURCE, VirtualModel, claim_names, describe, is_running};
@@ -89,7 +90,7 @@ fn check_copy(model: &VirtualModel, kind: Kind, copy: &Object) -> Checked {
 
 /// Returns whether the host expanded a volume before the user lowered its request again. A volume cannot shrink.
 fn has_outgrown(copy: &Object, claim: &Object) -> bool {
-    let size = |object: &Object, path| object.text(path).strip_suffix("Gi")?.parse::<u32>().ok();
+    let size = |object: &Object, path| object.text(path).parse::<Quantity>().ok();
     let [granted, requested] = [copy, claim].map(|object| size(object, "spec.resources.requests.storage"));
     requested.is_some() && granted > requested && granted == size(copy, "status.capacity.storage")
 }
@@ -158,10 +159,10 @@ impl Cluster<'_> {
 
     /// Returns whether the copy of a deleted claim still has the name that a new claim needs. Only a Pod can keep it.
     fn waits_for_predecessor(&self, claim: &Object) -> bool {
-        let prefix = format!("{}-{}-", claim.name(), claim.namespace());
+        let source = format!("{}/{}/{}", CLAIM.name(), claim.namespace(), claim.name());
         let mut own = self.model.marked(CLAIM).filter(|copy| self.model.tenant_of(copy) == Some(self.tenant));
         claim.text("status.phase") == "Pending"
-            && own.any(|copy| copy.is_terminating() && copy.name().starts_with(&prefix))
+            && own.any(|copy| copy.is_terminating() && copy.annotation(SOURCE) == Some(&source))
     }
 
     /// Returns whether a Pod cannot start because one of its claims was deleted on either side.
