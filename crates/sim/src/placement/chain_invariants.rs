@@ -55,11 +55,7 @@ impl ChainModel {
 pub(crate) fn check(model: &mut Model, event: &Event, now: Timestamp, violations: &mut Vec<String>) {
     match event.entry.resource.as_str() {
         "clusterproviders.cluster.openmcp.cloud" => match change(&mut model.chain.providers, event) {
-            Ok(change) if change.before.as_ref().map(|it| &it.spec) == change.after.as_ref().map(|it| &it.spec) => {
-                // A status without profiles withdraws no permission, and the checks need a profile to find one.
-                let is_empty = change.after.is_some_and(|it| it.status.is_none_or(|status| status.profiles.is_empty()));
-                model.chain.providers.extend(change.before.filter(|_| is_empty).map(|before| (change.key, before)));
-            }
+            Ok(change) if change.before.as_ref().map(|it| &it.spec) == change.after.as_ref().map(|it| &it.spec) => {}
             Ok(_) => model.chain.policy_changed = Some(now),
             Err(error) => violations.push(error),
         },

@@ -42,6 +42,29 @@ async fn cluster_follows_its_shoot_in_another_garden() {
     check_lifecycle(&platform, &garden, &garden_env).await;
 }
 
+#[tokio::test]
+async fn profiles_outlast_a_restart_while_the_garden_is_down() {
+    embedded_only!("the test stops the garden's API server");
+    let (env, garden_env) = (TestEnv::new(), TestEnv::new());
+    let (server, garden_server) = tokio::join!(Server::start(&env), Server::start(&garden_env));
+    let (platform, garden) = (client(&env.kubeconfig()).await, Garden::create(&garden_env).await);
+    let [profile, provider, mut config] = example("provider").try_into().expect("three objects");
+    config["spec"]["gardenKubeconfigRef"] = json!({"type": "Secret", "name": "remote"});
+    apply(&garden.admin, profile).await;
+    store_kubeconfig(&platform, &std::fs::read_to_string(garden_env.kubeconfig()).expect("a kubeconfig")).await;
+    apply(&platform, config).await;
+    apply(&platform, provider).await;
+    let profiles = |provider: &ClusterProvider| json!(provider.status)["profiles"].clone();
+    let before = wait_for(&Api::all(platform), "gardener", |it| profiles(it)[0].is_object()).await;
+
+    server.kill();
+    garden_server.kill();
+    let _server = Server::start(&env).await;
+    let providers = Api::<ClusterProvider>::all(client(&env.kubeconfig()).await);
+    let after = wait_for(&providers, "gardener", |it| condition(it, "ConfigsUsable", "status") == "False").await;
+    assert_eq!(profiles(&after), profiles(&before));
+}
+
 #[test]
 fn garden_demo_runs() {
     embedded_only!("the demo starts its own platform");

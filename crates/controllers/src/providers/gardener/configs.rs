@@ -49,7 +49,11 @@ impl Reconcile for GardenerConfigController {
             offers.lock().ignore_poison().remove(&key.name);
             return Ok(Next::Change);
         };
-        let mut offer = offers.lock().ignore_poison().get(&key.name).cloned().unwrap_or_default();
+        let offer = offers.lock().ignore_poison().get(&key.name).cloned();
+        let mut offer = offer.unwrap_or_else(|| Offer {
+            versions: self.published_versions(&config).unwrap_or_default(),
+            ..Offer::default()
+        });
         offer.problem = self.probe(&config.spec, &mut offer).await.err();
         offer.runs_workers = self.runs_workers(&config.spec, &offer.versions);
         let old = offers.lock().ignore_poison().insert(key.name.clone(), offer.clone());
@@ -70,6 +74,15 @@ impl GardenerConfigController {
         let config = state.gardener_configs.get(key)?;
         let provider = state.providers.get(&ObjectKey::cluster_wide(&config.spec.provider_ref))?;
         (provider.spec.package == PACKAGE).then(|| config.clone())
+    }
+
+    /// Returns the versions in the provider's status, which outlast a restart during an outage.
+    fn published_versions(&self, config: &GardenerConfig) -> Option<Vec<SupportedVersion>> {
+        let (state, name) = (self.0.cache.read(), config.name_any());
+        let provider = state.providers.get(&ObjectKey::cluster_wide(&config.spec.provider_ref))?;
+        let mut profiles = provider.status.as_ref()?.profiles.iter();
+        let profile = profiles.find(|it| it.provider_config_ref.as_ref().is_some_and(|config| config.name == name))?;
+        Some(profile.supported_versions.clone())
     }
 
     fn runs_workers(&self, config: &GardenerConfigSpec, versions: &[SupportedVersion]) -> bool {
