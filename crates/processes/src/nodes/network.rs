@@ -34,10 +34,13 @@ const PASTA_SCRIPT: &str = r#""$@"; sleep 10"#;
 /// By default, pasta would forward ports in both directions, and map the gateway to the host's loopback address.
 const PASTA_FLAGS: &str = "--foreground --runas 0 --no-netns-quit --config-net --ipv4-only --ns-ifname outside \
                            --no-map-gw --tcp-ports none --udp-ports none --tcp-ns none --udp-ns none";
-/// pasta serves a single address.
-const MASQUERADE: &str = "add table allot; flush table allot; \
-                          add chain allot outside { type nat hook postrouting priority 100; }; \
-                          add rule allot outside oifname outside masquerade";
+/// pasta serves a single address, so the router masquerades. The host routes pasta's own subnet to the router, so a
+/// connection that pasta opens to that subnet would return to pasta forever unless the router rejects it.
+const OUTSIDE_RULES: &str = "add table allot; flush table allot; \
+                             add chain allot outside { type nat hook postrouting priority 100; }; \
+                             add rule allot outside oifname outside masquerade; \
+                             add chain allot loops { type filter hook forward priority 0; }; \
+                             add rule allot loops iifname platform oifname outside reject";
 /// The routes of a complete link: to the router, the nodes and the Pods.
 const ROUTES_PER_LINK: usize = 3;
 /// Shorter prefixes are default routes, such as the two halves that a VPN adds.
@@ -103,7 +106,7 @@ impl Router {
         }
         layout::write(&record, &resolvers)?;
         let Some((pasta, nft)) = assets.find_tool(PASTA).zip(assets.find_tool("nft")) else { return Ok(()) };
-        host::run(self.command(nft).arg(MASQUERADE)).await.context("nft cannot set up address translation")?;
+        host::run(self.command(nft).arg(OUTSIDE_RULES)).await.context("nft cannot set up address translation")?;
         let address = self.ranges.router_to_pasta();
         let mut command = Child::command("/bin/sh");
         command.envs(host::environment(&[])).args(["-c", PASTA_SCRIPT, "sh"]).arg(pasta);

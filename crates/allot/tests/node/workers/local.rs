@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use allotment_processes::nodes::ProgramImage;
 use serde_json::json;
@@ -173,6 +176,10 @@ fn nodes_pull_through_pasta_and_load_images() {
     let node = cluster.run("get pod pulled -o jsonpath={.status.hostIP}");
     assert_eq!(shell(&format!("busybox wget -qO- http://{node}:8080/hostname")), "pulled");
     assert!(!shell("ss --listening --tcp --processes").contains("pas"), "pasta forwards no port");
+    // Some versions of pasta make this connection for a DNS query over TCP. It must not return to pasta.
+    let resolver = format!("{}.67:53", node.rsplit_once('.').expect("an IPv4 address").0);
+    let connected = TcpStream::connect_timeout(&resolver.parse().expect("an address"), Duration::from_secs(30));
+    assert_eq!(connected.map_err(|error| error.kind()).err(), Some(ErrorKind::ConnectionRefused));
 
     // The last archive with a name wins, and replaces the earlier one.
     let (archive, load) = (platform.home.join("echo.tar"), format!("{ALLOT} load image - --cluster demo"));
