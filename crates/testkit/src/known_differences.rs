@@ -391,6 +391,18 @@ const KNOWN_DIFFERENCES: &[KnownDifference] = &[
         },
     },
     KnownDifference {
+        reason: "both servers give an unnamed LimitRange a random name, which decides its place in a list",
+        matches: |mismatch| {
+            let is_uuid = |name: &str| name.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+            mismatch.step.path.ends_with("/limitranges")
+                && mismatch.step.method != "POST"
+                && mismatch.differences.iter().any(|difference| {
+                    difference.path.ends_with(".metadata.name")
+                        && (is_uuid(&difference.theirs) || is_uuid(&difference.ours))
+                })
+        },
+    },
+    KnownDifference {
         reason: "a cause appears at most twice",
         matches: |mismatch| {
             mismatch.statuses() == (422, 422) && mismatch.only_under("$.details.causes") && same_causes(mismatch)
