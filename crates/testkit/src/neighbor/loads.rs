@@ -161,7 +161,9 @@ impl Load {
     /// Deletes the objects that would leave no storage for the following loads.
     pub(super) async fn clean_up(self, user: &User) -> Result<()> {
         if let (Load::Aggregation, Some(roles)) = (self, user.dedicated.last()) {
-            roles.expect("DELETE", &format!("{CLUSTER_ROLES}?labelSelector=sum"), None).await?;
+            // One request for thousands of large roles could time out on a busy machine.
+            let page = format!("{CLUSTER_ROLES}?labelSelector=sum&limit=100");
+            while roles.expect("DELETE", &page, None).await?["items"].as_array().is_some_and(|it| !it.is_empty()) {}
         }
         Ok(())
     }
