@@ -20,7 +20,7 @@ const WORKSPACE: [&str; 3] = ["build", "--workspace", "--exclude=allotment-bench
 /// The programs that tasks run.
 const PROGRAMS: [&str; 4] = ["--bin=allot", "--bin=live", "--example=client_certificate", "--example=generate"];
 /// Together, these packages enable the features of a workspace build. They have no library and no integration tests.
-const ALL_FEATURES: [&str; 2] = ["--package=allotment-bench", "--package=xtask"];
+pub(crate) const ALL_FEATURES: [&str; 2] = ["--package=allotment-bench", "--package=xtask"];
 /// Names the file with Cargo's messages in an xtask that another one has started.
 const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
 

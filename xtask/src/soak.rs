@@ -81,7 +81,7 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?],
         Part::Comparison => comparison_jobs()?,
         Part::Versions => version_jobs(jobs_of(Some("versions")))?,
-        Part::Stacks => stack_jobs(),
+        Part::Stacks => vec![stack_job()],
         Part::Packages => vec![compiling_task("package", &["package", "--soak"])?],
     };
     plan.jobs.extend(jobs);
@@ -142,12 +142,14 @@ fn version_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
     Ok(jobs)
 }
 
-/// Only optimized builds fit the stack sizes that these tests set.
-fn stack_jobs() -> Vec<Job> {
-    let targets = [("allotment-machinery", "hostile"), ("allotment-cel", "cel"), ("allotment-apiserver", "api")];
-    let jobs = targets.map(|(package, target)| {
-        let arguments = ["test", "--release", "--locked", "-p", package, "--test", target];
-        Job { weight: Weight::Core, ..cargo_job(&format!("small stacks of {package}"), &arguments) }
-    });
-    jobs.into()
+/// Only optimized builds fit the stack sizes that these tests set. One command compiles their dependencies once.
+fn stack_job() -> Job {
+    let mut job = cargo_job("small stacks", &["test", "--release", "--locked", "--no-fail-fast"]);
+    job.command.args(artifacts::ALL_FEATURES);
+    for (package, target) in
+        [("allotment-machinery", "hostile"), ("allotment-cel", "cel"), ("allotment-apiserver", "api")]
+    {
+        job.command.args(["--package", package, "--test", target]);
+    }
+    Job { weight: Weight::Core, ..job }
 }
