@@ -29,8 +29,14 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(295);
 /// A function that decodes one object of the watched kind.
 pub(super) type Decode = fn(&str) -> serde_json::Result<AnyObject>;
 
-/// Returns whether the consumer of a watch already has a version of an object, usually from the response to its own write.
-pub(super) type IsKnown = Box<dyn Fn(&ObjectKey, u64) -> bool + Send + Sync>;
+/// A cache that a watch fills, and that also stores the responses to its own writes.
+pub(super) trait Consumer: Send + Sync {
+    /// Returns whether the cache already has this version of an object.
+    fn has(&self, key: &ObjectKey, version: u64) -> bool;
+
+    /// Receives the resource version of a list just before its `InitDone`, which cannot carry it.
+    fn set_list_version(&self, version: u64);
+}
 
 /// A decoded object with its type erased.
 pub(super) struct AnyObject {
@@ -64,7 +70,7 @@ pub fn watch_json(client: Client, path: &str, config: Config) -> BoxStream<'stat
         Ok(AnyObject { resource_version: version.map(str::to_owned), object: Box::new(object) })
     };
     let source =
-        Source { client, collection: Request::new(path), config, metadata_only: false, decode, is_known: None };
+        Source { client, collection: Request::new(path), config, metadata_only: false, decode, consumers: Vec::new() };
     ListWatch { source, state: State::Unlisted }.events().map(|event| event.map(downcast)).boxed()
 }
 
@@ -120,7 +126,7 @@ struct Source {
     config: Config,
     metadata_only: bool,
     decode: Decode,
-    is_known: Option<IsKnown>,
+    consumers: Vec<Box<dyn Consumer>>,
 }
 
 enum State {
@@ -161,7 +167,8 @@ enum Line {
 impl ListWatch {
     pub(super) fn new<K: Resource>(api: Api<K>, config: Config, decode: Decode) -> Self {
         let (collection, metadata_only) = (Request::new(api.resource_url()), K::metadata_api());
-        let source = Source { client: api.into_client(), collection, config, metadata_only, decode, is_known: None };
+        let source =
+            Source { client: api.into_client(), collection, config, metadata_only, decode, consumers: Vec::new() };
         ListWatch { source, state: State::Unlisted }
     }
 
@@ -170,9 +177,9 @@ impl ListWatch {
         ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new))
     }
 
-    /// Omits the events whose objects are known, which saves decoding them.
-    pub(super) fn skipping(mut self, is_known: IsKnown) -> Self {
-        self.source.is_known = Some(is_known);
+    /// Sets the caches that get the events. The watch omits an event if all of them have its object, which saves decoding it.
+    pub(super) fn with_consumers(mut self, consumers: Vec<Box<dyn Consumer>>) -> Self {
+        self.source.consumers = consumers;
         self
     }
 
@@ -202,6 +209,8 @@ impl ListWatch {
                 Ok(None)
             }
             State::Listing(_, AfterPage::Watch { resource_version }) => {
+                let version = resource_version.parse().unwrap_or(0);
+                source.consumers.iter().for_each(|consumer| consumer.set_list_version(version));
                 *state = State::Watching { resource_version: std::mem::take(resource_version), lines: None };
                 Ok(Some(Event::InitDone))
             }
@@ -300,9 +309,9 @@ impl Source {
     }
 
     fn parse_applied(&self, object: &str) -> serde_json::Result<Line> {
-        if let Some(is_known) = &self.is_known
+        if !self.consumers.is_empty()
             && let Some((key, resource_version)) = identify(object)
-            && is_known(&key, resource_version)
+            && self.consumers.iter().all(|consumer| consumer.has(&key, resource_version))
         {
             return Ok(Line::Known { resource_version });
         }

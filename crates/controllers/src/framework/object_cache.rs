@@ -37,6 +37,8 @@ pub struct ObjectCache<K> {
     objects: KeyMap<Arc<K>>,
     /// Objects of the relist in progress.
     incoming: Option<KeyMap<Arc<K>>>,
+    /// The resource version of the last list. It exceeds that of every listed object if the last change was a deletion.
+    list_version: u64,
     /// The highest resource version that the watch has delivered.
     watch_version: u64,
     /// The last known versions of the objects that were evicted ahead of the watch.
@@ -51,6 +53,7 @@ impl<K> Default for ObjectCache<K> {
         ObjectCache {
             objects: KeyMap::default(),
             incoming: None,
+            list_version: 0,
             watch_version: 0,
             tombstones: BTreeMap::new(),
             tombstone_version: 0,
@@ -190,22 +193,28 @@ impl<K: Resource> ObjectCache<K> {
         self.incoming.get_or_insert_default().insert(key, without_managed_fields(object));
     }
 
-    /// Completes the relist. Removes unlisted objects unless they are newer than everything in the list.
+    /// Records the resource version of the relist in progress.
+    pub(super) fn set_list_version(&mut self, version: u64) {
+        self.list_version = version;
+    }
+
+    /// Completes the relist. Removes unlisted objects unless they are newer than the list.
     pub fn end_reset(&mut self) -> Vec<Change<K>> {
         let incoming = self.incoming.take().unwrap_or_default();
         let newest = incoming.iter().map(|(_, object)| version(object.as_ref())).max().unwrap_or(0);
         self.advance_watch(newest);
-        let mut changes = Vec::new();
+        let (listed, mut changes) = (self.watch_version.max(self.list_version), Vec::new());
         let deleted: Vec<ObjectKey> = self
             .objects
             .iter()
-            .filter(|(key, object)| incoming.get(key).is_none() && version(object.as_ref()) <= self.watch_version)
+            .filter(|(key, object)| incoming.get(key).is_none() && version(object.as_ref()) <= listed)
             .map(|(key, _)| key.clone())
             .collect();
         changes.extend(deleted.iter().filter_map(|key| self.remove(key)));
         for object in incoming.into_values() {
             changes.extend(self.store_shared(object));
         }
+        self.advance_watch(listed);
         self.synced = true;
         changes
     }
@@ -355,6 +364,19 @@ mod tests {
         assert_eq!(changes, [("gone".to_owned(), false), ("changed".to_owned(), true), ("new".to_owned(), true)]);
         assert_eq!(names(&cache).len(), 4);
         assert!(cache.is_synced());
+    }
+
+    #[test]
+    fn relist_removes_a_deleted_object_that_only_a_response_reported() {
+        let mut cache = ObjectCache::default();
+        cache.apply_response(object("deleted", 12));
+        cache.apply_response(object("newer", 21));
+        cache.begin_reset();
+        cache.reset_item(object("old", 4));
+        cache.set_list_version(20);
+        cache.end_reset();
+        assert!(cache.apply_response(object("late", 15)).is_none());
+        assert_eq!(names(&cache), [("newer".to_owned(), 21), ("old".to_owned(), 4)]);
     }
 
     #[test]

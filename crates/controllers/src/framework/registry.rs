@@ -5,6 +5,7 @@
 
 use std::any::{Any, type_name};
 use std::fmt::Debug;
+use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 
 use super::cache::SyncBarrier;
-use super::list_watch::IsKnown;
+use super::list_watch::Consumer;
 use super::metrics::ReconcileMetrics;
 use super::watch_set::WatchSet;
 use super::{
@@ -71,7 +72,7 @@ impl Registry {
         S: CacheState,
     {
         let cache = cache.clone();
-        self.watches.subscribe(WatchOptions::<K>::default(), is_cached::<K, S>(cache.clone()), move |event| {
+        self.watches.subscribe(WatchOptions::<K>::default(), consumer::<K, S>(cache.clone()), move |event| {
             cache.apply_event(event)
         });
     }
@@ -92,7 +93,7 @@ impl Registry {
     {
         let cache = cache.clone();
         let mut mark_listed = Some(cache.barrier.add_watch());
-        self.watches.subscribe(options, is_cached::<C, S>(cache.clone()), move |event| match event {
+        self.watches.subscribe(options, consumer::<C, S>(cache.clone()), move |event| match event {
             Event::Apply(object) => cache.apply_event(Event::Apply(convert(object))),
             Event::Delete(object) => cache.apply_event(Event::Delete(convert(object))),
             Event::Init => cache.apply_event(Event::<C>::Init),
@@ -144,8 +145,21 @@ impl Registry {
     }
 }
 
-fn is_cached<K: Cached<S>, S: CacheState>(cache: Arc<Cache<S>>) -> IsKnown {
-    Box::new(move |key, version| K::objects(&mut cache.write()).skip_event(key, version))
+/// The objects of kind `K` in a cache.
+struct CachedKind<K, S: CacheState>(Arc<Cache<S>>, PhantomData<fn() -> K>);
+
+fn consumer<K: Cached<S>, S: CacheState>(cache: Arc<Cache<S>>) -> Box<dyn Consumer> {
+    Box::new(CachedKind::<K, S>(cache, PhantomData))
+}
+
+impl<K: Cached<S>, S: CacheState> Consumer for CachedKind<K, S> {
+    fn has(&self, key: &ObjectKey, version: u64) -> bool {
+        K::objects(&mut self.0.write()).skip_event(key, version)
+    }
+
+    fn set_list_version(&self, version: u64) {
+        K::objects(&mut self.0.write()).set_list_version(version);
+    }
 }
 
 /// Ends all delays after each clock jump, because their deadlines, such as a token's renewal, may have passed.

@@ -9,7 +9,7 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
 use super::decode::decode_for_cache;
-use super::list_watch::{AnyObject, IsKnown, ListWatch, downcast};
+use super::list_watch::{AnyObject, Consumer, ListWatch, downcast};
 use super::watch::{PAGE_SIZE, run_watcher};
 use super::{Synced, Tasks};
 
@@ -64,7 +64,7 @@ impl WatchSet {
     pub(super) fn subscribe<K>(
         &mut self,
         options: WatchOptions<K>,
-        is_known: IsKnown,
+        consumer: Box<dyn Consumer>,
         sink: impl FnMut(Event<K>) + Send + 'static,
     ) where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
@@ -72,8 +72,8 @@ impl WatchSet {
         let mut same_type =
             self.0.iter_mut().filter_map(|watch| (watch.as_mut() as &mut dyn Any).downcast_mut::<Watch<K>>());
         match same_type.find(|watch| watch.options == options) {
-            Some(watch) => watch.sinks.push((is_known, Box::new(sink))),
-            None => self.0.push(Box::new(Watch { options, sinks: vec![(is_known, Box::new(sink))] })),
+            Some(watch) => watch.sinks.push((consumer, Box::new(sink))),
+            None => self.0.push(Box::new(Watch { options, sinks: vec![(consumer, Box::new(sink))] })),
         }
     }
 
@@ -90,7 +90,7 @@ type Sink<K> = Box<dyn FnMut(Event<K>) + Send>;
 
 struct Watch<K> {
     options: WatchOptions<K>,
-    sinks: Vec<(IsKnown, Sink<K>)>,
+    sinks: Vec<(Box<dyn Consumer>, Sink<K>)>,
 }
 
 /// A [`Watch`] with its object type erased.
@@ -104,10 +104,10 @@ where
 {
     fn spawn(self: Box<Self>, tasks: &Tasks, client: Client, synced: Synced) {
         let Watch { options, sinks } = *self;
-        let (known, mut sinks): (Vec<_>, Vec<_>) = sinks.into_iter().unzip();
+        let (consumers, mut sinks): (Vec<_>, Vec<_>) = sinks.into_iter().unzip();
         let api = (options.api)(client, &options.namespace);
         let watch = ListWatch::new(api, options.config, |json| decode_for_cache::<K>(json).map(AnyObject::new));
-        let watch = watch.skipping(Box::new(move |key, version| known.iter().all(|is_known| is_known(key, version))));
+        let watch = watch.with_consumers(consumers);
         let sink = Box::new(move |event| {
             // The last sink gets the original, so a watch with one sink never clones.
             let events = std::iter::repeat_n(downcast::<K>(event), sinks.len());

@@ -5,8 +5,9 @@ use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulat
 /// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
 const SEEDS: u64 = 6;
 /// Seeds that once found a bug. Seed 35 found a busy loop in the API server's built-in controllers when all their
-/// workers were blocked. In seed 41, a sweep deleted the Role of an access that had just been granted again.
-const REGRESSION_SEEDS: [u64; 2] = [35, 41];
+/// workers were blocked. In seed 41, a sweep deleted the Role of an access that had just been granted again. In
+/// seed 96, a relist kept a deleted ClusterRequest in the cache.
+const REGRESSION_SEEDS: [u64; 3] = [35, 41, 96];
 /// The seeds of the slow scenario with virtual clusters in a normal test run.
 const VIRTUAL_SEEDS: [u64; 1] = [10];
 
@@ -43,7 +44,8 @@ fn placement_invariants_hold_under_faults() {
 
 #[test]
 fn chain_invariants_hold_under_faults() {
-    check_seeds(1..=SEEDS / 2, |seed| simulate_chain(seed, None));
+    // In seed 611, the provider `gardener` withdrew its profiles after a restart.
+    check_seeds((1..=SEEDS / 2).chain([611]), |seed| simulate_chain(seed, None));
 }
 
 #[test]
