@@ -86,8 +86,7 @@ fn granted<'a>(
         let message = format!("the ClusterRequestGrant refers to Cluster {bound}, which has no record of this request");
         return Binding::Blocked { message };
     }
-    // A Grant can be forged, and the tenant record was deleted with the Cluster. Only the platform's annotation on the
-    // request proves that the request was bound to it.
+    // A Grant can be forged, and the tenant record was deleted with the Cluster. Only the request can confirm the Grant.
     if bound_to(request).as_ref() != Some(&bound) {
         let message = format!(
             "the ClusterRequestGrant refers to Cluster {bound}, which does not exist and was never assigned to \
@@ -100,6 +99,20 @@ fn granted<'a>(
     let unseen = !snapshot.is_deleted(&reference.uid);
     match deadline.filter(|until| unseen && now.as_second() < *until) {
         Some(until) => Binding::Unseen { bound, until },
-        None => Binding::Lost { grant, bound },
+        None if was_tenant(request) => Binding::Lost { grant, bound },
+        None => Binding::Blocked {
+            message: format!(
+                "the ClusterRequestGrant refers to Cluster {bound}, which does not exist, and this request has no \
+                 record of joining it; delete the Grant"
+            ),
+        },
     }
+}
+
+/// Returns whether the request joined the Cluster in its annotation, which can also name one that it only meant to join.
+///
+/// A forced deletion marks the tenants as lost. The status covers a Cluster whose finalizer was removed by hand.
+fn was_tenant(request: &ClusterRequest) -> bool {
+    annotation(&request.metadata, names::LOST_CLUSTER).is_some()
+        || request.status.as_ref().is_some_and(|status| status.cluster_ref.is_some())
 }

@@ -168,9 +168,11 @@ fn forecast_matches_scheduler_for_broken_bindings() {
     for (case, expected) in [
         ("grant is gone and lost is noted", Some("delete and re-create")),
         ("grant of a cluster that never had it", Some("never assigned to this request")),
+        ("grant of a deleted cluster that it only meant to join", Some("no record of joining it")),
         ("grant of a cluster without a record", Some("has no record of this request")),
         ("grant of another request", Some("belongs to another request")),
         ("cluster is gone", None),
+        ("cluster is gone after its finalizer was removed", None),
     ] {
         let mut fixture = Fixture::new(landscape());
         fixture.create_request("other", json!({"purposes": ["workload"]}));
@@ -183,6 +185,14 @@ fn forecast_matches_scheduler_for_broken_bindings() {
         match case {
             "cluster is gone" => {
                 fixture.store.edit("Cluster", &key.namespace, &key.name, &force);
+                fixture.store.delete(&(kind, key));
+            }
+            "cluster is gone after its finalizer was removed"
+            | "grant of a deleted cluster that it only meant to join" => {
+                if expected.is_some() {
+                    fixture.store.edit("ClusterRequest", "team", "r", &json!({"status": null}));
+                }
+                fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"metadata": {"finalizers": null}}));
                 fixture.store.delete(&(kind, key));
             }
             "grant is gone and lost is noted" => {

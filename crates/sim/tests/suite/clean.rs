@@ -6,8 +6,8 @@ use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulat
 const SEEDS: u64 = 6;
 /// Seeds that once found a bug. Seed 35 found a busy loop in the API server's built-in controllers when all their
 /// workers were blocked. In seed 41, a sweep deleted the Role of an access that had just been granted again. In
-/// seed 96, a relist kept a deleted ClusterRequest in the cache.
-const REGRESSION_SEEDS: [u64; 3] = [35, 41, 96];
+/// seed 96, a relist kept a deleted ClusterRequest in the cache. In seed 1051, a request believed a forged Grant.
+const REGRESSION_SEEDS: [u64; 4] = [35, 41, 96, 1051];
 /// The seeds of the slow scenario with virtual clusters in a normal test run.
 const VIRTUAL_SEEDS: [u64; 1] = [10];
 
