@@ -117,9 +117,7 @@ fn check_clusters(model: &Model, grace_elapsed: bool, violations: &mut Vec<Strin
                 violations.push(format!("Cluster {key} still lists deleted request {namespace}/{name} as a tenant"));
             }
         }
-        let cluster_uid = uid(&cluster.metadata);
-        let used = !live.is_empty() || model.granted_since.values().any(|(target, _)| target == cluster_uid);
-        if used {
+        if !live.is_empty() || has_access(model, cluster) {
             continue;
         }
         if cluster.metadata.deletion_timestamp.is_some() {
@@ -138,6 +136,10 @@ fn check_clusters(model: &Model, grace_elapsed: bool, violations: &mut Vec<Strin
     }
 }
 
+fn has_access(model: &Model, cluster: &Cluster) -> bool {
+    model.granted_since.values().any(|(target, _)| target == uid(&cluster.metadata))
+}
+
 fn is_spare(cluster: &Cluster) -> bool {
     cluster.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(names::SPARE))
 }
@@ -152,8 +154,10 @@ fn check_spares(model: &Model, grace_elapsed: bool, violations: &mut Vec<String>
         if spares < warm && max.is_none_or(|max| clusters().count() < max) {
             violations.push(format!("Purpose {} has {spares} spare Clusters of {warm}", key.name));
         }
-        if spares > warm && grace_elapsed {
-            violations.push(format!("Purpose {} has {spares} spare Clusters, expected {warm}", key.name));
+        // Access through `clusterRef` keeps a surplus spare, like any other Cluster.
+        let idle = clusters().filter(|cluster| is_spare(cluster) && !has_access(model, cluster)).count();
+        if idle > warm && grace_elapsed {
+            violations.push(format!("Purpose {} has {idle} idle spare Clusters, expected {warm}", key.name));
         }
     }
 }
