@@ -12,6 +12,7 @@ use allotment_store::{Event, EventKind, ObservedWrite, Observer};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use serde_json::Value;
+use tokio_util::sync::CancellationToken;
 
 use crate::model::{Change, Model, change};
 use crate::placement::chain_invariants;
@@ -40,11 +41,13 @@ pub(crate) struct Report {
 pub(crate) struct InvariantChecker {
     clock: Arc<dyn Clock>,
     report: Mutex<Report>,
+    /// Cancelled when the run exceeds [`MAX_WRITES`].
+    pub(crate) runaway: CancellationToken,
 }
 
 impl InvariantChecker {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
-        InvariantChecker { clock, report: Mutex::default() }
+        InvariantChecker { clock, report: Mutex::default(), runaway: CancellationToken::new() }
     }
 
     /// Locks the results. Never hold the guard across an await.
@@ -63,6 +66,7 @@ impl Observer for InvariantChecker {
             if report.writes == MAX_WRITES + 1 {
                 let last: Vec<_> = report.trace.lines.iter().rev().take(8).cloned().collect();
                 report.violations.push(format!("exceeded {MAX_WRITES} writes; last writes: {last:#?}"));
+                self.runaway.cancel();
             }
             return;
         }

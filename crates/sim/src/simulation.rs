@@ -50,55 +50,56 @@ pub struct Outcome {
 
 /// Runs one seed to its end, or to the first violation.
 pub fn simulate(seed: u64, bug: Option<Bug>) -> Outcome {
-    thread::run(seed, move || async move {
-        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Requests).await;
-        let violations = run_scenario(&mut platform, Rng::new(seed, WORKLOAD_STREAM)).await;
-        outcome(platform, violations)
+    run(seed, bug, Scenario::Requests, async move |platform| {
+        run_scenario(platform, Rng::new(seed, WORKLOAD_STREAM)).await
     })
 }
 
 /// Runs the catalog scenario for one seed. It is separate from [`simulate`], so neither affects the other's traces.
 pub fn simulate_catalog(seed: u64, bug: Option<Bug>) -> Outcome {
-    thread::run(seed, move || async move {
-        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Catalog).await;
-        let violations = catalog::run_scenario(&mut platform, Rng::new(seed, CATALOG_STREAM)).await;
-        outcome(platform, violations)
+    run(seed, bug, Scenario::Catalog, async move |platform| {
+        catalog::run_scenario(platform, Rng::new(seed, CATALOG_STREAM)).await
     })
 }
 
 /// Runs the placement scenario for one seed.
 pub fn simulate_placement(seed: u64, bug: Option<Bug>) -> Outcome {
-    thread::run(seed, move || async move {
-        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Placement).await;
-        let violations = placement::run_scenario(&mut platform, Rng::new(seed, PLACEMENT_STREAM)).await;
-        outcome(platform, violations)
+    run(seed, bug, Scenario::Placement, async move |platform| {
+        placement::run_scenario(platform, Rng::new(seed, PLACEMENT_STREAM)).await
     })
 }
 
 /// Runs the scenario that follows ClusterRequests to their Seeds for one seed.
 pub fn simulate_chain(seed: u64, bug: Option<Bug>) -> Outcome {
-    thread::run(seed, move || async move {
-        let mut platform = SimulatedPlatform::start(seed, bug, Scenario::Chain).await;
-        let violations = placement::chain::run_scenario(&mut platform, Rng::new(seed, CHAIN_STREAM)).await;
-        outcome(platform, violations)
+    run(seed, bug, Scenario::Chain, async move |platform| {
+        placement::chain::run_scenario(platform, Rng::new(seed, CHAIN_STREAM)).await
     })
 }
 
 /// Runs the scenario with virtual clusters and their host for one seed.
 pub fn simulate_virtual(seed: u64, bug: Option<SyncerBug>) -> Outcome {
-    thread::run(seed, move || async move {
-        let mut platform = SimulatedPlatform::start(seed, None, Scenario::Virtual(bug)).await;
-        let result = virtual_clusters::run_scenario(&mut platform, Rng::new(seed, VIRTUAL_STREAM)).await;
-        outcome(platform, result.err().unwrap_or_default())
+    run(seed, None, Scenario::Virtual(bug), async move |platform| {
+        virtual_clusters::run_scenario(platform, Rng::new(seed, VIRTUAL_STREAM)).await.err().unwrap_or_default()
     })
 }
 
-fn outcome(mut platform: SimulatedPlatform, steady_state_violations: Vec<String>) -> Outcome {
-    platform.kill();
-    let mut report = platform.checker.report();
-    let mut violations = std::mem::take(&mut report.violations);
-    violations.extend(steady_state_violations);
-    Outcome { violations, trace: std::mem::take(&mut report.trace) }
+/// Starts a platform and runs `steps`, which returns the steady-state violations. A runaway loop ends the run at once.
+fn run(
+    seed: u64,
+    bug: Option<Bug>,
+    scenario: Scenario,
+    steps: impl AsyncFnOnce(&mut SimulatedPlatform) -> Vec<String> + Send + 'static,
+) -> Outcome {
+    thread::run(seed, move || async move {
+        let mut platform = SimulatedPlatform::start(seed, bug, scenario).await;
+        let runaway = platform.checker.runaway.clone();
+        let steady_state_violations = runaway.run_until_cancelled(steps(&mut platform)).await.unwrap_or_default();
+        platform.kill();
+        let mut report = platform.checker.report();
+        let mut violations = std::mem::take(&mut report.violations);
+        violations.extend(steady_state_violations);
+        Outcome { violations, trace: std::mem::take(&mut report.trace) }
+    })
 }
 
 /// Runs the scenario and returns its steady-state violations.
@@ -214,4 +215,25 @@ fn is_renewal(line: &str) -> bool {
 fn grants(platform: &SimulatedPlatform) -> BTreeMap<ObjectKey, String> {
     let report = platform.checker.report();
     report.model.grants.iter().map(|(key, grant)| (key.clone(), grant.spec.cluster_ref.uid.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use kube::Api;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn write_loop_ends_the_run() {
+        let outcome = run(1, None, Scenario::Catalog, async |platform| {
+            let config_maps = Api::<ConfigMap>::namespaced(platform.admin(), "default");
+            loop {
+                workload::create(config_maps.clone(), json!({"metadata": {"generateName": "loop-"}})).await;
+            }
+        });
+        assert_eq!(outcome.violations.len(), 1, "{:?}", outcome.violations);
+        assert!(outcome.violations[0].starts_with("exceeded 5000 writes"), "{:?}", outcome.violations);
+    }
 }
