@@ -334,7 +334,7 @@ fn tokens(text: &str) -> Vec<Token<'_>> {
     tokens
 }
 
-fn is_uuid(text: &str) -> bool {
+pub(crate) fn is_uuid(text: &str) -> bool {
     matches!(tokens(text).as_slice(), [Token::Text(""), Token::Uid(_), Token::Text("")])
 }
 

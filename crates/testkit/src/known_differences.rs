@@ -6,7 +6,7 @@ use allotment_machinery::json::Value;
 use regex::Regex;
 
 use crate::client::Response;
-use crate::compare::Difference;
+use crate::compare::{Difference, is_uuid};
 use crate::sequence::{Step, StepKind};
 
 /// A difference at this path means that only one server stored a write.
@@ -392,15 +392,7 @@ const KNOWN_DIFFERENCES: &[KnownDifference] = &[
     },
     KnownDifference {
         reason: "both servers give an unnamed LimitRange a random name, which decides its place in a list",
-        matches: |mismatch| {
-            let is_uuid = |name: &str| name.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-            mismatch.step.path.ends_with("/limitranges")
-                && mismatch.step.method != "POST"
-                && mismatch.differences.iter().any(|difference| {
-                    difference.path.ends_with(".metadata.name")
-                        && (is_uuid(&difference.theirs) || is_uuid(&difference.ours))
-                })
-        },
+        matches: |mismatch| mismatch.step.path.ends_with("/limitranges") && is_reordered_by_random_name(mismatch),
     },
     KnownDifference {
         reason: "a cause appears at most twice",
@@ -431,16 +423,38 @@ fn has_ambiguous_key_order(response: &Response) -> bool {
     keys.iter().any(|left| keys.iter().any(|right| (left < right) != (number(left) < number(right)) && left != right))
 }
 
+/// Returns the objects of a list or a table.
+fn listed(body: &Value) -> Vec<Value> {
+    let rows = body.get("rows").and_then(Value::as_array).unwrap_or_default();
+    let items = body.get("items").and_then(Value::as_array).unwrap_or_default();
+    items.iter().chain(rows.iter().filter_map(|row| row.get("object"))).cloned().collect()
+}
+
+/// Returns true if two lists have the same objects, and a name that is a UUID gives them another order.
+fn is_reordered_by_random_name(mismatch: &Mismatch<'_>) -> bool {
+    let contents = |response: &Response| {
+        let content = |object: &Value| {
+            let name = object.at(&["metadata", "name"]).and_then(Value::as_str).filter(|name| !is_uuid(name));
+            let fields = [&["metadata", "labels"][..], &["metadata", "annotations"], &["spec"]];
+            (name.map(str::to_owned), fields.map(|path| object.at(path).map(Value::to_string)))
+        };
+        let mut contents: Vec<_> = listed(&response.value().unwrap_or_default()).iter().map(content).collect();
+        contents.sort();
+        contents
+    };
+    let is_moved = |difference: &Difference| {
+        difference.path.ends_with(".metadata.name") && (is_uuid(&difference.theirs) || is_uuid(&difference.ours))
+    };
+    let is_paged = mismatch.step.query.iter().any(|(name, _)| name == "limit");
+    mismatch.differences.iter().any(is_moved)
+        && (mismatch.only_under("$.items") || mismatch.only_under("$.rows"))
+        && (is_paged || contents(mismatch.upstream) == contents(mismatch.ours))
+}
+
 /// Returns true if the responses differ only in namespaces that are still terminating upstream.
 fn is_deleted_earlier(mismatch: &Mismatch<'_>) -> bool {
     let body = |response: &Response| response.value().unwrap_or_default();
     let is_terminating = |object: &Value| object.at(&["metadata", "deletionTimestamp"]).is_some();
-    // Collect the objects from a list or a table.
-    let listed = |body: &Value| -> Vec<Value> {
-        let rows = body.get("rows").and_then(Value::as_array).unwrap_or_default();
-        let items = body.get("items").and_then(Value::as_array).unwrap_or_default();
-        items.iter().chain(rows.iter().filter_map(|known| known.get("object"))).cloned().collect()
-    };
     let active = |response: &Response| -> Vec<String> {
         let listed = listed(&body(response));
         let active = listed.iter().filter(|item| !is_terminating(item));
