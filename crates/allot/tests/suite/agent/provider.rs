@@ -29,11 +29,7 @@ async fn cluster_follows_its_shoot_in_another_garden() {
     let (env, garden_env) = (TestEnv::new(), TestEnv::new());
     let _servers = tokio::join!(Server::start(&env), Server::start(&garden_env));
     let (platform, garden) = (client(&env.kubeconfig()).await, Garden::create(&garden_env).await);
-    let [profile, provider, mut config] = example("provider").try_into().expect("three objects");
-    config["spec"]["gardenKubeconfigRef"] = json!({"type": "Secret", "name": "remote"});
-    apply(&garden.admin, profile).await;
-    apply(&platform, config).await;
-    apply(&platform, provider).await;
+    add_remote_provider(&platform, &garden).await;
     let providers = Api::<ClusterProvider>::all(platform.clone());
     wait_for(&providers, "gardener", |it| condition(it, "ConfigsUsable", "message").contains("allot-system/remote"))
         .await;
@@ -48,12 +44,8 @@ async fn profiles_outlast_a_restart_while_the_garden_is_down() {
     let (env, garden_env) = (TestEnv::new(), TestEnv::new());
     let (server, garden_server) = tokio::join!(Server::start(&env), Server::start(&garden_env));
     let (platform, garden) = (client(&env.kubeconfig()).await, Garden::create(&garden_env).await);
-    let [profile, provider, mut config] = example("provider").try_into().expect("three objects");
-    config["spec"]["gardenKubeconfigRef"] = json!({"type": "Secret", "name": "remote"});
-    apply(&garden.admin, profile).await;
     store_kubeconfig(&platform, &std::fs::read_to_string(garden_env.kubeconfig()).expect("a kubeconfig")).await;
-    apply(&platform, config).await;
-    apply(&platform, provider).await;
+    add_remote_provider(&platform, &garden).await;
     let profiles = |provider: &ClusterProvider| json!(provider.status)["profiles"].clone();
     let before = wait_for(&Api::all(platform), "gardener", |it| profiles(it)[0].is_object()).await;
 
@@ -63,6 +55,15 @@ async fn profiles_outlast_a_restart_while_the_garden_is_down() {
     let providers = Api::<ClusterProvider>::all(client(&env.kubeconfig()).await);
     let after = wait_for(&providers, "gardener", |it| condition(it, "ConfigsUsable", "status") == "False").await;
     assert_eq!(profiles(&after), profiles(&before));
+}
+
+/// Adds a provider that reaches `garden` through the Secret that [`store_kubeconfig`] writes.
+async fn add_remote_provider(platform: &Client, garden: &Garden) {
+    let [profile, provider, mut config] = example("provider").try_into().expect("three objects");
+    config["spec"]["gardenKubeconfigRef"] = json!({"type": "Secret", "name": "remote"});
+    apply(&garden.admin, profile).await;
+    apply(platform, config).await;
+    apply(platform, provider).await;
 }
 
 #[test]
