@@ -96,6 +96,8 @@ pub(super) fn package(members: &[Member], dir: &Path, verify_each: bool) -> Resu
     for member in members.iter().filter(|member| member.is_published()) {
         command.args(["--package", &member.name]);
     }
+    // A package lacks the workspace's profiles, and full debug information would take over 10 GB.
+    command.env("CARGO_PROFILE_DEV_DEBUG", "0").env("CARGO_INCREMENTAL", "0");
     run(command.args((!verify_each).then_some("--no-verify")))
 }
 
