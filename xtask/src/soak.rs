@@ -20,7 +20,7 @@ const SEEDS_PER_JOB: usize = 200;
 const SCENARIOS: [(&str, usize); 5] =
     [("requests", 1), ("catalog", 1), ("placement", 1), ("chain", 10), ("virtual", 5)];
 /// The names that a test can give in its `#[ignore]` attribute.
-const TEST_PARTS: [&str; 5] = ["slow", "bootstrap", "bugs", "node", "versions"];
+const TEST_PARTS: [&str; 6] = ["slow", "scale", "bootstrap", "bugs", "node", "versions"];
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Part {
@@ -28,6 +28,8 @@ pub(crate) enum Part {
     Cases,
     /// The tests that take minutes, or need Cluster API or Kubernetes 1.35
     Slow,
+    /// The tests that need the whole machine
+    Scale,
     /// Kills `allot bootstrap` at every write
     Bootstrap,
     /// Searches 1,000 simulation seeds for each injected bug
@@ -72,6 +74,7 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
     let jobs = match part {
         Part::Cases => jobs_of(None),
         Part::Slow => jobs_of(Some("slow")),
+        Part::Scale => jobs_of(Some("scale")).into_iter().map(|job| Job { weight: Weight::Machine, ..job }).collect(),
         Part::Bootstrap => jobs_of(Some("bootstrap")),
         Part::Bugs => jobs_of(Some("bugs")),
         Part::Seeds => seed_jobs()?,

@@ -33,6 +33,8 @@ pub(crate) enum Weight {
     Heavy = 4,
     /// Has short deadlines in real time.
     Core = 6,
+    /// Runs alone, because it exceeds every limit.
+    Machine = 1000,
 }
 
 pub(crate) struct Job {

@@ -42,7 +42,7 @@ pub(super) fn run(mut queue: Vec<Job>, logs: &Path, mut on_finish: impl FnMut(Fi
 fn next(queue: &[Job], running: &[&Job], limit: usize) -> Option<usize> {
     let index = queue.iter().position(|job| job.lock.is_none() || running.iter().all(|it| it.lock != job.lock))?;
     let used: usize = running.iter().map(|job| job.weight as usize).sum();
-    (queue[index].weight as usize <= limit.saturating_sub(used)).then_some(index)
+    (used == 0 || queue[index].weight as usize <= limit.saturating_sub(used)).then_some(index)
 }
 
 struct Limit {
@@ -112,6 +112,14 @@ mod tests {
         assert_eq!(next(&queue, &[&running], 10), Some(1));
         assert_eq!(next(&queue, &[&running], 9), None);
         assert_eq!(next(&[job(Weight::Background, "")], &[&running], 3), Some(0));
+    }
+
+    #[test]
+    fn job_for_the_whole_machine_runs_alone() {
+        let (small, large) = ([job(Weight::Normal, "")], [job(Weight::Machine, "")]);
+        assert_eq!(next(&large, &[], 12), Some(0));
+        assert_eq!(next(&large, &[&small[0]], 12), None);
+        assert_eq!(next(&small, &[&large[0]], 12), None);
     }
 
     #[test]

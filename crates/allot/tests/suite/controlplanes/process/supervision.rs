@@ -7,7 +7,7 @@ use allotment_api::controlplanes::ComponentKind::{self, ApiServer, ControllerMan
 use futures::{StreamExt as _, TryStreamExt as _};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, WatchEvent, WatchParams};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fixture::{Plane, Writer, assets, has_reason, patched, scripted_assets, start};
 use crate::harness::{
@@ -72,22 +72,29 @@ async fn kills_and_shutdown_lose_no_write() {
     writer.assert_nothing_lost().await;
 }
 
-/// Runs 100 control planes when `ALLOTMENT_SOAK` is set.
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn restarted_server_adopts_and_supervises_its_processes() {
     external_in_soak!();
+    // A strict probe shortens the test, but would restart a healthy etcd on a busy machine.
+    check_adoption(2, json!({"livenessProbe": {"periodSeconds": 1, "failureThreshold": 3}})).await;
+}
+
+#[tokio::test]
+#[ignore = "soak(scale): runs 100 etcd processes"]
+async fn restarted_server_adopts_100_control_planes() {
+    check_adoption(100, json!({"args": ["--log-level=warn"]})).await;
+}
+
+/// Restarts a server with `count` control planes, and then disturbs one. `etcd` patches each etcd container.
+async fn check_adoption(count: usize, etcd: Value) {
     let env = TestEnv::new();
     let assets = scripted_assets(&env, "exec sleep 3600");
     let server = start(&env, &assets).await;
-    let is_soak = std::env::var_os("ALLOTMENT_SOAK").is_some();
-    let count = if is_soak { 100 } else { 2 };
     let mut planes = Vec::new();
     for name in (0..count).map(|index| format!("p{index}")) {
         let probes = |kind| match kind {
-            // A strict probe shortens the test, but would restart a healthy etcd under the load of a soak run.
-            Etcd if !is_soak => json!({"livenessProbe": {"periodSeconds": 1, "failureThreshold": 3}}),
-            Etcd => json!({"args": ["--log-level=warn"]}),
+            Etcd => etcd.clone(),
             _ => json!({"startupProbe": null, "readinessProbe": null, "livenessProbe": null}),
         };
         let plane = Plane::create(&env, &name, |kind| patched(&name, kind, probes(kind))).await;
