@@ -10,7 +10,7 @@ use allotment_core::controlplanes::update::follows_apiserver;
 use allotment_machinery::printable;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use kube::api::ObjectMeta;
+use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 
 use crate::format;
