@@ -126,7 +126,7 @@ async fn check_adoption(count: usize, etcd: Value) {
     plane.update(Etcd, json!({"replicas": 1})).await;
     plane.component(Etcd, CommonStatus::is_ready).await;
 
-    plane.api().delete("p0", &DeleteParams::default()).await.unwrap();
+    plane.api().delete("p0", &DeleteParams::default()).await.expect("p0 is deleted");
     wait_for_deletion(&plane.api(), "p0").await;
     assert!(!plane.dir.exists());
     assert_eq!(control_plane_pids(&env).len(), 3 * (count - 1));
