@@ -72,7 +72,8 @@ fn surplus<'a>(run: &Run<'a>, wanted: usize) -> Vec<&'a Object> {
         return Vec::new();
     }
     let mut pods = run.active.clone();
-    pods.sort_by_cached_key(|pod| Reverse(progress(pod)));
+    // Of equal Pods, Kubernetes deletes the one with the lowest index.
+    pods.sort_by_cached_key(|pod| Reverse((progress(pod), run.index(pod))));
     let mut seen = BTreeSet::new();
     let (kept, mut surplus): (Vec<_>, Vec<_>) =
         pods.into_iter().partition(|pod| !run.is_indexed() || run.index(pod).is_some_and(|index| seen.insert(index)));

@@ -175,6 +175,8 @@ fn runs_each_index_once() {
     assert_eq!(pod.list("spec.containers")[0].list("env")[0].text("name"), "JOB_COMPLETION_INDEX");
     check(INDEXED, &[Exit(0, 0); 3], "succeeded=3 completedIndexes=0-2 Complete:CompletionsReached");
     check(INDEXED, &[Exit(2, 0), Spec("'completions':1,'parallelism':1")], "active=1");
+    let fake = check(INDEXED, &[Spec("'parallelism':1")], "active=1");
+    assert!(active(&fake)[0].text("spec.hostname").ends_with("-2"), "the highest index stays");
     let duplicate = Pod(1, "{'metadata':{'annotations':{'batch.kubernetes.io/job-completion-index':'0'}}}");
     let fake = check(INDEXED, &[duplicate], "active=3");
     let mut indexes: Vec<_> = active(&fake).iter().map(|pod| pod.annotation(INDEX_KEY).unwrap().to_owned()).collect();
