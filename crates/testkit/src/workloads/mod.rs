@@ -2,7 +2,8 @@
 //!
 //! Each random sequence runs in its own namespace on both sides, with the same simulated kubelet. All sequences take
 //! their steps together, and the settled states must be equal after each step. Kubernetes has races, so a sequence
-//! fails only if it differs in every attempt. `ALLOTMENT_SOAK` selects a longer run.
+//! fails only if it differs in every attempt. `ALLOTMENT_SOAK` selects a longer run, and
+//! `ALLOTMENT_WORKLOAD_SEEDS=97,395` the seeds.
 
 mod sequence;
 mod side;
@@ -32,7 +33,7 @@ const CONTROLLERS: &[&str] = &[
     "endpoints-controller",
     "endpointslice-controller",
 ];
-const SEQUENCES_PER_ROUND: u64 = 16;
+const SEQUENCES_PER_ROUND: usize = 16;
 const MAX_ATTEMPTS: usize = 3;
 /// The time without a write after which a side has settled. It is over a second, so that objects of different steps
 /// have different creation times.
@@ -55,7 +56,11 @@ impl PodHost for Host {
 #[ignore = "needs kube-apiserver and kube-controller-manager"]
 #[expect(clippy::print_stderr, reason = "the output of a failed test shows each attempt")]
 async fn settled_states_match_kube_controller_manager() -> Result<()> {
-    let (rounds, steps) = if std::env::var_os("ALLOTMENT_SOAK").is_some() { (25, 20) } else { (1, 10) };
+    let (count, steps) = if std::env::var_os("ALLOTMENT_SOAK").is_some() { (400, 20) } else { (16, 10) };
+    let all_seeds: Vec<u64> = match std::env::var("ALLOTMENT_WORKLOAD_SEEDS") {
+        Ok(list) => list.split(',').map(str::parse).collect::<Result<_, _>>().context("ALLOTMENT_WORKLOAD_SEEDS")?,
+        Err(_) => (0..count).collect(),
+    };
     let programs = PathBuf::from(std::env::var_os("ALLOTMENT_KUBERNETES").context("ALLOTMENT_KUBERNETES is not set")?);
     let dir = |name: &str| std::env::temp_dir().join(format!("allotment-workloads-{}-{name}", std::process::id()));
     let options = Options {
@@ -74,8 +79,8 @@ async fn settled_states_match_kube_controller_manager() -> Result<()> {
     let mut sides = [Side::new(kubernetes.target()).await?, Side::new(server.target()).await?];
 
     let mut failed = Vec::new();
-    for round in 0..rounds {
-        let mut seeds: Vec<u64> = (round * SEQUENCES_PER_ROUND..(round + 1) * SEQUENCES_PER_ROUND).collect();
+    for round in all_seeds.chunks(SEQUENCES_PER_ROUND) {
+        let mut seeds = round.to_vec();
         for attempt in 1..=MAX_ATTEMPTS {
             let sequences = seeds.iter().map(|seed| Sequence::new(*seed, attempt, steps)).collect();
             let differences = run(&mut sides, sequences).await?;

@@ -100,6 +100,10 @@ impl Side {
             PodChange::Succeed => status.set("phase", "Succeeded"),
             PodChange::Unready => {}
         }
+        // Kubernetes keeps the endpoint of a finished Pod until its readiness or its address changes.
+        if status.has("phase") && !pod.is("Ready") {
+            status = json!({"phase": (status.take("phase")), "podIP": null, "podIPs": null});
+        }
         self.send("PATCH", path + "/status", json!({"status": status})).await
     }
 
