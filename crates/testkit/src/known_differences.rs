@@ -6,7 +6,7 @@ use allotment_machinery::json::Value;
 use regex::Regex;
 
 use crate::client::Response;
-use crate::compare::{Difference, is_uuid};
+use crate::compare::Difference;
 use crate::sequence::{Step, StepKind};
 
 /// A difference at this path means that only one server stored a write.
@@ -391,10 +391,6 @@ const KNOWN_DIFFERENCES: &[KnownDifference] = &[
         },
     },
     KnownDifference {
-        reason: "both servers give an unnamed LimitRange a random name, which decides its place in a list",
-        matches: |mismatch| mismatch.step.path.ends_with("/limitranges") && is_reordered_by_random_name(mismatch),
-    },
-    KnownDifference {
         reason: "a cause appears at most twice",
         matches: |mismatch| {
             mismatch.statuses() == (422, 422) && mismatch.only_under("$.details.causes") && same_causes(mismatch)
@@ -428,27 +424,6 @@ fn listed(body: &Value) -> Vec<Value> {
     let rows = body.get("rows").and_then(Value::as_array).unwrap_or_default();
     let items = body.get("items").and_then(Value::as_array).unwrap_or_default();
     items.iter().chain(rows.iter().filter_map(|row| row.get("object"))).cloned().collect()
-}
-
-/// Returns true if two lists have the same objects, and a name that is a UUID gives them another order.
-fn is_reordered_by_random_name(mismatch: &Mismatch<'_>) -> bool {
-    let contents = |response: &Response| {
-        let content = |object: &Value| {
-            let name = object.at(&["metadata", "name"]).and_then(Value::as_str).filter(|name| !is_uuid(name));
-            let fields = [&["metadata", "labels"][..], &["metadata", "annotations"], &["spec"]];
-            (name.map(str::to_owned), fields.map(|path| object.at(path).map(Value::to_string)))
-        };
-        let mut contents: Vec<_> = listed(&response.value().unwrap_or_default()).iter().map(content).collect();
-        contents.sort();
-        contents
-    };
-    let is_moved = |difference: &Difference| {
-        difference.path.ends_with(".metadata.name") && (is_uuid(&difference.theirs) || is_uuid(&difference.ours))
-    };
-    let is_paged = mismatch.step.query.iter().any(|(name, _)| name == "limit");
-    mismatch.differences.iter().any(is_moved)
-        && (mismatch.only_under("$.items") || mismatch.only_under("$.rows"))
-        && (is_paged || contents(mismatch.upstream) == contents(mismatch.ours))
 }
 
 /// Returns true if the responses differ only in namespaces that are still terminating upstream.

@@ -6,7 +6,7 @@ use allotment_machinery::json::Value;
 use anyhow::{Context, Result};
 
 use crate::client::{Client, Request, Response, Watch};
-use crate::compare::{Difference, Pairs, Rules, compare_events, compare_responses};
+use crate::compare::{Difference, Pairs, Rules, compare_events, compare_responses, is_uuid};
 use crate::known_differences;
 use crate::sequence::{Sequence, Step, StepKind, Variables, substitute};
 
@@ -138,6 +138,9 @@ impl Runner {
                     other => return Ok(other),
                 }
             }
+            if has_random_name(left.response()) {
+                return Ok(Outcome::Deliberate("an unnamed LimitRange gets a random name, which reorders later lists"));
+            }
             last_succeeded = is_success(left.response()) || is_success(right.response());
             capture(step.id, left.response(), upstream);
             capture(step.id, right.response(), ours);
@@ -195,6 +198,12 @@ async fn poll_until(client: &mut Client, request: &Request, status: u16) -> Resu
 
 fn is_success(response: &Response) -> bool {
     response.status < 300
+}
+
+/// Returns true if the server created an object and named it with a UUID.
+fn has_random_name(response: &Response) -> bool {
+    let is_random = |body: Value| body.at(&["metadata", "name"]).and_then(Value::as_str).is_some_and(is_uuid);
+    response.status == 201 && response.json().is_some_and(is_random)
 }
 
 fn until_differences(status: u16, upstream: &Response, ours: &Response) -> Vec<Difference> {
