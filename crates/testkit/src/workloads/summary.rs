@@ -71,7 +71,9 @@ fn status(object: &Object, revision: &dyn Fn(&str) -> Value) -> Value {
         status.set(field, if status.has(field) { true.into() } else { Value::Null });
     }
     for condition in status.take("conditions").list("") {
-        let state = format!("{}/{}", condition.text("status"), condition.text("reason"));
+        // Kubernetes keeps the first reason if it missed the moment at which the new ReplicaSet had no Pods.
+        let reason = condition.text("reason").replace("NewReplicaSetCreated", "ReplicaSetUpdated");
+        let state = format!("{}/{reason}", condition.text("status"));
         status.set_entry("conditions", condition.text("type"), state);
     }
     status
