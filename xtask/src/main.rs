@@ -133,16 +133,8 @@ enum Task {
     CgroupV2,
     /// Run the Kubernetes conformance tests against a virtual cluster, local nodes, and the test node as the reference
     Conformance(conformance::Options),
-    /// Build an OCI image of `allot` without Docker
-    Image(release::image::Options),
-    /// Build an archive with the stripped binary and shell completions, and its checksum
-    Dist(release::dist::Options),
-    /// Package the crates, install `allot` from the packages and run its demo
-    Package {
-        /// Also let Cargo verify each package separately, and install from a git URL
-        #[arg(long)]
-        soak: bool,
-    },
+    #[command(flatten)]
+    Release(release::Task),
     /// Check that the public Rust API of the released crates is compatible with the last release
     Semver(semver::Options),
     /// Regenerate committed files from the Kubernetes sources
@@ -176,7 +168,7 @@ enum Generate {
 impl Task {
     /// Returns whether the task can run Go or Python.
     fn needs_test_tools(&self) -> bool {
-        let is_release = matches!(self, Task::Image(_) | Task::Dist(_) | Task::Package { .. } | Task::Semver(_));
+        let is_release = matches!(self, Task::Release(_) | Task::Semver(_));
         !is_release
             && !matches!(
                 self,
@@ -215,9 +207,7 @@ fn main() -> Result<ExitCode> {
         Task::Node { command, .. } => node::exec(node::command()?, &command),
         Task::CgroupV2 => cgroup_v2::check(),
         Task::Conformance(options) => conformance::check(&options),
-        Task::Image(options) => release::image::build(options),
-        Task::Dist(options) => release::dist::build(options),
-        Task::Package { soak } => release::package::check(soak),
+        Task::Release(task) => task.run(),
         Task::Semver(options) => semver::check(&options),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Generate(Generate::Versions { check }) => generate::versions(check),
