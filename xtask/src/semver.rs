@@ -1,7 +1,7 @@
-//! Compares the public Rust API of the released library crates with the last release, using cargo-semver-checks.
+//! Compares the public Rust API of the released library crates with earlier releases, using cargo-semver-checks.
 //!
 //! The tool can generate rustdoc JSON itself, but it then compiles the dependencies of each crate separately. This task
-//! generates the JSON of each side in one Cargo build, and both sides share the compiled dependencies.
+//! generates the JSON of each side in one Cargo build, and all sides share the compiled dependencies.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use crate::baseline;
 use crate::run::{all, cargo, info, output, root, run, step, target_dir};
 
-/// The library crates of that release.
+/// The library crates of those releases.
 const RELEASED_CRATES: [&str; 10] = [
     "allotment-admission",
     "allotment-api",
@@ -53,28 +53,31 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     let is_selected = |name: &&str| options.packages.is_empty() || options.packages.iter().any(|it| it == name);
     let crates: Vec<&str> = RELEASED_CRATES.into_iter().filter(is_selected).collect();
     let dir = std::path::absolute(target_dir())?.join("semver");
-    let baseline = ensure_baseline(&dir, &crates)?;
     let current = dir.join("current");
     generate_json(&root(), &dir, &crates, &current)?;
     let tool = install_tool()?;
-    all(crates.iter().map(|name| {
-        let mut command = Command::new(&tool);
-        command.args(["semver-checks", "--release-type", "minor"]);
-        command.arg("--baseline-rustdoc").arg(json_file(&baseline, name));
-        command.arg("--current-rustdoc").arg(json_file(&current, name));
-        step(&format!("public API of {name}"), || run(&mut command))
+    all(baseline::RELEASES.into_iter().map(|(release, commit)| {
+        let baseline = ensure_baseline(commit, &dir, &crates)?;
+        all(crates.iter().map(|name| {
+            let mut command = Command::new(&tool);
+            // Without a release type, the tool takes a new 0.x version for a major release, and accepts every change.
+            command.args(["semver-checks", "--release-type", "minor"]);
+            command.arg("--baseline-rustdoc").arg(json_file(&baseline, name));
+            command.arg("--current-rustdoc").arg(json_file(&current, name));
+            step(&format!("public API of {name} against {release}"), || run(&mut command))
+        }))
     }))
 }
 
-/// Returns the directory with the baseline's rustdoc JSON, and generates the files that it lacks.
-fn ensure_baseline(dir: &Path, crates: &[&str]) -> Result<PathBuf> {
+/// Returns the directory with the rustdoc JSON of `commit`, and generates the files that it lacks.
+fn ensure_baseline(commit: &str, dir: &Path, crates: &[&str]) -> Result<PathBuf> {
     // Both sides must have the same JSON format, which depends on the toolchain.
     let rustdoc = output(Command::new("rustdoc").current_dir(root()).arg("--version"))?;
     let toolchain = rustdoc.trim().replace(['(', ')'], "").replace(' ', "-");
-    let cache = dir.join(format!("{}-{toolchain}", baseline::COMMIT));
+    let cache = dir.join(format!("{commit}-{toolchain}"));
     let missing: Vec<&str> = crates.iter().copied().filter(|name| !json_file(&cache, name).is_file()).collect();
     if !missing.is_empty() {
-        let source = baseline::export()?;
+        let source = baseline::export(commit)?;
         generate_json(source.path(), dir, &missing, &cache)?;
     }
     Ok(cache)
@@ -89,7 +92,7 @@ fn generate_json(workspace: &Path, dir: &Path, crates: &[&str], destination: &Pa
         command.args(packages.iter().flat_map(|name| ["--package", name]));
         command
     };
-    // Cargo identifies a member by its path within the workspace, so it would reuse the other side's artifacts.
+    // Cargo identifies a member by its path within the workspace, so it would reuse another side's artifacts.
     if build.exists() {
         output(&mut cargo_on("clean", &RELEASED_CRATES))?;
     }

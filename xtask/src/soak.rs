@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use crate::checks::{cargo_job, compiling_task, task};
 use crate::runner::{Job, Plan, Weight};
 use crate::rust_tests::{self, Mode, Programs, Test, add_node_tests};
-use crate::{artifacts, assets, cgroup_v2, conformance};
+use crate::{artifacts, assets, baseline, cgroup_v2, conformance};
 
 const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
 const JOB_TIMEOUT_MINUTES: u64 = 180;
@@ -20,7 +20,7 @@ const SEEDS_PER_JOB: usize = 200;
 const SCENARIOS: [(&str, usize); 5] =
     [("requests", 1), ("catalog", 1), ("placement", 1), ("chain", 10), ("virtual", 5)];
 /// The names that a test can give in its `#[ignore]` attribute.
-const TEST_PARTS: [&str; 6] = ["slow", "scale", "bootstrap", "bugs", "node", "versions"];
+const TEST_PARTS: [&str; 7] = ["slow", "scale", "bootstrap", "bugs", "node", "versions", "downgrade"];
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Part {
@@ -48,6 +48,8 @@ pub(crate) enum Part {
     Comparison,
     /// Compares the API of each minor version with that of its kube-apiserver, and runs each kubectl
     Versions,
+    /// Builds the last release, and runs it on data that this build wrote
+    Downgrade,
     /// Deeply nested input on small stacks, in a release build
     Stacks,
     /// Lets Cargo verify each package, and installs from a git URL
@@ -84,6 +86,7 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?],
         Part::Comparison => comparison_jobs()?,
         Part::Versions => version_jobs(jobs_of(Some("versions")))?,
+        Part::Downgrade => downgrade_jobs(jobs_of(Some("downgrade")))?,
         Part::Stacks => vec![stack_job()],
         Part::Packages => vec![compiling_task("package", &["package", "--soak"])?],
     };
@@ -142,6 +145,14 @@ fn version_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
     }
     jobs.push(task("generated versions", Weight::Normal, &["generate", "versions", "--check"])?);
     jobs.push(task("clients kubectl.sh", Weight::Normal, &["clients", "--only", "kubectl.sh"])?);
+    Ok(jobs)
+}
+
+fn downgrade_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
+    let binary = baseline::ensure_debug_binary()?;
+    for job in &mut jobs {
+        job.command.env("ALLOTMENT_PREVIOUS_RELEASE", &binary);
+    }
     Ok(jobs)
 }
 
