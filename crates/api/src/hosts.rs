@@ -21,6 +21,9 @@ pub const GROUP: &str = "virtual.cluster.openmcp.cloud";
 pub const PACKAGE: &str = "builtin:virtual";
 /// The finalizer of the provider's Clusters.
 pub const FINALIZER: &str = "virtual.cluster.openmcp.cloud/plane";
+/// The start of a virtual cluster's ID. The ID never changes, so every replica knows without a lookup which tenants run
+/// Pods.
+pub const ID_PREFIX: &str = "v-";
 
 /// The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -7,6 +7,7 @@ mod target;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{PLANES_NAMESPACE, SPARE};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, ObjectRef};
+use allotment_controllers::providers::host_role;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
@@ -21,7 +22,7 @@ use crate::reader::Reader;
 use crate::scope::Scope;
 
 pub use add::{Addition, Settings, Source};
-pub use allotment_syncer::role::MANIFESTS;
+pub use host_role::MANIFESTS;
 pub use in_cluster::ensure_in_cluster;
 pub use target::HostTarget;
 
@@ -37,7 +38,7 @@ pub fn role_objects() -> Vec<String> {
         let name: Vec<&str> = ["namespace", "name"].iter().filter_map(|field| text(&["metadata", field])).collect();
         format!("{} {}", text(&["kind"]).unwrap_or_default(), name.join("/"))
     };
-    allotment_syncer::role::objects().iter().map(describe).collect()
+    host_role::objects().iter().map(describe).collect()
 }
 
 /// Lists the hosts, without counting their Clusters. A platform that does not serve them has none.

@@ -7,7 +7,6 @@ use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterPr
 use allotment_controllers::providers::LOCAL;
 use allotment_controllers::runtimes::logical::orphans::{self, Orphan};
 use allotment_pki::{KeySource as _, RandomKeys};
-use allotment_store::Tenant;
 use allotment_system::exit::Failure;
 use anyhow::{Context as _, anyhow, bail};
 use kube::api::ListParams;
@@ -22,7 +21,7 @@ pub async fn list(platform: &Client) -> anyhow::Result<Vec<Orphan>> {
 }
 
 pub fn is_virtual(orphan: &Orphan) -> bool {
-    allotment_syncer::is_virtual(&Tenant::logical(&orphan.tenant))
+    orphan.tenant.starts_with(hosts::ID_PREFIX)
 }
 
 /// Gives an orphan a Cluster, and waits until it is ready. `profile` has the form `PROVIDER/PROFILE`.

@@ -1,12 +1,15 @@
 //! Translates `--role` to RBAC rules and back. An AccessRequest lists rules, so that ceilings can be checked.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use allotment_api::requests::Permission;
-use allotment_apiserver::auth::bootstrap_policy;
 use allotment_core::requests::owns;
-use allotment_store::TemplateEntry;
-use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule};
+use k8s_openapi::api::rbac::v1::PolicyRule;
+
+/// The rules of `view`, `edit` and `admin`. `cargo xtask fix` generates the file from the API server's default policy.
+static DEFAULT_ROLES: LazyLock<BTreeMap<&str, Vec<PolicyRule>>> =
+    LazyLock::new(|| serde_json::from_str(include_str!("default_roles.json")).expect("the generated roles are valid"));
 
 /// Returns the role's permissions: cluster-wide on a dedicated cluster, and in one namespace for a tenant with a prefix.
 ///
@@ -49,12 +52,11 @@ pub(crate) fn role_of(granted: &[Permission], prefix: &str) -> Option<Role> {
         return None;
     }
     let matches = |role: &Role| [true, false].into_iter().any(|urls| permissions(*role, prefix, urls) == first);
-    // Try `cluster-admin` first, which avoids building the default policy.
+    // Try `cluster-admin` first, which avoids parsing the other roles.
     Role::ALL.into_iter().rev().find(matches)
 }
 
 fn resource_rules(role: Role) -> Vec<PolicyRule> {
-    static POLICY: LazyLock<Vec<TemplateEntry>> = LazyLock::new(|| bootstrap_policy(jiff::Timestamp::UNIX_EPOCH));
     if role == Role::ClusterAdmin {
         return vec![PolicyRule {
             api_groups: Some(all()),
@@ -63,9 +65,7 @@ fn resource_rules(role: Role) -> Vec<PolicyRule> {
             ..PolicyRule::default()
         }];
     }
-    let named = POLICY.iter().filter(|entry| *entry.name == *role.as_str());
-    let mut roles = named.filter_map(|entry| serde_json::from_slice::<ClusterRole>(&entry.body.at_revision(1)).ok());
-    roles.find_map(|role| role.rules).unwrap_or_default()
+    DEFAULT_ROLES[role.as_str()].clone()
 }
 
 fn all() -> Vec<String> {
@@ -103,7 +103,29 @@ impl Role {
 
 #[cfg(test)]
 mod tests {
+    use allotment_apiserver::auth::bootstrap_policy;
+    use k8s_openapi::api::rbac::v1::ClusterRole;
+
     use super::*;
+
+    #[test]
+    fn default_roles_file_is_current() {
+        let policy = bootstrap_policy(jiff::Timestamp::UNIX_EPOCH);
+        let roles = [Role::View, Role::Edit, Role::Admin].map(Role::as_str).map(|name| {
+            let entry = policy.iter().find(|entry| *entry.name == *name).expect(name);
+            let role: ClusterRole = serde_json::from_slice(&entry.body.at_revision(1)).expect(name);
+            let rules = role.rules.iter().flatten().map(|rule| serde_json::to_string(rule).expect(name));
+            format!("  \"{name}\": [\n    {}\n  ]", rules.collect::<Vec<_>>().join(",\n    "))
+        });
+        let expected = format!("{{\n{}\n}}\n", roles.join(",\n"));
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/default_roles.json");
+        let is_update = std::env::var_os("ALLOTMENT_UPDATE_GENERATED").is_some_and(|value| value == "1");
+        // Writing an unchanged file would rebuild the crate.
+        if std::fs::read_to_string(path).expect(path) != expected {
+            assert!(is_update, "{path} is out of date; run `cargo xtask fix`");
+            std::fs::write(path, expected).expect(path);
+        }
+    }
 
     #[test]
     fn every_role_fits_an_access_request_and_is_recognized() {

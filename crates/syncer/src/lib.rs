@@ -15,13 +15,11 @@ mod policy;
 mod provider;
 mod relay;
 mod replica;
-pub mod role;
 mod settings;
 mod sync;
 mod translate;
 mod webhook_pods;
 
-pub use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};

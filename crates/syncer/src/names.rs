@@ -8,9 +8,6 @@ use allotment_pki::sha256;
 use allotment_store::Tenant;
 use allotment_workloads::{Fields as _, Kind, Object};
 
-/// The start of a virtual cluster's ID. The ID never changes, so every replica knows without a lookup which tenants run
-/// Pods.
-pub(crate) const ID_PREFIX: &str = "v-";
 /// The start of every host namespace. The host's admission policy confines the syncer to it.
 pub(crate) const NAMESPACE_PREFIX: &str = "allot-v-";
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use allotment_api::hosts::{FINALIZER, HostConfig, PACKAGE};
+use allotment_api::hosts::{FINALIZER, HostConfig, ID_PREFIX, PACKAGE};
 use allotment_api::reasons::{ClusterConditionReason, HostCondition};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
@@ -25,7 +25,7 @@ use kube::{Client, ResourceExt as _};
 use crate::connections::{Problem, has_passed, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
-use crate::names::{ID_PREFIX, VirtualCluster};
+use crate::names::VirtualCluster;
 use crate::replica::VirtualClusters;
 use crate::sync::Leader;
 use crate::webhook_pods;

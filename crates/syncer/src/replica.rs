@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use allotment_api::hosts::ID_PREFIX;
 use allotment_apiserver::server::{
     ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest, WeakApiServer,
 };
@@ -21,7 +22,7 @@ use tracing::debug;
 
 use crate::connections::{Connection, Connections, within_timeout};
 use crate::host_namespace::HostNamespace;
-use crate::names::{ID_PREFIX, SOURCE_UID, Source, VirtualCluster, digest};
+use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
 use crate::relay::HostPod;
 
 /// The message that a tenant gets for any failure of its host. The ProviderConfig's conditions have the cause.

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, Retry, Section};
+use allotment_controllers::providers::host_role::{self, RoleError};
 use allotment_controllers::providers::untrusted_client;
 use allotment_pki::KubeconfigUser;
-use allotment_syncer::DEFAULT_STORAGE_CLASS;
-use allotment_syncer::role::{self, RoleError};
+use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -49,7 +49,7 @@ impl HostTarget {
             format!("context {name} has no CA, which the platform needs to verify the host; set certificate-authority")
         })?;
         let target = HostTarget { context: name.to_owned(), server: config.server(), config, authority };
-        untrusted_client(&target.kubeconfig("placeholder".to_owned().into()))
+        untrusted_client(&target.kubeconfig(KubeconfigUser::Token("placeholder".to_owned().into())))
             .map_err(|fault| anyhow!("context {name}: {fault}"))?;
         Ok(target)
     }
@@ -82,21 +82,21 @@ impl HostTarget {
 
     /// Installs the role, and returns a self-contained kubeconfig for its ServiceAccount.
     pub(super) async fn install(&self, client: &Client) -> anyhow::Result<Zeroizing<String>> {
-        match role::install(client).await {
-            Ok(token) => Ok(self.kubeconfig(token)),
+        match host_role::install(client).await {
+            Ok(user) => Ok(self.kubeconfig(user)),
             Err(RoleError::Request { object, source }) => Err(self.failed(&source, &format!("install {object}"))),
             Err(error) => Err(error.into()),
         }
     }
 
-    fn kubeconfig(&self, token: Zeroizing<String>) -> Zeroizing<String> {
+    fn kubeconfig(&self, user: KubeconfigUser) -> Zeroizing<String> {
         let kubeconfig = allotment_pki::Kubeconfig {
             name: "host".to_owned(),
             server: self.server.clone(),
             ca_pem: Some(self.authority.clone()),
             tls_server_name: self.config.tls_server_name().map(str::to_owned),
             namespace: None,
-            user: KubeconfigUser::Token(token),
+            user,
         };
         kubeconfig.to_yaml()
     }

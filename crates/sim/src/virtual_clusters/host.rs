@@ -7,6 +7,7 @@ use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, PodHost, ServerConfig, ServerOptions, TenantConfig, bootstrap_template};
 use allotment_controllers::framework::{Env, Tasks};
+use allotment_controllers::providers::host_role;
 use allotment_landscape::client_of;
 use allotment_pki::{PrivateKey, ServiceAccountKeys};
 use allotment_store::{HistoryLimits, Memory, Store as _, Tenant};
@@ -101,7 +102,7 @@ impl SimulatedHost {
         let host =
             SimulatedHost { memory, server, network, flaky_network, flaky_resource, bug, tasks: Tasks::default() };
         let admin = host.admin();
-        allotment_syncer::role::install(&admin.0).await.expect("the host accepts the role");
+        host_role::install(&admin.0).await.expect("the host accepts the role");
         for object in manifests(include_str!("host.yaml")) {
             admin.create(object).await;
         }

@@ -4,8 +4,9 @@ use allotment_api::hosts::HostConfig;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::HostReason;
 use allotment_controllers::framework::{ObjectKey, error_chain};
+use allotment_controllers::providers::host_role;
 use allotment_machinery::json;
-use allotment_pki::{Kubeconfig, KubeconfigUser};
+use allotment_pki::Kubeconfig;
 use allotment_workloads::{Fields as _, Kind};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,7 +14,6 @@ use kube::{Resource as _, ResourceExt as _};
 
 use crate::api::Api;
 use crate::connections::{Problem, secret_of};
-use crate::role;
 use crate::sync::Leader;
 
 /// Returns whether new credentials could solve a problem.
@@ -38,14 +38,14 @@ pub(super) async fn provision(leader: &Leader, config: &HostConfig) -> Result<()
         return Err(Problem::new(HostReason::InvalidConfig, message));
     };
     let admin = controllers.admin_access(&cluster).await.map_err(|error| unavailable(&error))?;
-    let token = role::install(&admin.client).await.map_err(|error| unavailable(&error))?;
+    let user = host_role::install(&admin.client).await.map_err(|error| unavailable(&error))?;
     let kubeconfig = Kubeconfig {
         name: config.name_any(),
         server: admin.endpoint.server,
         ca_pem: Some(admin.endpoint.certificate_authority),
         tls_server_name: admin.endpoint.tls_server_name,
         namespace: None,
-        user: KubeconfigUser::Token(token),
+        user,
     };
     let owner = json!({
         "apiVersion": (&*HostConfig::api_version(&())), "kind": (&*HostConfig::kind(&())),

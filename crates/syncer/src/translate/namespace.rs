@@ -2,13 +2,13 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use allotment_controllers::providers::host_role::NAMESPACE_ROLE;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind};
 
 use super::services::SERVICE_NAME;
 use crate::names::{CLUSTER, CLUSTER_ID, VirtualCluster};
-use crate::role::NAMESPACE_ROLE;
 use crate::settings::Settings;
 
 /// The name of the RoleBinding, the ResourceQuota, the LimitRange and the NetworkPolicy.

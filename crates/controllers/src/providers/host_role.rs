@@ -1,21 +1,22 @@
-//! Installs the platform's identity and permissions on a host.
+//! Installs the platform's identity and permissions on a host of virtual clusters.
+//!
+//! `allot host add` does so for an external host, and the provider `virtual` for one of the platform's Clusters.
 
 use std::time::Duration;
 
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::yaml;
-use allotment_workloads::Fields as _;
+use allotment_pki::KubeconfigUser;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request};
 use kube::Client;
-use zeroize::Zeroizing;
 
 /// The objects, as a YAML stream.
-pub const MANIFESTS: &str = include_str!("role.yaml");
+pub const MANIFESTS: &str = include_str!("host_role.yaml");
 /// The ClusterRole that the syncer binds in each of its namespaces.
-pub(crate) const NAMESPACE_ROLE: &str = "allot-syncer-namespace";
+pub const NAMESPACE_ROLE: &str = "allot-syncer-namespace";
 
 const TOKEN_PATH: &str = "/api/v1/namespaces/allot-host/secrets/syncer-token";
 const TOKEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -23,13 +24,18 @@ const MAX_TOKEN_POLLS: usize = 300;
 
 /// A failure to install the role.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum RoleError {
+    /// A request to the host failed.
     #[error("the host rejected the request for {object}")]
     Request {
+        /// The kind and name of the object.
         object: String,
+        /// The cause.
         #[source]
         source: Box<kube::Error>,
     },
+    /// The ServiceAccount got no token in time.
     #[error("the host did not fill in Secret allot-host/syncer-token; check that its kube-controller-manager runs")]
     NoToken,
 }
@@ -40,11 +46,11 @@ pub fn objects() -> Vec<Value> {
     documents.into_iter().map(|document| document.value).collect()
 }
 
-/// Applies the objects through an administrator's client, and returns the token of the ServiceAccount.
+/// Applies the objects through an administrator's client, and returns the credentials of the ServiceAccount.
 ///
 /// # Errors
 /// Fails if the host rejects an object or issues no token.
-pub async fn install(admin: &Client) -> Result<Zeroizing<String>, RoleError> {
+pub async fn install(admin: &Client) -> Result<KubeconfigUser, RoleError> {
     for object in objects() {
         let path = format!("{}?fieldManager=allot&force=true", path(&object));
         send(admin, Method::PATCH, &path, object.to_vec()).await.map_err(|source| failed(&object, source))?;
@@ -54,9 +60,10 @@ pub async fn install(admin: &Client) -> Result<Zeroizing<String>, RoleError> {
         let secret =
             secret.map_err(|source| RoleError::Request { object: "its token".into(), source: source.into() })?;
         let secret = json::parse(secret.as_bytes()).unwrap_or_default();
-        let token = STANDARD.decode(secret.text("data.token")).ok().and_then(|token| String::from_utf8(token).ok());
+        let token =
+            STANDARD.decode(text(&secret, &["data", "token"])).ok().and_then(|token| String::from_utf8(token).ok());
         if let Some(token) = token.filter(|token| !token.is_empty()) {
-            return Ok(token.into());
+            return Ok(KubeconfigUser::Token(token.into()));
         }
         tokio::time::sleep(TOKEN_POLL_INTERVAL).await;
     }
@@ -69,17 +76,21 @@ async fn send(client: &Client, method: Method, path: &str, body: Vec<u8>) -> kub
 }
 
 fn failed(object: &Value, source: kube::Error) -> RoleError {
-    let object = format!("{} {}", object.text("kind"), object.text("metadata.name"));
+    let object = format!("{} {}", text(object, &["kind"]), text(object, &["metadata", "name"]));
     RoleError::Request { object, source: source.into() }
 }
 
 fn path(object: &Value) -> String {
-    let (version, kind) = (object.text("apiVersion"), object.text("kind").to_lowercase());
+    let (version, kind) = (text(object, &["apiVersion"]), text(object, &["kind"]).to_lowercase());
     let plural = kind.strip_suffix('y').map_or_else(|| format!("{kind}s"), |stem| format!("{stem}ies"));
-    let namespace = match object.text("metadata.namespace") {
+    let namespace = match text(object, &["metadata", "namespace"]) {
         "" => String::new(),
         namespace => format!("/namespaces/{namespace}"),
     };
     let root = if version.contains('/') { "apis" } else { "api" };
-    format!("/{root}/{version}{namespace}/{plural}/{}", object.text("metadata.name"))
+    format!("/{root}/{version}{namespace}/{plural}/{}", text(object, &["metadata", "name"]))
+}
+
+fn text<'a>(object: &'a Value, path: &[&str]) -> &'a str {
+    object.at(path).and_then(Value::as_str).unwrap_or_default()
 }
