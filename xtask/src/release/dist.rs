@@ -1,4 +1,4 @@
-//! `cargo xtask dist`: an archive with the stripped binary and its shell completions.
+//! `cargo xtask dist`: an archive with the stripped binary, its shell completions and its license notices.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,10 +6,11 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use super::archive::{sha256, stage, tar};
+use super::archive::{compress, stage};
+use super::{checksums, licenses};
 use crate::run::{cargo, info, output, root, run, target_dir};
 
-const DOCUMENTS: [&str; 4] = ["CHANGELOG.md", "LICENSE", "NOTICE", "README.md"];
+const DOCUMENTS: [&str; 2] = ["CHANGELOG.md", "README.md"];
 /// Shells, and the file names under which they look for completions.
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "allot.bash"), ("fish", "allot.fish"), ("zsh", "_allot")];
 
@@ -35,17 +36,15 @@ pub(crate) fn build(options: Options) -> Result<()> {
     for document in DOCUMENTS {
         stage(&contents, document.as_ref(), &root().join(document))?;
     }
+    licenses::stage_for_binary(&contents)?;
     let name = archive_name(&allot)?;
     fs::rename(&contents, staging.path().join(&name))?;
 
     let dir = options.output.unwrap_or_else(default_dir);
-    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    let file = format!("{name}.tar.gz");
-    let archive = dir.join(&file);
-    run(tar(staging.path(), &archive).args(["--create", "--use-compress-program=gzip --no-name", &name]))?;
-    fs::write(dir.join("SHA256SUMS"), format!("{}  {file}\n", sha256(&archive)?))?;
-    info(&format!("wrote {} and SHA256SUMS", archive.display()));
-    Ok(())
+    let archive = dir.join(format!("{name}.tar.gz"));
+    compress(staging.path(), &name, &archive)?;
+    info(&format!("wrote {}", archive.display()));
+    checksums::write(&dir)
 }
 
 pub(super) fn default_dir() -> PathBuf {
@@ -104,6 +103,7 @@ mod tests {
         assert!(listing.lines().all(|line| line.contains(" 0/0 ") && line.contains(" 2000-01-01 ")), "{listing}");
         assert_eq!(fs::read_to_string(path("allot-1.2.3-linux-any/completions/_allot")).unwrap(), "zsh\n");
         assert_eq!(fs::read(path("allot-1.2.3-linux-any/LICENSE")).unwrap(), fs::read(root().join("LICENSE")).unwrap());
+        assert!(path("allot-1.2.3-linux-any/THIRD-PARTY-LICENSES").is_file());
         assert!(in_dir("nm", "program").contains("main"));
         assert_eq!(in_dir("nm", "allot-1.2.3-linux-any/allot"), "");
     }

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::archive::{stage, tar};
 use super::layout::{Layout, qualify};
-use super::{VERSION, dist};
+use super::{VERSION, dist, licenses};
 use crate::run::{info, run};
 
 const BIN_DIR: &str = "usr/local/bin";
@@ -25,6 +25,9 @@ pub(crate) struct Options {
     /// Use this program as it is, instead of a stripped release build of `allot`
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Add the license notices of `allot` even with --binary
+    #[arg(long)]
+    licenses: bool,
     /// Name of the image
     #[arg(long, value_name = "NAME:TAG", default_value_t = format!("allot:{VERSION}"))]
     tag: String,
@@ -85,6 +88,9 @@ fn write_layer(staging: &Path, program: &Path, options: &Options) -> Result<Path
         // Without these names, nft lists its rules in a form that a restarted kube-proxy does not recognize.
         fs::write(files.join("etc/protocols"), "tcp 6\nudp 17\nsctp 132\n")?;
     }
+    if options.licenses || options.binary.is_none() {
+        licenses::stage_for_image(&files)?;
+    }
     run(tar(&files, &layer).args(["--create", "."]))?;
 
     let owner = [format!("--owner={}", options.user), format!("--group={}", options.user)];
@@ -141,7 +147,8 @@ mod tests {
         let [first, second] = ["first", "second"].map(|name| {
             let (binary, output) = (Some("/bin/sh".into()), dir.path().join(name));
             let (tag, with, arguments) = ("sh:1".to_owned(), Vec::new(), Vec::new());
-            build(Options { binary, tag, output: Some(output.clone()), with, user: 1, arguments }).unwrap();
+            build(Options { binary, licenses: false, tag, output: Some(output.clone()), with, user: 1, arguments })
+                .unwrap();
             sha256(&output).unwrap()
         });
         assert_eq!(first, second);
