@@ -18,7 +18,7 @@ pub(crate) struct Row {
     result: Figure,
     targets: Vec<Target>,
     peers: Vec<String>,
-    is_headline: bool,
+    headline: Option<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -41,7 +41,7 @@ pub(crate) enum Ratio {
 impl Row {
     pub(crate) fn new(measurement: impl Into<String>, result: impl Into<Figure>) -> Row {
         let (measurement, result) = (measurement.into(), result.into());
-        Row { measurement, result, targets: Vec::new(), peers: Vec::new(), is_headline: false }
+        Row { measurement, result, targets: Vec::new(), peers: Vec::new(), headline: None }
     }
 
     pub(crate) fn under(mut self, limit: Figure) -> Row {
@@ -84,19 +84,18 @@ impl Row {
             Ratio::Faster(limit) => (format!("≥ {limit}× as fast as {peer}"), ratio.recip(), ratio.recip() >= limit),
             Ratio::Linear(factor) => ("Linear".to_owned(), ratio, ratio <= factor * LINEAR_TOLERANCE),
         };
-        self.peers.push(format!("{peer}: {} ({}×)", theirs.in_units_of(self.result), plain(shown)));
-        self.targets.push(Target { text, met });
-        self
+        self.targets.push(Target { text: format!("{text}: {}×", plain(shown)), met });
+        self.beside(peer, theirs)
     }
 
-    /// Shows the row in the README too.
-    pub(crate) fn headline(self) -> Row {
-        Row { is_headline: true, ..self }
+    /// Shows the result and its first peer in the README too, under a title that needs no context.
+    pub(crate) fn headline(self, title: &'static str) -> Row {
+        Row { headline: Some(title), ..self }
     }
 
     /// Prints the row, and appends it as JSON to the file in `ALLOT_BENCH_ROWS`, which `cargo xtask bench` reads.
     pub(crate) fn report(self) -> Result<()> {
-        let Row { measurement, result, targets, peers, is_headline } = self;
+        let Row { measurement, result, targets, peers, headline } = self;
         let mut parts = vec![format!("{measurement}: {result}")];
         parts.extend(peers.iter().cloned());
         parts.extend(targets.iter().map(|it| format!("{} {}", if it.met { "met" } else { "MISSED" }, it.text)));
@@ -104,7 +103,7 @@ impl Row {
         if let Some(path) = std::env::var_os("ALLOT_BENCH_ROWS") {
             let row = json!({
                 "measurement": measurement, "result": result.to_string(), "targets": targets, "peers": peers,
-                "headline": is_headline,
+                "headline": headline,
             });
             writeln!(File::options().create(true).append(true).open(path)?, "{row}")?;
         }

@@ -1,7 +1,7 @@
 //! Renders the results of a run into the generated parts of the documentation.
 //!
 //! A part lies between `<!-- bench: NAME -->` and `<!-- /bench -->`. Its name is that of a table, `run` for the
-//! description of the run, or `headlines`.
+//! description of the run, `baseline`, `headlines` or `targets`. Only the last shows targets, on a page for developers.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,14 +9,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 
 use super::results::{Outcome, Report, Row, Target};
+use crate::baseline;
 
-const PAGES: [&str; 3] = ["docs/reference/benchmarks.md", "docs/operations/sizing.md", "README.md"];
+const PAGES: [&str; 3] = ["docs/reference/benchmarks.md", "docs/dev/benchmark-targets.md", "README.md"];
 const START: &str = "<!-- bench: ";
 const START_CLOSE: &str = " -->\n";
 const END: &str = "<!-- /bench -->";
-const COLUMNS: [&str; 5] = ["`NAME`", "Measurement", "Target", "Result", "Peer"];
 
-type Cells = [String; COLUMNS.len()];
 type Parts<'a> = BTreeMap<&'a str, String>;
 
 /// Returns the new text of each page under `root`. Fails unless the pages have exactly the parts that the run fills.
@@ -34,48 +33,69 @@ pub(super) fn render(root: &Path, description: &str, reports: &[Report<'_>]) -> 
 }
 
 fn render_parts<'a>(description: &str, reports: &[Report<'a>]) -> Parts<'a> {
-    let mut tables: BTreeMap<&str, Vec<Cells>> = BTreeMap::new();
-    let (mut measured, mut not_run) = (Vec::<&Row>::new(), 0);
-    for report in reports {
-        let (table, name) = (tables.entry(report.table).or_default(), format!("`{}`", report.name));
-        match &report.outcome {
-            Outcome::Measured(rows) => {
-                table.extend(rows.iter().map(|row| render_row(&name, row)));
-                measured.extend(rows);
-            }
-            Outcome::NotRun(reason) => {
-                table.push([name, format!("Not run: {reason}"), String::new(), String::new(), String::new()]);
-                not_run += 1;
-            }
-        }
+    let mut parts = Parts::new();
+    for Report { table, .. } in reports {
+        parts.entry(*table).or_insert_with(|| render_results(table, reports));
     }
-    let targets = || measured.iter().flat_map(|row| &row.targets);
-    let missed = targets().filter(|target| !target.met).count();
-    let mut tally = format!("The run missed {missed} of its {} targets.", targets().count());
-    if not_run > 0 {
-        tally += &format!(" {not_run} of the {} benchmarks did not run.", reports.len());
-    }
-    let headlines: Vec<Cells> = measured.iter().filter(|row| row.headline).map(|row| render_row("", row)).collect();
-    let mut parts: Parts<'a> = tables.into_iter().map(|(name, rows)| (name, render_table(&rows))).collect();
-    parts.insert("headlines", format!("{}\n{tally}\n", render_table(&headlines)));
     parts.insert("run", description.to_owned());
+    let [.., (release, commit)] = baseline::RELEASES;
+    parts.insert("baseline", format!("The *baseline* is release {release}, commit {commit:.8}.\n"));
+    parts.insert("headlines", render_headlines(reports));
+    parts.insert("targets", render_targets(reports));
     parts
 }
 
-fn render_row(name: &str, row: &Row) -> Cells {
-    let render = |target: &Target| format!("{} ({})", target.text, if target.met { "met" } else { "**missed**" });
-    let targets: Vec<String> = row.targets.iter().map(render).collect();
-    [name.to_owned(), row.measurement.clone(), targets.join("<br>"), row.result.clone(), row.peers.join("<br>")]
+fn render_results(table: &str, reports: &[Report<'_>]) -> String {
+    let mut lines = Vec::new();
+    for report in reports.iter().filter(|report| report.table == table) {
+        let name = format!("`{}`", report.name);
+        for row in report.rows() {
+            lines.push([name.clone(), row.measurement.clone(), row.result.clone(), row.peers.join("<br>")]);
+        }
+        if let Outcome::NotRun(reason) = report.outcome {
+            lines.push([name, format!("Not run: {reason}"), String::new(), String::new()]);
+        }
+    }
+    render_table(["`NAME`", "Measurement", "Result", "Peer"], &lines)
+}
+
+fn render_headlines(reports: &[Report<'_>]) -> String {
+    let cells =
+        |row: &Row| Some([row.headline.clone()?, row.result.clone(), row.peers.first().cloned().unwrap_or_default()]);
+    let lines: Vec<_> = reports.iter().flat_map(Report::rows).filter_map(cells).collect();
+    render_table(["Measurement", "Allotment", "Peer"], &lines)
+}
+
+fn render_targets(reports: &[Report<'_>]) -> String {
+    let verdict = |target: &Target| format!("{} ({})", target.text, if target.met { "met" } else { "**missed**" });
+    let mut lines = Vec::new();
+    for report in reports {
+        for row in report.rows().iter().filter(|row| !row.targets.is_empty()) {
+            let verdicts: Vec<String> = row.targets.iter().map(verdict).collect();
+            lines.push([format!("`{}`", report.name), row.measurement.clone(), verdicts.join("<br>")]);
+        }
+    }
+    format!("{}\n\n{}", render_tally(reports), render_table(["`NAME`", "Measurement", "Target"], &lines))
+}
+
+fn render_tally(reports: &[Report<'_>]) -> String {
+    let targets = || reports.iter().flat_map(Report::rows).flat_map(|row| &row.targets);
+    let missed = targets().filter(|target| !target.met).count();
+    let tally = format!("The run missed {missed} of its {} targets.", targets().count());
+    match reports.iter().filter(|report| matches!(report.outcome, Outcome::NotRun(_))).count() {
+        0 => tally,
+        not_run => format!("{tally} {not_run} of the {} benchmarks did not run.", reports.len()),
+    }
 }
 
 /// Omits the columns that are empty in every row.
-fn render_table(rows: &[Cells]) -> String {
-    let used: Vec<_> = (0..COLUMNS.len()).filter(|column| rows.iter().any(|row| !row[*column].is_empty())).collect();
-    let line = |cells: &Cells| {
+fn render_table<const N: usize>(columns: [&str; N], rows: &[[String; N]]) -> String {
+    let used: Vec<_> = (0..N).filter(|column| rows.iter().any(|row| !row[*column].is_empty())).collect();
+    let line = |cells: &[String; N]| {
         let cells: Vec<&str> = used.iter().map(|column| cells[*column].as_str()).collect();
         format!("| {} |\n", cells.join(" | "))
     };
-    let (header, body) = (line(&COLUMNS.map(str::to_owned)), rows.iter().map(line).collect::<String>());
+    let (header, body) = (line(&columns.map(str::to_owned)), rows.iter().map(line).collect::<String>());
     format!("{header}{}|\n{body}", "|---".repeat(used.len()))
 }
 
@@ -99,10 +119,11 @@ mod tests {
 
     fn reports() -> [Report<'static>; 2] {
         let rows = json!([
-            {"measurement": "Grants", "result": "9/s", "peers": ["old: 6/s"], "headline": true,
+            {"measurement": "Grants", "result": "9/s", "peers": ["old: 6/s", "other: 7/s"], "headline": "Granting",
                 "targets": [{"text": "≥ 5/s", "met": true}, {"text": "≥ 2× old", "met": false}]},
-            {"measurement": "CPU", "result": "1 ms", "peers": [], "headline": false,
+            {"measurement": "CPU", "result": "1 ms", "peers": [], "headline": null,
                 "targets": [{"text": "< 2 ms", "met": true}]},
+            {"measurement": "RSS", "result": "1 MB", "peers": [], "headline": null, "targets": []},
         ]);
         [
             Report { name: "grants", table: "platform", outcome: Outcome::Measured(from_value(rows).unwrap()) },
@@ -111,20 +132,28 @@ mod tests {
     }
 
     #[test]
-    fn tables_show_each_verdict_and_what_did_not_run() {
+    fn tables_show_each_result_and_what_did_not_run() {
         let parts = render_parts("", &reports());
-        let platform = "| `NAME` | Measurement | Target | Result | Peer |\n|---|---|---|---|---|\n\
-            | `grants` | Grants | ≥ 5/s (met)<br>≥ 2× old (**missed**) | 9/s | old: 6/s |\n\
-            | `grants` | CPU | < 2 ms (met) | 1 ms |  |\n";
+        let platform = "| `NAME` | Measurement | Result | Peer |\n|---|---|---|---|\n\
+            | `grants` | Grants | 9/s | old: 6/s<br>other: 7/s |\n\
+            | `grants` | CPU | 1 ms |  |\n\
+            | `grants` | RSS | 1 MB |  |\n";
         assert_eq!(parts["platform"], platform);
         assert_eq!(parts["operators"], "| `NAME` | Measurement |\n|---|---|\n| `routes` | Not run: no input |\n");
     }
 
     #[test]
-    fn headlines_count_the_targets_of_all_rows() {
-        let expected = "| Measurement | Target | Result | Peer |\n|---|---|---|---|\n\
-            | Grants | ≥ 5/s (met)<br>≥ 2× old (**missed**) | 9/s | old: 6/s |\n\n\
-            The run missed 1 of its 3 targets. 1 of the 2 benchmarks did not run.\n";
+    fn targets_show_and_count_each_verdict() {
+        let expected = "The run missed 1 of its 3 targets. 1 of the 2 benchmarks did not run.\n\n\
+            | `NAME` | Measurement | Target |\n|---|---|---|\n\
+            | `grants` | Grants | ≥ 5/s (met)<br>≥ 2× old (**missed**) |\n\
+            | `grants` | CPU | < 2 ms (met) |\n";
+        assert_eq!(render_parts("", &reports())["targets"], expected);
+    }
+
+    #[test]
+    fn headlines_have_a_title_and_one_peer() {
+        let expected = "| Measurement | Allotment | Peer |\n|---|---|---|\n| Granting | 9/s | old: 6/s |\n";
         assert_eq!(render_parts("", &reports())["headlines"], expected);
     }
 
@@ -149,7 +178,11 @@ mod tests {
         let report = |table| Report { name: "any", table, outcome: Outcome::NotRun("no input") };
         let names = page.split(START).skip(1).map(|piece| piece.split_once(START_CLOSE).unwrap().0);
         let mut reports: Vec<_> = names.map(report).collect();
-        assert!(render(&root, "Monday\n", &reports).unwrap().iter().all(|(_, text)| text.contains("Monday")));
+        for (path, text) in render(&root, "Monday\n", &reports).unwrap() {
+            let is_for_developers = path.starts_with(root.join("docs/dev"));
+            assert_eq!(text.contains("The run missed 0 of"), is_for_developers, "{}", path.display());
+            assert_eq!(text.contains("Monday"), !is_for_developers, "{}", path.display());
+        }
         reports.push(report("new"));
         assert_eq!(render(&root, "", &reports).unwrap_err().to_string(), "no page has the part new");
     }

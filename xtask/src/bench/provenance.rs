@@ -4,7 +4,6 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use crate::baseline;
 use crate::run::{output, root};
 
 pub(super) fn machine() -> Result<String> {
@@ -22,8 +21,7 @@ pub(super) fn describe_run(machine: &str) -> Result<String> {
     let date = last_line(Command::new("date").args(["-u", "+%F"]))?;
     Ok(format!(
         "The results come from one run, started on {date}, with a release build of commit {commit}.\n\
-         The machine had {machine}. The last release is commit {:.8}.\n",
-        baseline::COMMIT
+         The machine had {machine}.\n"
     ))
 }
 

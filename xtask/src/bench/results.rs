@@ -15,6 +15,15 @@ pub(super) struct Report<'a> {
     pub(super) outcome: Outcome,
 }
 
+impl Report<'_> {
+    pub(super) fn rows(&self) -> &[Row] {
+        match &self.outcome {
+            Outcome::Measured(rows) => rows,
+            Outcome::NotRun(_) => &[],
+        }
+    }
+}
+
 pub(super) enum Outcome {
     Measured(Vec<Row>),
     NotRun(&'static str),
@@ -27,7 +36,8 @@ pub(super) struct Row {
     pub(super) result: String,
     pub(super) targets: Vec<Target>,
     pub(super) peers: Vec<String>,
-    pub(super) headline: bool,
+    /// The row's title in the README, if it appears there.
+    pub(super) headline: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -91,7 +101,7 @@ mod tests {
     use super::*;
 
     fn append(file: &Path) -> Result<()> {
-        let row = r#"{"measurement": "Startup", "result": "1 s", "targets": [], "peers": [], "headline": false}"#;
+        let row = r#"{"measurement": "Startup", "result": "1 s", "targets": [], "peers": [], "headline": null}"#;
         Ok(writeln!(fs::File::options().append(true).open(file)?, "{row}")?)
     }
 

@@ -84,7 +84,7 @@ pub(crate) async fn embedded(binary: &Path) -> Result<()> {
             .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(target))
             .versus("a no-op server", rates[2], Ratio::AtLeast(0.6))
             .versus(BASELINE, rates.get(3).copied(), Ratio::AtLeast(0.95));
-        let row = if arguments == "create" { row.headline() } else { row };
+        let row = if arguments == "create" { row.headline("Creating ConfigMaps, on the default store") } else { row };
         row.report()?;
         Row::new(format!("CPU time for each {operation}"), cpu[0])
             .beside(KUBE_APISERVER, cpu[1])

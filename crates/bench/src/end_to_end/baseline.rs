@@ -7,8 +7,8 @@ use anyhow::Result;
 use crate::figure::{Figure, p50};
 use crate::scale::scaled;
 
-/// The name of the `allot` binary in `ALLOT_BASELINE`.
-pub(super) const BASELINE: &str = "the last release";
+/// The name of the `allot` binary in `ALLOT_BASELINE`. The generated pages say which release that was.
+pub(super) const BASELINE: &str = "the baseline";
 
 pub(super) fn baseline_binary() -> Option<PathBuf> {
     std::env::var_os("ALLOT_BASELINE").map(PathBuf::from)

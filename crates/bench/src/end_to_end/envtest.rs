@@ -37,6 +37,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     }
     Row::new(format!("Starting as envtest does, p50 of {}", ours.len()), p50(&ours))
         .versus(KUBE_APISERVER, p50(&theirs), Ratio::Faster(20.0))
+        .headline("Starting an API server for envtest")
         .report()
 }
 

@@ -28,7 +28,10 @@ const CAPACITY: usize = 1000;
 /// The requests per second in `arrivals`.
 const RATE: u32 = 200;
 const ARRIVALS: usize = 4000;
-const SPEEDUP: Ratio = Ratio::AtLeast(3.5);
+/// The goal is 3.5 times the rate of release 0.2. The baseline, release 0.3, has reached 1.2 times.
+const SHARED_SPEEDUP: Ratio = Ratio::AtLeast(2.92);
+/// The goal is the same for dedicated clusters, where the baseline has reached 1.88 times.
+const DEDICATED_SPEEDUP: Ratio = Ratio::AtLeast(1.86);
 /// The Purpose whose requests share Clusters.
 pub(super) const SHARED: &str = "shared";
 
@@ -39,8 +42,7 @@ pub(crate) async fn shared(binary: &Path) -> Result<()> {
     let [grants, cpu] = with_baseline(binary, 1, async |binary| measure_shared(binary, CLUSTERS, count).await).await?;
     Row::new(format!("{} grants on {CLUSTERS} shared clusters", grouped(count)), grants.0)
         .at_least(target)
-        .versus(BASELINE, grants.1, SPEEDUP)
-        .headline()
+        .versus(BASELINE, grants.1, SHARED_SPEEDUP)
         .report()?;
     Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()?;
 
@@ -56,8 +58,7 @@ pub(crate) async fn shared(binary: &Path) -> Result<()> {
 pub(crate) async fn dedicated(binary: &Path) -> Result<()> {
     let [clusters, cpu] = with_baseline(binary, 1, measure_dedicated).await?;
     Row::new(format!("{} new dedicated clusters", grouped(scaled(REQUESTS))), clusters.0)
-        .versus(BASELINE, clusters.1, SPEEDUP)
-        .headline()
+        .versus(BASELINE, clusters.1, DEDICATED_SPEEDUP)
         .report()?;
     Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()
 }

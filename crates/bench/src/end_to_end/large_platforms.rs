@@ -44,7 +44,6 @@ pub(crate) async fn clusters(binary: &Path) -> Result<()> {
         .report()?;
     Row::new(format!("Peak RSS with {all}"), kibibytes(peak_resident(server.child.id())?))
         .under(megabytes(6000))
-        .headline()
         .report()?;
     let (_, last) = request_once(&platform, &mut watch_secrets(&platform).await?, "last").await?;
     drop(server);

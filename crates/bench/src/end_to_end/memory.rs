@@ -60,7 +60,6 @@ async fn churn_clusters(server: &Server, client: &Client) -> Result<Figure> {
             let each = growth(before, server.resident()?).per(count);
             Row::new(format!("RSS per logical cluster, at {}", grouped(count)), each)
                 .growth_under(kilobytes(100))
-                .headline()
                 .report()?;
             let later = p50(&sample_latency(client, "later", SAMPLES).await?);
             Row::new(format!("Request to first response at that size, p50 of {SAMPLES}"), later)

@@ -34,6 +34,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     }
     Row::new(format!("Request to a Ready node with working DNS, p50 of {}", requested.len()), p50(&requested))
         .versus("a script", p50(&scripted), Ratio::AtMost(1.25))
+        .headline("From no cluster to a Ready local node with DNS")
         .report()
 }
 

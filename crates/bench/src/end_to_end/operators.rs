@@ -49,7 +49,10 @@ pub(crate) async fn install(binary: &Path) -> Result<()> {
     Row::new(format!("Installing operators with {} objects", manifests.len()), ours.0)
         .versus(KUBE_APISERVER, theirs.0, Ratio::Faster(5.0))
         .report()?;
-    Row::new("RSS afterwards", ours.1).versus("kube-apiserver with etcd", theirs.1, Ratio::AtMost(0.2)).report()
+    Row::new("RSS afterwards", ours.1)
+        .versus("kube-apiserver with etcd", theirs.1, Ratio::AtMost(0.2))
+        .headline("Memory with the manifests of operators installed")
+        .report()
 }
 
 /// Measures the rate of creating HTTPRoutes, whose CRD has many validation rules.

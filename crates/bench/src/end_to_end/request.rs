@@ -19,7 +19,6 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let times = sample_latency(&client, "sample", count).await?;
     Row::new(format!("Request to first response from the new cluster, p50 of {count}"), p50(&times))
         .under(millis(50))
-        .headline()
         .report()?;
     Row::new("The same, p99", p99(&times)).under(millis(250)).report()
 }

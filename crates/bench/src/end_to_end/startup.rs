@@ -19,14 +19,15 @@ use crate::scale::scaled;
 const STARTS: usize = 20;
 const LARGE_STARTS: usize = 5;
 const STORED_OBJECTS: usize = 100_000;
+/// The goal is half the time of release 0.2. The baseline, release 0.3, takes 0.775 times that release's time.
+const RELATIVE_TIME: Ratio = Ratio::AtMost(0.645);
 
 #[tokio::main]
 pub(crate) async fn ready(binary: &Path) -> Result<()> {
     let [new, existing] = with_baseline(binary, STARTS, start_twice).await?;
     Row::new(format!("Startup with a new directory, p50 of {}", scaled(STARTS)), new.0)
         .under(millis(500))
-        .versus(BASELINE, new.1, Ratio::AtMost(0.5))
-        .headline()
+        .versus(BASELINE, new.1, RELATIVE_TIME)
         .report()?;
     Row::new("The same with an existing directory", existing.0).under(millis(150)).beside(BASELINE, existing.1).report()
 }

@@ -39,7 +39,7 @@ pub(super) async fn measure_first_pod(bench: &Bench<'_>) -> Result<()> {
     }
     Row::new(format!("From no virtual cluster to a Ready Pod, mean of {rounds}"), Figure::from(virtual_).per(rounds))
         .versus("the host", Figure::from(direct).per(rounds), Ratio::AtMost(1.25))
-        .headline()
+        .headline("From no virtual cluster to a Ready Pod")
         .report()
 }
 
