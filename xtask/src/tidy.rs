@@ -1,5 +1,6 @@
-//! Repository checks that lints do not cover: module comments, file length, forbidden strings and broken links.
+//! Repository checks that lints do not cover: module comments, file length, forbidden strings, links and field paths.
 
+mod field_paths;
 mod includes;
 mod links;
 mod targets;
@@ -45,9 +46,10 @@ const TEST_DATA_EXCEPTION: (&str, &str) = ("crates/skip/src/shared_data.rs", "..
 /// Fails with one line per violation.
 pub(crate) fn check() -> Result<()> {
     let files = output(std::process::Command::new("git").current_dir(root()).args(["ls-files"]))?;
+    let types = field_paths::Types::load()?;
     let mut violations = Vec::new();
     for file in files.lines() {
-        check_file(file, &mut violations)?;
+        check_file(file, &types, &mut violations)?;
     }
     if !violations.is_empty() {
         bail!("repository checks failed:\n  {}", violations.join("\n  "));
@@ -55,7 +57,7 @@ pub(crate) fn check() -> Result<()> {
     Ok(())
 }
 
-fn check_file(file: &str, violations: &mut Vec<String>) -> Result<()> {
+fn check_file(file: &str, types: &field_paths::Types, violations: &mut Vec<String>) -> Result<()> {
     let path = root().join(file);
     if !path.is_file() {
         return Ok(());
@@ -77,6 +79,7 @@ fn check_file(file: &str, violations: &mut Vec<String>) -> Result<()> {
         if !text.starts_with("//!") {
             violations.push(format!("{file}: must start with a //! module comment"));
         }
+        violations.extend(field_paths::check(types, file, &text));
         violations.extend(includes::check(file, &text));
         violations.extend(targets::check(&root(), file, &text));
         for (number, _) in unordered_selects(&text) {
