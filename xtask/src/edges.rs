@@ -2,6 +2,7 @@
 //! features and hides edges.
 
 mod cycles;
+mod features;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -165,10 +166,10 @@ const LEAVES: &[&str] = &["allot", "allotment-bench", "allotment-sim", "allotmen
 const ACYCLIC: &[&str] =
     &["allot", "client", "console", "payload", "processes", "server", "syncer", "system", "views", "workloads"];
 
-/// Fails with one line per forbidden dependency.
+/// Fails with one line per violation.
 pub(crate) fn check() -> Result<()> {
     let members = members()?;
-    let mut violations = Vec::new();
+    let mut violations = features::check()?;
     for member in &members {
         let dependencies = tree(member)?;
         for name in ALWAYS_FORBIDDEN.iter().filter(|name| dependencies.contains(**name)) {
@@ -200,7 +201,7 @@ pub(crate) fn check() -> Result<()> {
         }
     }
     if !violations.is_empty() {
-        bail!("forbidden dependencies:\n  {}", violations.join("\n  "));
+        bail!("dependency checks failed:\n  {}", violations.join("\n  "));
     }
     Ok(())
 }
