@@ -82,7 +82,7 @@ impl Preview {
         let granted = ["would be Granted on Cluster ", "would stay Granted on Cluster "];
         if let Some(cluster) = granted.iter().find_map(|start| summary.strip_prefix(start)) {
             self.verdict = Some(Verdict::Granted);
-            self.cluster = Some(cluster.to_owned());
+            self.cluster = Some(cluster.trim_end_matches(", which is gone").to_owned());
         } else if let Some(profile) = summary.strip_prefix("would create a Cluster from ") {
             self.verdict = Some(Verdict::Granted);
             self.profile = Some(profile.to_owned());
@@ -184,6 +184,7 @@ mod tests {
         };
         check("would be Granted on Cluster n/c", Some("n/c"), None);
         check("would stay Granted on Cluster n/c", Some("n/c"), None);
+        check("would stay Granted on Cluster n/c, which is gone", Some("n/c"), None);
         check("would create a Cluster from p/q", None, Some("p/q"));
         assert_eq!(parse(&["unknown field \"a\""]), None);
         assert_eq!(parse(&[]), None);
