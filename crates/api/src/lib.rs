@@ -11,6 +11,7 @@ pub mod catalog;
 pub mod controlplanes;
 mod crds;
 mod deprecated;
+mod folding;
 pub mod gardener;
 pub mod hosts;
 pub mod names;

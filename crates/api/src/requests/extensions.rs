@@ -1,46 +1,17 @@
 //! The fields that were added to released kinds, whose Rust types cannot gain fields (ADR 79).
 //!
-//! Read an object as its `Extended` type, and call `fold`. The result has the released type, which caches and decisions
-//! use, and [`Extensions::of`] returns its later fields.
+//! Read, write, compare and show the `Extended` types. Call `fold` only to enter a cache or to call a decision.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use kube::{CustomResource, Resource};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::CustomResource;
 use schemars::JsonSchema;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{
     AccessRequest, AccessRequestSpec, AccessRequestStatus, ClusterRequest, ClusterRequestSpec, ClusterRequestStatus,
     GrantedCluster, ObjectRef, Offer, Purpose, PurposeSpec, PurposeStatus,
 };
-
-// These are not valid annotation keys. No stored object can have them, and an API server rejects a folded object.
-const SPEC_KEY: &str = "folded:spec";
-const STATUS_KEY: &str = "folded:status";
-
-/// The later fields of a spec or a status. A folded object holds them in an annotation that exists only in memory.
-pub trait Extensions: Default + PartialEq + Serialize + DeserializeOwned {
-    /// The released type.
-    type Object: Resource;
-    /// The key of the annotation.
-    const KEY: &'static str;
-
-    /// Returns the fields of a folded object. They are unset if the object was read as the released type.
-    fn of(object: &Self::Object) -> Self {
-        let text = object.meta().annotations.as_ref().and_then(|annotations| annotations.get(Self::KEY));
-        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
-    }
-
-    /// Replaces the fields that an object holds.
-    fn attach(&self, metadata: &mut ObjectMeta) {
-        if *self != Self::default() {
-            let text = serde_json::to_string(self).expect("API types serialize to JSON");
-            metadata.annotations.get_or_insert_default().insert(Self::KEY.to_owned(), text);
-        } else if let Some(annotations) = &mut metadata.annotations {
-            annotations.remove(Self::KEY);
-        }
-    }
-}
+use crate::folding::folding;
 
 /// The later fields of a ClusterRequest's spec.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -82,7 +53,7 @@ pub struct RequestStatusExtensions {
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "cluster.openmcp.cloud", version = "v1alpha1", kind = "ClusterRequest", namespaced)]
 #[kube(root = "ExtendedClusterRequest", status = "ExtendedClusterRequestStatus")]
-#[kube(attr = "non_exhaustive", doc = "A ClusterRequest with all its fields.")]
+#[kube(attr = "non_exhaustive", derive = "PartialEq", doc = "A ClusterRequest with all its fields.")]
 #[non_exhaustive]
 pub struct ExtendedClusterRequestSpec {
     /// The fields of the released type.
@@ -105,24 +76,10 @@ pub struct ExtendedClusterRequestStatus {
     pub extensions: RequestStatusExtensions,
 }
 
-impl ExtendedClusterRequest {
-    /// Converts the object to the released type, from which [`Extensions::of`] reads the later fields.
-    pub fn fold(mut self) -> ClusterRequest {
-        self.spec.extensions.attach(&mut self.metadata);
-        let (status, extensions) = self.status.map(|status| (status.base, status.extensions)).unzip();
-        extensions.unwrap_or_default().attach(&mut self.metadata);
-        ClusterRequest { metadata: self.metadata, spec: self.spec.base, status }
-    }
-}
-
-impl Extensions for RequestExtensions {
-    type Object = ClusterRequest;
-    const KEY: &'static str = SPEC_KEY;
-}
-
-impl Extensions for RequestStatusExtensions {
-    type Object = ClusterRequest;
-    const KEY: &'static str = STATUS_KEY;
+folding! {
+    ExtendedClusterRequest => ClusterRequest,
+    spec: ExtendedClusterRequestSpec(ClusterRequestSpec, RequestExtensions),
+    status: ExtendedClusterRequestStatus(RequestStatusExtensions),
 }
 
 /// The later fields of a Purpose's spec.
@@ -165,7 +122,7 @@ pub struct PurposeStatusExtensions {
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "cluster.openmcp.cloud", version = "v1alpha1", kind = "Purpose")]
 #[kube(root = "ExtendedPurpose", status = "ExtendedPurposeStatus")]
-#[kube(attr = "non_exhaustive", doc = "A Purpose with all its fields.")]
+#[kube(attr = "non_exhaustive", derive = "PartialEq", doc = "A Purpose with all its fields.")]
 #[non_exhaustive]
 pub struct ExtendedPurposeSpec {
     /// The fields of the released type.
@@ -188,24 +145,10 @@ pub struct ExtendedPurposeStatus {
     pub extensions: PurposeStatusExtensions,
 }
 
-impl ExtendedPurpose {
-    /// Converts the object to the released type, from which [`Extensions::of`] reads the later fields.
-    pub fn fold(mut self) -> Purpose {
-        self.spec.extensions.attach(&mut self.metadata);
-        let (status, extensions) = self.status.map(|status| (status.base, status.extensions)).unzip();
-        extensions.unwrap_or_default().attach(&mut self.metadata);
-        Purpose { metadata: self.metadata, spec: self.spec.base, status }
-    }
-}
-
-impl Extensions for PurposeExtensions {
-    type Object = Purpose;
-    const KEY: &'static str = SPEC_KEY;
-}
-
-impl Extensions for PurposeStatusExtensions {
-    type Object = Purpose;
-    const KEY: &'static str = STATUS_KEY;
+folding! {
+    ExtendedPurpose => Purpose,
+    spec: ExtendedPurposeSpec(PurposeSpec, PurposeExtensions),
+    status: ExtendedPurposeStatus(PurposeStatusExtensions),
 }
 
 /// The later fields of an AccessRequest's spec.
@@ -234,7 +177,7 @@ pub enum SecretFormat {
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "cluster.openmcp.cloud", version = "v1alpha1", kind = "AccessRequest", namespaced)]
 #[kube(root = "ExtendedAccessRequest", status = "AccessRequestStatus")]
-#[kube(attr = "non_exhaustive", doc = "An AccessRequest with all its fields.")]
+#[kube(attr = "non_exhaustive", derive = "PartialEq", doc = "An AccessRequest with all its fields.")]
 #[non_exhaustive]
 pub struct ExtendedAccessRequestSpec {
     /// The fields of the released type.
@@ -245,17 +188,9 @@ pub struct ExtendedAccessRequestSpec {
     pub extensions: AccessExtensions,
 }
 
-impl ExtendedAccessRequest {
-    /// Converts the object to the released type, from which [`Extensions::of`] reads the later fields.
-    pub fn fold(mut self) -> AccessRequest {
-        self.spec.extensions.attach(&mut self.metadata);
-        AccessRequest { metadata: self.metadata, spec: self.spec.base, status: self.status }
-    }
-}
-
-impl Extensions for AccessExtensions {
-    type Object = AccessRequest;
-    const KEY: &'static str = SPEC_KEY;
+folding! {
+    ExtendedAccessRequest => AccessRequest,
+    spec: ExtendedAccessRequestSpec(AccessRequestSpec, AccessExtensions),
 }
 
 #[cfg(test)]
@@ -263,6 +198,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::folding::{Extensions as _, STATUS_KEY};
 
     #[test]
     fn folded_object_keeps_the_later_fields() {

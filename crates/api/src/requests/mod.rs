@@ -44,8 +44,8 @@ pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, Kub
 pub use extensions::{
     AccessExtensions, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
     ExtendedClusterRequestSpec, ExtendedClusterRequestStatus, ExtendedPurpose, ExtendedPurposeSpec,
-    ExtendedPurposeStatus, Extensions, PurposeExtensions, PurposeStatusExtensions, RequestExtensions,
-    RequestStatusExtensions, SecretFormat,
+    ExtendedPurposeStatus, PurposeExtensions, PurposeStatusExtensions, RequestExtensions, RequestStatusExtensions,
+    SecretFormat,
 };
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{
@@ -56,6 +56,8 @@ pub use kind_config::{KindConfig, KindConfigSpec, KindVersion};
 pub use local_config::{ProviderConfig, ProviderConfigSpec};
 pub use offer::{GrantedCluster, OFFERS_ANNOTATION, Offer, OfferReview};
 pub use purpose::{CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy};
+
+pub use crate::folding::Extensions;
 
 /// Returns the CRDs of this area, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
