@@ -1,6 +1,6 @@
 //! The lifetime of a ClusterRequest: its deadline, and the limits of its Purposes (ADR 80).
 //!
-//! The functions expect folded objects.
+//! A `ClusterRequest` argument must be folded.
 
 use std::time::Duration;
 
@@ -40,7 +40,12 @@ pub fn of(request: &ClusterRequest) -> Option<Duration> {
 
 /// Returns the time at which a request's lifetime ends.
 pub fn deadline(request: &ClusterRequest) -> Option<Timestamp> {
-    request.metadata.creation_timestamp.as_ref()?.0.checked_add(of(request)?).ok().map(whole_seconds)
+    deadline_of(&request.metadata, &RequestExtensions::of(request))
+}
+
+/// Works like [`deadline`] for the parts of a request that is not folded.
+pub fn deadline_of(metadata: &ObjectMeta, extensions: &RequestExtensions) -> Option<Timestamp> {
+    metadata.creation_timestamp.as_ref()?.0.checked_add(parse(extensions.lifetime.as_ref()?)?).ok().map(whole_seconds)
 }
 
 /// Returns the time since a request's creation, according to the wall clock.

@@ -133,6 +133,12 @@ impl Body {
     }
 }
 
+impl From<&Value> for Body {
+    fn from(value: &Value) -> Self {
+        Body::of(value)
+    }
+}
+
 impl fmt::Debug for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

@@ -274,7 +274,9 @@ impl<'a> Engine<'a> {
         phase: Phase<'_>,
         progress: &Progress,
     ) -> Result<(), ApplyError> {
-        recorder.save_status(|old| decide_status(old, inputs, phase, progress, self.env.now())).await
+        recorder
+            .save_status(|status| status.base = decide_status(&status.base, inputs, phase, progress, self.env.now()))
+            .await
     }
 }
 

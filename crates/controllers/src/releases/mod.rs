@@ -15,6 +15,7 @@ mod preview;
 mod record;
 mod removal;
 mod source;
+mod unknown_fields;
 mod updater;
 mod version_crd;
 mod write;

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, INVENTORY, NAMESPACE};
-use allotment_api::releases::{ClusterVersion, ClusterVersionSpec, ClusterVersionStatus};
+use allotment_api::releases::{ExtendedClusterVersion, ExtendedClusterVersionSpec, ExtendedClusterVersionStatus};
 use allotment_core::releases::ObjectId;
 use allotment_core::releases::apply::{AcceptedRelease, ApplyError, ClusterRecord, Entry, Inventory};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
-use kube::api::ObjectMeta;
-use kube::{Api, Client};
-use serde_json::json;
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use kube::{Api, Client, Resource};
+use serde_json::{Value, json};
 
 use super::objects::{cannot, has_code, optional, retry};
-use super::version_crd;
-use crate::framework::{ObjectKey, Operation, Writer, is_conflict, with_timeout};
+use super::{unknown_fields, version_crd};
+use crate::framework::{Operation, Writer, is_conflict, with_timeout};
 
 const WRITER: Writer = Writer::new(FIELD_MANAGER);
 /// The owner of `spec.clusterID`. Under the updater's manager, a payload's ClusterVersion would remove the field.
@@ -37,6 +37,8 @@ pub(super) struct Recorder<'a> {
     /// The name of the inventory, for a payload that is not the cluster's release and so has no ClusterVersion.
     separate: Option<&'static str>,
     config_map: Option<ConfigMap>,
+    /// The ClusterVersion's status, including the fields that this build does not know.
+    stored_status: Value,
     pub(super) record: ClusterRecord,
 }
 
@@ -46,7 +48,10 @@ impl<'a> Recorder<'a> {
         let cluster_version = observe_cluster_version(client).await?;
         let config_map = observe_inventory(client, NAMESPACE, INVENTORY).await?;
         let inventory = config_map.as_ref().map(Inventory::decode).transpose()?;
-        Ok(Recorder { client, separate: None, config_map, record: ClusterRecord { cluster_version, inventory } })
+        let record = ClusterRecord { cluster_version: None, inventory };
+        let mut recorder = Recorder { client, separate: None, config_map, stored_status: Value::Null, record };
+        recorder.set_cluster_version(cluster_version)?;
+        Ok(recorder)
     }
 
     /// Reads the inventory of a separate payload. It holds no choice of the user's, so a damaged one is replaced.
@@ -57,8 +62,21 @@ impl<'a> Recorder<'a> {
             client,
             separate: Some(name),
             config_map,
+            stored_status: Value::Null,
             record: ClusterRecord { cluster_version: None, inventory },
         })
+    }
+
+    pub(super) fn cluster_version(&self) -> Option<ExtendedClusterVersion> {
+        self.record.cluster_version.clone().map(ExtendedClusterVersion::unfold)
+    }
+
+    fn set_cluster_version(&mut self, stored: Option<DynamicObject>) -> Result<(), ApplyError> {
+        let decoded = serde_json::from_value::<Option<_>>(json!(stored)).map_err(kube::Error::SerdeError);
+        self.record.cluster_version =
+            decoded.map_err(cannot("read the ClusterVersion"))?.map(ExtendedClusterVersion::fold);
+        self.stored_status = stored.map_or(Value::Null, |object| object.data["status"].clone());
+        Ok(())
     }
 
     async fn refresh(&mut self) -> Result<(), ApplyError> {
@@ -133,40 +151,42 @@ impl<'a> Recorder<'a> {
             version_crd::ensure(self.client).await?;
             // The inventory's UID is the same for every updater, and outlives a deleted ClusterVersion.
             let cluster_id = self.config_map.as_ref().and_then(|map| map.metadata.uid.clone()).unwrap_or_default();
-            let spec = ClusterVersionSpec { cluster_id, ..ClusterVersionSpec::default() };
-            let body = json!(ClusterVersion::new(CLUSTER_VERSION, spec)).to_string();
+            let mut spec = ExtendedClusterVersionSpec::default();
+            spec.base.cluster_id = cluster_id;
+            let body = json!(ExtendedClusterVersion::new(CLUSTER_VERSION, spec)).to_string();
             // kube-apiserver delays a POST by two seconds if the CRD is new, but not an apply.
-            let (operation, key) = (Operation::Apply(&body), ObjectKey::cluster_wide(CLUSTER_VERSION));
-            let created = retry(|| operation.send::<ClusterVersion>(self.client, CLUSTER_ID_MANAGER, &key)).await;
-            self.record.cluster_version = created.map_err(cannot("create the ClusterVersion"))?;
+            let created =
+                retry(|| write_cluster_version(self.client, CLUSTER_ID_MANAGER, Operation::Apply(&body))).await;
+            self.set_cluster_version(created.map_err(cannot("create the ClusterVersion"))?)?;
         }
         Ok(self.record.cluster_version.as_ref().and_then(|it| it.metadata.generation).unwrap_or(1))
     }
 
-    /// Replaces the status with the result of `decide`, if the ClusterVersion exists.
+    /// Writes the changes that `decide` makes to the status, if the ClusterVersion exists. All other fields stay.
     pub(super) async fn save_status(
         &mut self,
-        decide: impl Fn(&ClusterVersionStatus) -> ClusterVersionStatus,
+        decide: impl Fn(&mut ExtendedClusterVersionStatus),
     ) -> Result<(), ApplyError> {
-        let key = ObjectKey::cluster_wide(CLUSTER_VERSION);
         for _ in 0..MAX_CONFLICTS {
-            let Some(mut object) = self.record.cluster_version.clone() else { return Ok(()) };
+            let Some(mut object) = self.cluster_version() else { return Ok(()) };
             let old = object.status.take().unwrap_or_default();
-            let new = decide(&old);
-            let lacks_only_profile = old == ClusterVersionStatus { cluster_profile: None, ..new.clone() };
-            if new == old || (lacks_only_profile && version_crd::drops_profile(self.client).await) {
+            let mut new = old.clone();
+            decide(&mut new);
+            let mut without_profile = new.clone();
+            without_profile.base.cluster_profile = None;
+            if new == old || (without_profile == old && version_crd::drops_profile(self.client).await) {
                 return Ok(());
             }
             object.status = Some(new);
-            let body = json!(object).to_string();
-            match Operation::ReplaceStatus(&body).send(self.client, FIELD_MANAGER, &key).await {
+            let mut body = json!(object);
+            unknown_fields::restore(&self.stored_status, &json!(old), &mut body["status"]);
+            match write_cluster_version(self.client, FIELD_MANAGER, Operation::ReplaceStatus(&body.to_string())).await {
                 Err(error) if is_conflict(&error) => {}
                 written => {
-                    self.record.cluster_version = written.map_err(cannot("write the ClusterVersion's status"))?;
-                    return Ok(());
+                    return self.set_cluster_version(written.map_err(cannot("write the ClusterVersion's status"))?);
                 }
             }
-            self.record.cluster_version = observe_cluster_version(self.client).await?;
+            self.set_cluster_version(observe_cluster_version(self.client).await?)?;
         }
         Err(ApplyError::failed("the ClusterVersion keeps changing; check whether another updater is running"))
     }
@@ -194,9 +214,17 @@ async fn observe_inventory(client: &Client, namespace: &str, name: &str) -> Resu
         .map_err(cannot("read the inventory"))
 }
 
-async fn observe_cluster_version(client: &Client) -> Result<Option<ClusterVersion>, ApplyError> {
-    let api = Api::<ClusterVersion>::all(client.clone());
+async fn observe_cluster_version(client: &Client) -> Result<Option<DynamicObject>, ApplyError> {
+    let api = Api::<DynamicObject>::all_with(client.clone(), &ApiResource::erase::<ExtendedClusterVersion>(&()));
     optional(with_timeout(api.get(CLUSTER_VERSION)).await).map_err(cannot("read the ClusterVersion"))
+}
+
+async fn write_cluster_version(
+    client: &Client,
+    manager: &str,
+    operation: Operation<'_>,
+) -> kube::Result<Option<DynamicObject>> {
+    operation.send_to(client, manager, ExtendedClusterVersion::url_path(&(), None), CLUSTER_VERSION).await
 }
 
 fn lost_race(recorded: Option<&str>, own: &str) -> ApplyError {

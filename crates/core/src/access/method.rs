@@ -4,9 +4,7 @@
 
 use allotment_api::names;
 use allotment_api::reasons::AccessReason;
-use allotment_api::requests::{
-    AccessBy, AccessExtensions, AccessRequest, AccessType, Cluster, Extensions as _, OidcIssuer, Profile,
-};
+use allotment_api::requests::{AccessBy, AccessRequest, AccessType, Cluster, OidcIssuer, Profile};
 
 use super::authorize::Refused;
 use crate::requests::Snapshot;
@@ -72,7 +70,7 @@ pub(crate) fn select_method(
         return Err(unsupported(requested, &cause));
     }
     match (profile.access_by.unwrap_or_default(), requested) {
-        (AccessBy::Provider, _) if AccessExtensions::of(request).secret_format.is_some() => {
+        (AccessBy::Provider, _) if snapshot.extensions.access.of(request).secret_format.is_some() => {
             let message = "spec.secretFormat is not available, because the Cluster's provider writes the Secret; \
                            create the AccessRequest without it, and read the key kubeconfig";
             Err(Refused::new(AccessReason::AccessTypeNotSupported, message.to_owned()))

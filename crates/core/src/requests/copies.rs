@@ -12,8 +12,8 @@ use allotment_api::hosts;
 use allotment_api::names::LOCAL_PACKAGE;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, CopyReason, RequestReason};
 use allotment_api::requests::{
-    Cluster, ClusterRequest, ClusterSnapshot, Extensions as _, ObjectRef, Purpose, PurposeExtensions,
-    RequestExtensions, ResolvedTrait, SnapshotContent,
+    Cluster, ClusterRequest, ClusterSnapshot, Extensions as _, ObjectRef, Purpose, RequestExtensions, ResolvedTrait,
+    SnapshotContent,
 };
 use allotment_api::traits::VIRTUAL;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -53,13 +53,12 @@ pub(super) struct CopySource<'a> {
 /// Returns the snapshot in the `spec.snapshotRef` of a folded ClusterRequest.
 #[doc(hidden)]
 pub fn named_snapshot(request: &ClusterRequest) -> Option<ObjectKey> {
-    let ObjectRef { name, namespace } = RequestExtensions::of(request).snapshot_ref?;
-    Some(ObjectKey::new(namespace.or_else(|| request.metadata.namespace.clone()).unwrap_or_default(), name))
+    snapshot_key(request, &RequestExtensions::of(request))
 }
 
-fn snapshot_of_purpose(purpose: &Purpose) -> Option<ObjectKey> {
-    let ObjectRef { name, namespace } = PurposeExtensions::of(purpose).snapshot_ref?;
-    Some(ObjectKey::new(namespace.unwrap_or_default(), name))
+pub(super) fn snapshot_key(request: &ClusterRequest, extensions: &RequestExtensions) -> Option<ObjectKey> {
+    let ObjectRef { name, namespace } = extensions.snapshot_ref.clone()?;
+    Some(ObjectKey::new(namespace.or_else(|| request.metadata.namespace.clone()).unwrap_or_default(), name))
 }
 
 /// Returns whether the Clusters of a provider package can be sources and copies.
@@ -99,7 +98,7 @@ impl Snapshot {
     /// Adds, updates or removes a ClusterSnapshot.
     #[doc(hidden)]
     pub fn set_cluster_snapshot(&mut self, key: ObjectKey, snapshot: Option<Arc<ClusterSnapshot>>) {
-        let users = self.purposes.iter().filter(|(_, it)| snapshot_of_purpose(it).as_ref() == Some(&key));
+        let users = self.purposes.iter().filter(|(_, it)| self.snapshot_of_purpose(it).as_ref() == Some(&key));
         let users: Vec<String> = users.map(|(name, _)| name.clone()).collect();
         match snapshot {
             Some(snapshot) => self.copies.snapshots.insert(key, snapshot),
@@ -120,10 +119,15 @@ impl Snapshot {
         self.copies.signing_key.as_ref().is_none_or(|key| key.verify(&message(), signature_of(metadata)))
     }
 
+    fn snapshot_of_purpose(&self, purpose: &Purpose) -> Option<ObjectKey> {
+        let ObjectRef { name, namespace } = self.extensions.purpose.of(purpose).snapshot_ref.clone()?;
+        Some(ObjectKey::new(namespace.unwrap_or_default(), name))
+    }
+
     /// Returns whether a stored request's reference to a snapshot has bypassed admission.
     pub(super) fn has_unsigned_reference(&self, key: &ObjectKey) -> bool {
         let Some(request) = self.requests.get(key) else { return false };
-        named_snapshot(request)
+        snapshot_key(request, &self.extensions.request.of(request))
             .is_some_and(|it| !self.is_signed(&request.metadata, || use_message(&key.namespace, &it)))
     }
 
@@ -132,7 +136,7 @@ impl Snapshot {
         if request.metadata.uid.as_ref().is_some_and(|uid| self.tenancies.contains_key(uid)) {
             return Ok(None);
         }
-        let own = named_snapshot(request);
+        let own = snapshot_key(request, &self.extensions.request.of(request));
         if own.is_some() && self.has_unsigned_reference(&ObjectKey::of(&request.metadata)) {
             let message = "spec.snapshotRef may have been written without the platform's admission webhooks; delete \
                            and re-create the request";
@@ -152,11 +156,12 @@ impl Snapshot {
         own: Option<ObjectKey>,
         purposes: &[String],
     ) -> Result<Option<CopySource<'_>>, Refusal> {
-        let inherited = purposes.iter().filter_map(|name| snapshot_of_purpose(self.purposes.get(name)?));
+        let inherited = purposes.iter().filter_map(|name| self.snapshot_of_purpose(self.purposes.get(name)?));
         let mut named = own.into_iter().chain(inherited);
         let Some(key) = named.next() else { return Ok(None) };
-        let is_unsigned =
-            |it: &Purpose| snapshot_of_purpose(it).is_some() && !self.is_signed(&it.metadata, || offer_message(it));
+        let is_unsigned = |it: &Purpose| {
+            self.snapshot_of_purpose(it).is_some() && !self.is_signed(&it.metadata, || offer_message(it))
+        };
         if let Some(name) = purposes.iter().find(|name| self.purposes.get(*name).is_some_and(is_unsigned)) {
             let message = format!(
                 "Purpose {name:?} names a snapshot, and may have been written without the platform's admission \

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, RequestExtensions};
 use allotment_api::traits::{LOCAL_NODES, NESTED, TraitEntry};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -31,7 +31,7 @@ pub fn has_local_nodes(cluster: &Cluster) -> bool {
     annotation(&cluster.metadata, HAS_LOCAL_NODES).is_some()
 }
 
-/// Returns the `spec.nodes` of a ClusterRequest, or the value that was last applied to a NodePool.
+/// Returns admission's copy of a ClusterRequest's `spec.nodes`, or the value that was last applied to a NodePool.
 #[doc(hidden)]
 pub fn requested_nodes(metadata: &ObjectMeta) -> Option<i32> {
     annotation(metadata, REQUESTED_NODES)?.parse().ok()
@@ -41,9 +41,14 @@ pub(crate) fn may_use_local_nodes(metadata: &ObjectMeta) -> bool {
     annotation(metadata, MAY_USE_LOCAL_NODES).is_some()
 }
 
+/// Returns a request's `spec.nodes`. A request that was read as the released type has only the annotation.
+pub(super) fn node_count(request: &ClusterRequest, extensions: &RequestExtensions) -> Option<i32> {
+    extensions.nodes.or_else(|| requested_nodes(&request.metadata))
+}
+
 /// Returns a request's spec with the requirements that `spec.nodes` implies.
-pub(super) fn effective_spec(request: &ClusterRequest) -> Cow<'_, ClusterRequestSpec> {
-    if requested_nodes(&request.metadata).is_none() {
+pub(super) fn effective_spec<'a>(snapshot: &Snapshot, request: &'a ClusterRequest) -> Cow<'a, ClusterRequestSpec> {
+    if snapshot.nodes_of(request).is_none() {
         return Cow::Borrowed(&request.spec);
     }
     let mut spec = ClusterRequestSpec { dedicated: Some(true), ..request.spec.clone() };
@@ -52,6 +57,11 @@ pub(super) fn effective_spec(request: &ClusterRequest) -> Cow<'_, ClusterRequest
 }
 
 impl Snapshot {
+    /// Returns the number of local nodes that a request asks for.
+    pub fn nodes_of(&self, request: &ClusterRequest) -> Option<i32> {
+        node_count(request, &self.extensions.request.of(request))
+    }
+
     /// Returns the write that allows local nodes for a manually created Cluster. It must precede provisioning.
     #[doc(hidden)]
     pub fn allow_local_nodes(&self, cluster: &Cluster) -> Option<Write> {

@@ -54,8 +54,8 @@ pub fn decide_request(
         Binding::Lost { grant, bound } => mark_lost(request, &grant.spec.cluster_ref.uid)
             .map(Plan::RecordBinding)
             .or_else(|| grant_status(request, grant, GrantPhase::Lost))
-            .unwrap_or_else(|| status_plan(request, &Outcome::Lost { grant, bound }, now)),
-        Binding::Blocked { message } => status_plan(request, &Outcome::Waiting { message }, now),
+            .unwrap_or_else(|| status_plan(snapshot, request, &Outcome::Lost { grant, bound }, now)),
+        Binding::Blocked { message } => status_plan(snapshot, request, &Outcome::Waiting { message }, now),
     }
 }
 
@@ -115,10 +115,11 @@ fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &
 /// Sets the lifetime of a request that admission saw before its Purposes had one. It counts from the first grant.
 fn default_lifetime(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Option<Write> {
     let (metadata, mut limits) = (&request.metadata, Limits::default());
-    for name in &request.spec.purposes {
-        limits.add(name, &snapshot.purpose_extensions(name).unwrap_or_default());
+    for (name, purpose) in request.spec.purposes.iter().filter_map(|name| snapshot.purposes.get_key_value(name)) {
+        limits.add(name, &snapshot.extensions.purpose.of(purpose));
     }
-    let default = limits.default.filter(|_| snapshot.is_folded && lifetime::of(request).is_none())?;
+    let own = snapshot.extensions.request.of(request).lifetime.as_deref().and_then(lifetime::parse);
+    let default = limits.default.filter(|_| snapshot.is_folded && own.is_none())?;
     let key = ObjectKey::of(metadata);
     let is_exempt = EXEMPT_NAMESPACES.contains(&key.namespace.as_str())
         || annotation(metadata, MOVED_FROM).is_some()
@@ -154,7 +155,7 @@ fn decide_granted(
     }
     let requirements = snapshot.resolve(request).ok().map(Box::new);
     let outcome = Outcome::Bound { snapshot, grant, bound, cluster, requirements };
-    grant_status(request, grant, GrantPhase::Bound).unwrap_or_else(|| status_plan(request, &outcome, now))
+    grant_status(request, grant, GrantPhase::Bound).unwrap_or_else(|| status_plan(snapshot, request, &outcome, now))
 }
 
 /// Returns the next write that moves an unbound request toward its destination.
@@ -170,9 +171,9 @@ pub(super) fn decide_placed(
     match destination {
         Destination::Refused(refusal) => {
             let findings_ttl_secs = snapshot.findings_ttl_secs();
-            status_plan(request, &Outcome::Refused { refusal, findings_ttl_secs }, now)
+            status_plan(snapshot, request, &Outcome::Refused { refusal, findings_ttl_secs }, now)
         }
-        Destination::NoNamespace { message } => status_plan(request, &Outcome::Waiting { message }, now),
+        Destination::NoNamespace { message } => status_plan(snapshot, request, &Outcome::Waiting { message }, now),
         Destination::Existing { cluster, requirements } => {
             if !has_finalizer(&request.metadata, names::REQUEST_FINALIZER) {
                 // Record the likely Cluster together with the finalizer, which saves a write later.

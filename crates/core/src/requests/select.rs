@@ -121,7 +121,7 @@ impl Snapshot {
 
     /// Merges the request with Purposes, whether or not they allow its namespace.
     fn merge(&self, request: &ClusterRequest, purposes: &[(&str, &PurposeSpec)]) -> Result<Aggregated, Refusal> {
-        let aggregated = aggregate(&effective_spec(request), purposes, &self.equivalences);
+        let aggregated = aggregate(&effective_spec(self, request), purposes, &self.equivalences);
         let mut requirements = aggregated.map_err(|contradiction| match contradiction {
             Contradiction::Conflicting { first, second } => {
                 let message = format!(

@@ -8,6 +8,7 @@ mod batch_queue;
 mod change;
 mod cluster_classes;
 mod clusters;
+mod extensions;
 mod garden;
 mod key_map;
 mod object;
@@ -19,8 +20,8 @@ use std::sync::Arc;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType};
 use allotment_api::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Extensions as _,
-    Profile, Purpose, PurposeExtensions, PurposeSpec, Tenant,
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Profile, Purpose,
+    PurposeExtensions, PurposeSpec, Tenant,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
@@ -38,6 +39,7 @@ pub(crate) use batch_queue::BatchQueue;
 pub(crate) use cluster_classes::{ClusterClass, Origin};
 pub(crate) use clusters::PlannedCluster;
 pub use clusters::same_for_provider;
+use extensions::ParsedExtensions;
 use garden::Garden;
 pub(crate) use garden::Reservation;
 pub(crate) use key_map::KeyMap;
@@ -111,6 +113,7 @@ pub struct Snapshot {
     pub(crate) grants: KeyMap<ObjectKey, Arc<ClusterRequestGrant>>,
     pub(crate) access: BTreeMap<ObjectKey, Arc<AccessRequest>>,
     pub(crate) policies: BTreeMap<ObjectKey, Arc<AccessPolicy>>,
+    pub(crate) extensions: ParsedExtensions,
     /// By provider, then profile.
     pub(crate) profiles: BTreeMap<String, BTreeMap<String, ProfileEntry>>,
     /// Shared Clusters that accept requests and have capacity.
@@ -193,6 +196,7 @@ impl Snapshot {
             grants: KeyMap::new(),
             access: BTreeMap::new(),
             policies: BTreeMap::new(),
+            extensions: ParsedExtensions::default(),
             profiles: BTreeMap::new(),
             shared: BTreeMap::new(),
             spares: BTreeMap::new(),
@@ -349,7 +353,7 @@ impl Snapshot {
 
     /// Returns the later fields of a Purpose's spec.
     pub fn purpose_extensions(&self, name: &str) -> Option<PurposeExtensions> {
-        self.purposes.get(name).map(PurposeExtensions::of)
+        self.purposes.get(name).map(|purpose| self.extensions.purpose.of(purpose).into_owned())
     }
 
     /// Returns the Cluster with this key.

@@ -14,10 +14,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, SparesReason};
-use allotment_api::requests::{
-    Cluster, ClusterProviderRef, ClusterRequestSpec, Extensions as _, Offer, Purpose, PurposeStatus,
-    PurposeStatusExtensions,
-};
+use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequestSpec, Offer, Purpose, PurposeStatus};
 use allotment_api::traits::LOCAL_NODES;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -252,7 +249,7 @@ fn decide_status(
         spares: count(ranked.count_ready(snapshot)),
         conditions,
     };
-    let old_offers = PurposeStatusExtensions::of(purpose).offers;
+    let old_offers = snapshot.extensions.purpose_status.of(purpose).offers.clone();
     let offers = if snapshot.is_folded { snapshot.public_offers(name) } else { old_offers.clone() };
     if new == old && offers == old_offers {
         return PurposePlan::Done { again };

@@ -2,8 +2,7 @@
 
 use allotment_api::reasons::{ConditionType, CopyReason, PrefixReason, RequestReadyReason, RequestReason};
 use allotment_api::requests::{
-    Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, Extensions as _, GrantedCluster, ObjectRef,
-    RequestStatusExtensions,
+    Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, GrantedCluster, ObjectRef,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -54,7 +53,12 @@ struct OwnedStatus<'a> {
 }
 
 /// Plans a status write if the status changed.
-pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestamp) -> Plan {
+pub(crate) fn status_plan(
+    snapshot: &Snapshot,
+    request: &ClusterRequest,
+    outcome: &Outcome<'_>,
+    now: Timestamp,
+) -> Plan {
     let empty = ClusterRequestStatus::default();
     let old = request.status.as_ref().unwrap_or(&empty);
     let mut new = desired_status(request, outcome, now);
@@ -63,14 +67,16 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
         Outcome::Refused { refusal, .. } => &refusal.findings,
         Outcome::Waiting { .. } | Outcome::Bound { .. } | Outcome::Lost { .. } => &no_findings,
     };
-    let old_granted = RequestStatusExtensions::of(request).granted;
+    let old_extensions = snapshot.extensions.request_status.of(request);
+    let old_granted = &old_extensions.granted;
     let granted = match outcome {
-        Outcome::Bound { snapshot, cluster, .. } => {
-            snapshot.is_folded.then(|| snapshot.describe_granted(cluster, old_granted.as_ref()))
+        Outcome::Bound { cluster, .. } if snapshot.is_folded => {
+            Some(snapshot.describe_granted(cluster, old_granted.as_ref()))
         }
+        Outcome::Bound { .. } => old_granted.clone(),
         Outcome::Waiting { .. } | Outcome::Refused { .. } | Outcome::Lost { .. } => None,
     };
-    if granted == old_granted && equal_except_findings(old, &new) {
+    if granted == *old_granted && equal_except_findings(old, &new) {
         let same = old.findings_omitted == new.findings_omitted && findings.matches(&old.findings);
         match next_findings_refresh(outcome, old, same, now) {
             Some(refresh_at) if same || now < refresh_at => return Plan::Done { again: Some(refresh_at) },
@@ -82,7 +88,7 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
     let is_backfill = old_granted.is_none() && granted.is_some() && equal_except_findings(old, &new);
     new.last_reconcile_time =
         if is_backfill { old.last_reconcile_time.clone() } else { Some(Time(whole_seconds(now))) };
-    let keeps_granted = old_granted.is_none() || granted == old_granted;
+    let keeps_granted = old_granted.is_none() || granted == *old_granted;
     if keeps_granted && keeps_all_fields(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
         return Plan::WriteStatus(apply_status(Kind::ClusterRequest, &request.metadata, |text| {
             write_json(&OwnedStatus { base: &new, granted: &granted }, text);
@@ -95,7 +101,7 @@ pub(crate) fn status_plan(request: &ClusterRequest, outcome: &Outcome<'_>, now: 
         }));
     }
     new.findings = findings.listed();
-    let old = to_value(&OwnedStatus { base: old, granted: &old_granted });
+    let old = to_value(&OwnedStatus { base: old, granted: old_granted });
     let new = to_value(&OwnedStatus { base: &new, granted: &granted });
     match write_status(Kind::ClusterRequest, &request.metadata, &old, &new, new.clone()) {
         Some(write) => Plan::WriteStatus(write),

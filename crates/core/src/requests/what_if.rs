@@ -15,13 +15,13 @@ use allotment_api::names;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
-    ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ExtendedClusterRequestSpec, Extensions as _,
-    RequestStatusExtensions,
+    ClusterRequestGrant, ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec,
+    ExtendedPurpose,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Value, from_value, json};
 
 use super::displacement::displaced;
 use super::request::{decide_request, to_value};
@@ -137,8 +137,6 @@ impl WhatIf {
     /// Starts a simulation at `now`. Bound requests are reconciled only if they change.
     pub fn new(mut snapshot: Snapshot, now: Timestamp) -> Self {
         snapshot.enqueue_only_unbound();
-        // A simulated write cannot change the later fields.
-        snapshot.is_folded = false;
         WhatIf { snapshot, now, names: Counter::default(), revision: 0, created_clusters: Vec::new() }
     }
 
@@ -183,9 +181,7 @@ impl WhatIf {
         spec: &ClusterRequestSpec,
         count: usize,
     ) -> Vec<ObjectKey> {
-        let mut extended = ExtendedClusterRequestSpec::default();
-        extended.base = spec.clone();
-        self.add_extended_requests(namespace, stem, &extended, count)
+        self.add_extended_requests(namespace, stem, &ExtendedClusterRequestSpec::from_base(spec.clone()), count)
     }
 
     /// Works like [`WhatIf::add_requests`] for a spec with the later fields.
@@ -205,16 +201,15 @@ impl WhatIf {
             if self.snapshot.requests.contains_key(&key) || self.snapshot.grants.contains_key(&key) {
                 continue;
             }
-            let mut request = ClusterRequest::new(&key.name, spec.base.clone());
+            let mut request = ExtendedClusterRequest::new(&key.name, spec.clone());
             request.metadata.namespace = Some(namespace.to_owned());
             request.metadata.uid = Some(self.next("uid"));
             let marks = [names::REQUESTED_BY_OPERATOR, MAY_USE_LOCAL_NODES];
             request.metadata.annotations = Some(marks.map(|mark| (mark.to_owned(), "true".to_owned())).into());
-            spec.extensions.attach(&mut request.metadata);
             request.metadata.resource_version = Some(self.next("revision"));
             request.metadata.generation = Some(1);
             request.metadata.creation_timestamp = Some(Time(whole_seconds(self.now)));
-            self.snapshot.apply(Object::Request(Arc::new(request)));
+            self.snapshot.apply(Object::Request(Arc::new(request.fold())));
             keys.push(key);
         }
         keys
@@ -303,7 +298,7 @@ impl WhatIf {
     pub fn apply_write(&mut self, write: &Write) -> Result<(), WhatIfWriteError> {
         match write {
             Write::Create { kind, key, object } => {
-                if self.value(*kind, key).is_some() {
+                if self.object(*kind, key).is_some() {
                     return Err(changed(*kind, key));
                 }
                 let mut object = object.to_value();
@@ -383,7 +378,7 @@ impl WhatIf {
 
     /// Returns the object if it matches the preconditions.
     fn get_checked(&self, kind: Kind, key: &ObjectKey, preconditions: &Value) -> Result<Value, WhatIfWriteError> {
-        let object = self.value(kind, key).ok_or_else(|| changed(kind, key))?;
+        let object = self.object(kind, key).ok_or_else(|| changed(kind, key))?;
         let differs = |field| preconditions.get(field).is_some_and(|expected| *expected != object["metadata"][field]);
         match differs("uid") || differs("resourceVersion") {
             true => Err(changed(kind, key)),
@@ -391,15 +386,20 @@ impl WhatIf {
         }
     }
 
-    fn value(&self, kind: Kind, key: &ObjectKey) -> Option<Value> {
+    /// Returns a simulated object with all its fields, as an API server would.
+    pub fn object(&self, kind: Kind, key: &ObjectKey) -> Option<Value> {
         let snapshot = &self.snapshot;
         match kind {
             Kind::ClusterProvider => snapshot.providers.get(&key.name).map(to_value),
-            Kind::Purpose => snapshot.purposes.get(&key.name).map(to_value),
+            Kind::Purpose => snapshot.purposes.get(&key.name).map(|it| to_value(&ExtendedPurpose::unfold(it.clone()))),
             Kind::Cluster => snapshot.clusters.get(key).map(|it| to_value(it.as_ref())),
-            Kind::ClusterRequest => snapshot.requests.get(key).map(|it| to_value(it.as_ref())),
+            Kind::ClusterRequest => {
+                snapshot.request(key).map(|it| to_value(&ExtendedClusterRequest::unfold(it.clone())))
+            }
             Kind::ClusterRequestGrant => snapshot.grants.get(key).map(|it| to_value(it.as_ref())),
-            Kind::AccessRequest => snapshot.access.get(key).map(|it| to_value(it.as_ref())),
+            Kind::AccessRequest => {
+                snapshot.access.get(key).map(|it| to_value(&ExtendedAccessRequest::unfold(it.as_ref().clone())))
+            }
         }
     }
 
@@ -410,10 +410,6 @@ impl WhatIf {
         if metadata.get("deletionTimestamp").is_some_and(|time| !time.is_null()) && !has_finalizers {
             self.snapshot.delete(object_kind(kind), key);
             return Ok(());
-        }
-        if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
-            // A simulated status has no later fields, and no write would otherwise remove the folded ones.
-            annotations.remove(RequestStatusExtensions::KEY);
         }
         object["metadata"]["resourceVersion"] = json!(self.next("revision"));
         let undecodable = |source| WhatIfWriteError::Unreadable { kind: kind.as_str(), key: key.clone(), source };
@@ -444,15 +440,15 @@ fn object_kind(kind: Kind) -> ObjectKind {
 
 fn read_object(kind: Kind, object: Value) -> Result<Object, serde_json::Error> {
     fn read<T: DeserializeOwned>(object: Value) -> Result<Arc<T>, serde_json::Error> {
-        serde_json::from_value(object).map(Arc::new)
+        from_value(object).map(Arc::new)
     }
     Ok(match kind {
         Kind::ClusterProvider => Object::Provider(read(object)?),
-        Kind::Purpose => Object::Purpose(read(object)?),
+        Kind::Purpose => Object::Purpose(Arc::new(ExtendedPurpose::fold(from_value(object)?))),
         Kind::Cluster => Object::Cluster(read(object)?),
-        Kind::ClusterRequest => Object::Request(read(object)?),
+        Kind::ClusterRequest => Object::Request(Arc::new(ExtendedClusterRequest::fold(from_value(object)?))),
         Kind::ClusterRequestGrant => Object::Grant(read(object)?),
-        Kind::AccessRequest => Object::Access(read(object)?),
+        Kind::AccessRequest => Object::Access(Arc::new(ExtendedAccessRequest::fold(from_value(object)?))),
     })
 }
 

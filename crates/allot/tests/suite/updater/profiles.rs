@@ -30,6 +30,7 @@ pub(super) async fn record_profiles(cluster: &Cluster<'_>) {
     assert_eq!(cluster.run(&["apply", &first])["profile"], json!({"value": DEFAULT, "origin": "default"}));
     keeps_the_recorded_profile(cluster, &first, &second).await;
     keeps_the_profile_in_a_payloads_crd(cluster).await;
+    keeps_unknown_status_fields(cluster).await;
     cluster.forget_release().await;
     one_of_two_updaters_sets_the_profile(cluster, &first).await;
     cluster.forget_release().await;
@@ -67,8 +68,7 @@ async fn keeps_the_recorded_profile(cluster: &Cluster<'_>, first: &str, second: 
 
 async fn keeps_the_profile_in_a_payloads_crd(cluster: &Cluster<'_>) {
     let mut own = crd("config.openshift.io", "ClusterVersion", "Cluster");
-    let status =
-        json!({"type": "object", "required": ["versionHash"], "properties": {"versionHash": {"type": "string"}}});
+    let status = json!({"type": "object", "required": ["versionHash"], "properties": {"versionHash": {"type": "string"}, "later": {"type": "string"}}});
     own["spec"]["versions"][0]["schema"]["openAPIV3Schema"] =
         json!({"type": "object", "properties": {"status": status}});
     let with_crd = payload(cluster.env, "3.0.0", &[("00_api", own)]);
@@ -77,6 +77,14 @@ async fn keeps_the_profile_in_a_payloads_crd(cluster: &Cluster<'_>) {
     assert_immutable(cluster).await;
     assert_eq!(cluster.run(&["apply", &release(cluster.env, "4.0.0"), "--prune"])["pruned"], json!([]));
     assert_eq!(cluster.get(VERSION).await["status"]["clusterProfile"], DEFAULT);
+}
+
+/// Expects the CRD of the previous step, which has `status.later`.
+async fn keeps_unknown_status_fields(cluster: &Cluster<'_>) {
+    cluster.send("PATCH", STATUS, json!({"status": {"later": "kept"}})).await;
+    cluster.run(&["apply", &release(cluster.env, "5.0.0")]);
+    let status = cluster.get(VERSION).await["status"].take();
+    assert_eq!([&status["desired"]["version"], &status["later"]], ["5.0.0", "kept"]);
 }
 
 async fn one_of_two_updaters_sets_the_profile(cluster: &Cluster<'_>, release: &str) {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use allotment_api::nodes::{ExtendedNestedConfigSpec, NodePool};
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::providers::node_pool::{NodesSummary, SUMMARY_KEY, desired_pool, profile_with_pool};
-use allotment_core::requests::requested_nodes;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -29,8 +28,9 @@ impl Nested {
     /// Returns the `spec.nodes` of the request to which a Cluster is dedicated.
     pub(super) fn requested_nodes(&self, cluster: &Cluster) -> Option<i32> {
         let tenant = cluster.spec.tenants.first().filter(|_| cluster.spec.dedicated == Some(true))?;
-        let request = self.cache.read().requests.get(&ObjectKey::new(&tenant.namespace, &tenant.name)).cloned()?;
-        requested_nodes(&request.metadata).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
+        let state = self.cache.read();
+        let request = state.requests.get(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
+        state.snapshot.nodes_of(request).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
     }
 
     /// Scales the pool, and then updates its summary.

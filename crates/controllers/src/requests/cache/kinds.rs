@@ -11,9 +11,7 @@ use allotment_api::requests::{
 };
 use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::lifetime;
-use allotment_core::requests::{
-    Object, ObjectKind, asks_to_delete_released, is_provisioned, requested_nodes, same_for_provider,
-};
+use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, is_provisioned, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -46,7 +44,7 @@ impl Cached<State> for ClusterRequest {
         if [&change.before, &change.after].into_iter().flatten().any(|request| lifetime::is_tracked(request)) {
             queues.expiry.add(change.key.clone());
         }
-        let with_nodes = change.after.as_ref().filter(|request| requested_nodes(&request.metadata).is_some());
+        let with_nodes = change.after.as_ref().filter(|request| state.snapshot.nodes_of(request).is_some());
         if let Some(cluster) = with_nodes.and_then(|it| ObjectKey::parse(it.annotations().get(names::CLUSTER_NAME)?)) {
             queues.provisioning.add(cluster);
         }

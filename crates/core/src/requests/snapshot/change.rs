@@ -75,8 +75,11 @@ impl Snapshot {
         self.dirty_purposes.insert(name.clone());
         // The status and the spare's name change whenever a spare is used, and affect no other object.
         let unchanged = self.purpose(&name) == purpose.as_ref().map(|purpose| &purpose.spec)
-            && self.purposes.get(&name).map(PurposeExtensions::of) == purpose.as_ref().map(PurposeExtensions::of)
+            && self.purposes.get(&name).map(PurposeExtensions::encoded)
+                == purpose.as_ref().map(PurposeExtensions::encoded)
             && self.purposes.get(&name).map(is_operator_created) == purpose.as_ref().map(is_operator_created);
+        self.extensions.purpose.update(self.purposes.get(&name), purpose.as_ref());
+        self.extensions.purpose_status.update(self.purposes.get(&name), purpose.as_ref());
         put(&mut self.purposes, name.clone(), purpose);
         if unchanged {
             return;
@@ -155,7 +158,9 @@ impl Snapshot {
             self.deleting_released.remove(&key);
         }
         let exists = request.is_some();
-        let old = self.requests.put(key.clone(), request);
+        let old = self.requests.put(key.clone(), request.clone());
+        self.extensions.request.update(old.as_deref(), request.as_deref());
+        self.extensions.request_status.update(old.as_deref(), request.as_deref());
         match (old.is_some(), exists) {
             (false, true) => _ = self.request_keys.insert(key.clone()),
             (true, false) => _ = self.request_keys.remove(&key),
@@ -187,6 +192,7 @@ impl Snapshot {
 
     pub(super) fn set_access(&mut self, key: ObjectKey, access: Option<Arc<AccessRequest>>) {
         let old = self.access.remove(&key);
+        self.extensions.access.update(old.as_deref(), access.as_deref());
         if let Some(provider) = old.as_ref().and_then(|old| released_by(old, access.as_deref())) {
             // The provider has finished its cleanup, so a leftover entry may need pruning.
             let listed = |key: &&ObjectKey| self.clusters.get(*key).is_some_and(|cluster| has_leftovers(cluster));
@@ -246,7 +252,7 @@ impl Snapshot {
                     || self.grants.contains_key(key)
                     || self.rejected.contains(key)
                     || self.has_unsigned_reference(key);
-                self.waiting.insert(key, request, alone)
+                self.waiting.insert(key, request, &self.extensions.request.of(request), alone)
             }
             None => self.waiting.remove(key),
         };

@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use allotment_api::names;
 use allotment_api::reasons::RequestReason;
-use allotment_api::requests::{ClusterRequest, KubernetesVersion};
+use allotment_api::requests::{ClusterRequest, KubernetesVersion, RequestExtensions};
 use allotment_api::traits::TraitEntry;
 use serde::Serialize;
 
 use crate::metadata::annotation;
-use crate::requests::copies::named_snapshot;
+use crate::requests::copies::snapshot_key;
 use crate::requests::limits::{is_from_operator, is_from_tenant};
-use crate::requests::local_nodes::{may_use_local_nodes, requested_nodes};
+use crate::requests::local_nodes::{may_use_local_nodes, node_count};
 use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
@@ -63,8 +63,15 @@ impl Waiting {
     }
 
     /// Adds or updates a request. Returns the request that was promoted in its previous group, if any.
-    pub(super) fn insert(&mut self, key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Option<ObjectKey> {
-        let mut position = Position { group: group_of(key, request, alone), order: QueueOrder::of(request) };
+    pub(super) fn insert(
+        &mut self,
+        key: &ObjectKey,
+        request: &ClusterRequest,
+        extensions: &RequestExtensions,
+        alone: bool,
+    ) -> Option<ObjectKey> {
+        let mut position =
+            Position { group: group_of(key, request, extensions, alone), order: QueueOrder::of(request) };
         if let Some(before) = self.positions.get(key)
             && before.group == position.group
             && before.order == position.order
@@ -193,7 +200,7 @@ impl Group {
 /// Returns an opaque key of all request fields that the next decision depends on.
 ///
 /// Findings are excluded, because they are refreshed on a timer and differ in age within a group.
-fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> {
+fn group_of(key: &ObjectKey, request: &ClusterRequest, extensions: &RequestExtensions, alone: bool) -> Arc<str> {
     #[derive(Serialize)]
     struct GroupKey<'a> {
         namespace: &'a str,
@@ -226,8 +233,8 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> 
         from_tenant: is_from_tenant(request),
         from_operator: is_from_operator(request),
         may_use_local_nodes: may_use_local_nodes(&request.metadata),
-        has_nodes: requested_nodes(&request.metadata).is_some(),
-        snapshot: named_snapshot(request).map(|key| key.to_string()),
+        has_nodes: node_count(request, extensions).is_some(),
+        snapshot: snapshot_key(request, extensions).map(|key| key.to_string()),
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,
