@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{AccessReason, Verdict};
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_controllers::kubeconfig_fault;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::exit::Failure;
@@ -24,10 +24,11 @@ pub fn wait_for_decision<'a>(
     namespace: &'a str,
     name: &'a str,
     timeout: Duration,
-) -> LocalBoxFuture<'a, Result<AccessRequest, Failure>> {
+) -> LocalBoxFuture<'a, Result<ExtendedAccessRequest, Failure>> {
     Box::pin(async move {
-        let api = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace);
-        let inspect = async |access: &AccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
+        let api = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), namespace);
+        let inspect =
+            async |access: &ExtendedAccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
         let access = wait::until_with(api, name, timeout, readiness, inspect).await.map_err(|failure| Failure {
             error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
             ..failure
@@ -40,11 +41,12 @@ pub fn wait_for_decision<'a>(
 }
 
 /// Returns the ClusterRequest that the access waits for, if it is denied and the user can read it.
-async fn denied_target(platform: &PlatformClient, access: &AccessRequest) -> Option<ClusterRequest> {
+async fn denied_target(platform: &PlatformClient, access: &ExtendedAccessRequest) -> Option<ExtendedClusterRequest> {
     let is_waiting = access.status.as_ref()?.reason == AccessReason::RequestNotGranted.as_str();
-    let target = access.spec.request_ref.as_ref().filter(|_| is_waiting)?;
+    let target = access.spec.base.request_ref.as_ref().filter(|_| is_waiting)?;
     let namespace = target.namespace.clone().or_else(|| access.namespace())?;
-    let request = Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace).get(&target.name).await;
+    let request =
+        Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), &namespace).get(&target.name).await;
     request.ok().filter(|request| request_status::denial(request).is_some())
 }
 
@@ -98,7 +100,7 @@ pub fn is_oidc(secret: &Secret) -> bool {
     secret.data.as_ref().is_some_and(|data| data.contains_key(access_secret::ISSUER))
 }
 
-fn readiness(request: &AccessRequest) -> WaitStatus {
+fn readiness(request: &ExtendedAccessRequest) -> WaitStatus {
     let status = request.status.clone().unwrap_or_default();
     if status.observed_generation != request.metadata.generation {
         return WaitStatus::Pending("waiting for access".to_owned());
@@ -113,7 +115,7 @@ fn readiness(request: &AccessRequest) -> WaitStatus {
 /// Fetches the Secret of a granted AccessRequest. Fails with the request's reason if it is not granted.
 pub fn fetch_secret<'a>(
     platform: &'a PlatformClient,
-    request: &'a AccessRequest,
+    request: &'a ExtendedAccessRequest,
     namespace: &'a str,
 ) -> LocalBoxFuture<'a, anyhow::Result<Secret>> {
     Box::pin(async move {

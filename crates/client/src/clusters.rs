@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{
-    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, Extensions as _,
-    RequestStatusExtensions,
-};
-use allotment_core::lifetime::deadline;
+use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_core::providers::node_pool::node_problem;
 use allotment_system::terminal::note;
 use allotment_views::cluster::Row;
 use allotment_views::host::HostUsage;
+use allotment_views::lifetime::deadline;
 use allotment_views::overview::request_state;
+use allotment_views::request::granted;
 use anyhow::anyhow;
 use kube::ResourceExt;
 
@@ -31,16 +29,15 @@ type Index<K> = BTreeMap<String, K>;
 struct Related {
     grants: Index<ClusterRequestGrant>,
     clusters: Index<Cluster>,
-    access: Index<AccessRequest>,
+    access: Index<ExtendedAccessRequest>,
 }
 
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
 pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Option<&str>) -> anyhow::Result<Vec<Row>> {
-    let requests = match listing::all::<ExtendedClusterRequest>(platform, namespace).await {
+    let mut requests = match listing::all::<ExtendedClusterRequest>(platform, namespace).await {
         Err(error @ ListError::Forbidden(_)) => return Err(suggest_namespaces(platform, namespace, error.into()).await),
         listed => listed?,
     };
-    let mut requests: Vec<ClusterRequest> = requests.into_iter().map(ExtendedClusterRequest::fold).collect();
     let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
     if let Some(name) = name {
         requests.retain(|request| request.name_any() == name);
@@ -72,18 +69,18 @@ impl Related {
         Ok(Related { grants, clusters, access: index(platform, namespace).await? })
     }
 
-    fn row(&self, request: &ClusterRequest) -> Row {
+    fn row(&self, request: &ExtendedClusterRequest) -> Row {
         let key = key(request);
         let grant = self.grants.get(&key).map(|grant| &grant.spec);
         let prefix = grant.map(|grant| grant.prefix.clone()).unwrap_or_default();
         let cluster = grant.map(|grant| format!("{}/{}", grant.cluster_ref.namespace, grant.cluster_ref.name));
         let version = cluster.as_ref().and_then(|key| self.clusters.get(key)?.status.as_ref()?.kubernetes.clone());
-        let granted = RequestStatusExtensions::of(request).granted.unwrap_or_default();
+        let granted = granted(request).cloned().unwrap_or_default();
         let is_granted =
-            |access: &AccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
+            |access: &ExtendedAccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
         let access = self.access.get(&key).filter(|access| refers_to(access, request)).and_then(|access| {
             match is_granted(access) {
-                true => Some(roles::name_of(&access.spec.permissions, &prefix).to_owned()),
+                true => Some(roles::name_of(&access.spec.base.permissions, &prefix).to_owned()),
                 false => access.status.as_ref().map(|status| status.reason.clone()),
             }
         });
@@ -95,8 +92,8 @@ impl Related {
             name: request.name_any(),
             namespace: request.namespace().unwrap_or_default(),
             status: request_state(request).to_owned(),
-            message: request.status.as_ref().map(|status| status.message.clone()).unwrap_or_default(),
-            purposes: request.spec.purposes.clone(),
+            message: request.status.as_ref().map(|status| status.base.message.clone()).unwrap_or_default(),
+            purposes: request.spec.base.purposes.clone(),
             version: version
                 .and_then(|kubernetes| kubernetes.version)
                 .or(Some(granted.version).filter(|it| !it.is_empty())),

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
-use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, Extensions as _, RequestExtensions};
+use allotment_api::requests::{
+    ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec, RequestExtensions,
+};
 use allotment_core::requests::{is_well_formed, nearest_prefix};
 use allotment_core::{conditions, lifetime};
 use allotment_system::exit::{Code, Failure};
@@ -48,17 +50,17 @@ pub async fn ensure_request(
     annotations: &[(&str, &str)],
 ) -> anyhow::Result<bool> {
     let has_flags = flags != ClusterRequestSpec::default();
-    let mut desired = ClusterRequest::new(name, flags);
-    if desired.spec.purposes.is_empty() {
-        desired.spec.purposes.push(DEFAULT_PURPOSE.to_owned());
+    let mut desired = ExtendedClusterRequest::new(name, ExtendedClusterRequestSpec::from_base(flags));
+    desired.spec.extensions = extensions.clone();
+    if desired.spec.base.purposes.is_empty() {
+        desired.spec.base.purposes.push(DEFAULT_PURPOSE.to_owned());
     }
     desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
     for &(key, value) in annotations {
         desired.annotations_mut().insert(key.to_owned(), value.to_owned());
     }
     let nodes = extensions.nodes;
-    let nodes_of = |request: &ClusterRequest| RequestExtensions::of(request).nodes;
-    let stored = match requests::get(scope, name).await {
+    let stored = match scope.get::<ExtendedClusterRequest>(name).await {
         Ok(stored) => stored,
         Err(error) => return Err(suggest_namespaces(&scope.platform, Some(&scope.namespace), error).await),
     };
@@ -69,15 +71,12 @@ pub async fn ensure_request(
         {
             scope.wait_for_deletion(&existing).await?
         }
-        Some(existing)
-            if (existing.spec != desired.spec || RequestExtensions::of(&existing) != *extensions)
-                && is_failed_attempt(&existing) =>
-        {
+        Some(existing) if existing.spec != desired.spec && is_failed_attempt(&existing) => {
             withdraw(scope, &existing).await?;
         }
         Some(existing)
-            if (existing.spec != desired.spec && has_flags)
-                || (nodes.is_some() && nodes_of(&existing).is_none())
+            if (existing.spec.base != desired.spec.base && has_flags)
+                || (nodes.is_some() && existing.spec.extensions.nodes.is_none())
                 || extensions
                     .snapshot_ref
                     .as_ref()
@@ -86,16 +85,16 @@ pub async fn ensure_request(
             bail!(request_status::conflict(
                 &scope.namespace,
                 name,
-                &existing.spec,
-                if has_flags { &desired.spec } else { &existing.spec }
+                &existing.spec.base,
+                if has_flags { &desired.spec.base } else { &existing.spec.base }
             ))
         }
         Some(existing) => {
-            if let Some(nodes) = nodes.filter(|_| nodes != nodes_of(&existing)) {
+            if let Some(nodes) = nodes.filter(|_| nodes != existing.spec.extensions.nodes) {
                 requests::scale(scope, &existing, nodes).await?;
             }
             let is_ready =
-                existing.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
+                existing.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.base.conditions));
             if is_ready && extensions.snapshot_ref.is_some() && !is_unfinished(scope, &existing).await? {
                 note(&format!(
                     "warning: an existing cluster is not copied again, even if its snapshot was replaced; for a new \
@@ -106,31 +105,31 @@ pub async fn ensure_request(
             return Ok(false);
         }
     }
-    requests::create(scope, &desired, extensions).await?;
+    requests::create(scope, desired).await?;
     Ok(true)
 }
 
 /// Returns whether an earlier run of the command was denied. Such a request has no cluster, so it can be replaced.
-fn is_failed_attempt(request: &ClusterRequest) -> bool {
+fn is_failed_attempt(request: &ExtendedClusterRequest) -> bool {
     request_status::denial(request).is_some() && is_managed(request)
 }
 
 /// Deletes a denied request, unless it has changed. It may have been granted in the meantime.
-async fn withdraw(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<()> {
+async fn withdraw(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<()> {
     let unchanged = Preconditions { uid: request.uid(), resource_version: request.resource_version() };
     let (name, params) = (request.name_any(), DeleteParams::default().preconditions(unchanged));
-    let deleted = scope.api::<ClusterRequest>().delete(&name, &params).await;
-    deleted.map_err(|error| scope.error::<ClusterRequest>(&name, &error))?;
+    let deleted = scope.api::<ExtendedClusterRequest>().delete(&name, &params).await;
+    deleted.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))?;
     scope.wait_for_deletion(request).await
 }
 
-fn is_managed(request: &ClusterRequest) -> bool {
+fn is_managed(request: &ExtendedClusterRequest) -> bool {
     request.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1)
 }
 
 /// Returns whether an earlier run of the command was denied or interrupted before it requested access.
-pub async fn is_unfinished(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
-    Ok(is_managed(request) && scope.get::<AccessRequest>(&request.name_any()).await?.is_none())
+pub async fn is_unfinished(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
+    Ok(is_managed(request) && scope.get::<ExtendedAccessRequest>(&request.name_any()).await?.is_none())
 }
 
 /// Creates a missing namespace if the user may. Otherwise, creating the request reports the problem.
@@ -146,13 +145,13 @@ async fn ensure_namespace(scope: &Scope) {
 }
 
 /// Like [`wait_with_hint`], for a command that the user can run again.
-pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result<ClusterRequest, Failure> {
+pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result<ExtendedClusterRequest, Failure> {
     let cancel = format!("`allot delete cluster {}` to cancel", scope.arguments(name));
     let result =
         wait_with_hint(scope, name, is_new, &format!("run this command again to keep waiting, or {cancel}")).await;
     if let Err(Failure { code: Code::Denied, error }) = &result
-        && let Ok(Some(request)) = scope.get::<ClusterRequest>(name).await
-        && request.status.as_ref().and_then(Denial::of).is_some()
+        && let Ok(Some(request)) = scope.get::<ExtendedClusterRequest>(name).await
+        && request.status.as_ref().and_then(|status| Denial::of(&status.base)).is_some()
     {
         let message = format!("{error}\nThe request stays, and can be granted later. Run {cancel}.");
         return Err(Failure::new(Code::Denied, message));
@@ -163,7 +162,12 @@ pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result
 /// Waits until the request is ready. The error for a timeout ends with `hint`.
 ///
 /// A request with a typo is deleted if it `is_new`, which means that this command submitted it.
-pub async fn wait_with_hint(scope: &Scope, name: &str, is_new: bool, hint: &str) -> Result<ClusterRequest, Failure> {
+pub async fn wait_with_hint(
+    scope: &Scope,
+    name: &str,
+    is_new: bool,
+    hint: &str,
+) -> Result<ExtendedClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
         let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
@@ -194,8 +198,9 @@ pub async fn wait_with_hint(scope: &Scope, name: &str, is_new: bool, hint: &str)
     Ok(request)
 }
 
-fn is_lost(request: &ClusterRequest) -> bool {
-    let ready = request.status.as_ref().and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
+fn is_lost(request: &ExtendedClusterRequest) -> bool {
+    let ready =
+        request.status.as_ref().and_then(|status| conditions::find(&status.base.conditions, ConditionType::Ready));
     let reason = ready.and_then(|ready| RequestReadyReason::from_text(&ready.reason));
     matches!(reason, Some(RequestReadyReason::ClusterLost | RequestReadyReason::ClusterDeleting))
 }

@@ -1,6 +1,8 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
+use allotment_api::requests::{
+    Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
+};
 use allotment_core::requests::waives_idle_grace;
 use allotment_views::tree::is_lost;
 use futures::future::LocalBoxFuture;
@@ -15,7 +17,7 @@ const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its Acce
     deletes those that it owns, so wait for that before you reuse the name";
 
 /// Deletes one cluster, and describes the result.
-pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<String>> {
+pub fn delete<'a>(scope: &'a Scope, request: &'a ExtendedClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<String>> {
     Box::pin(async move {
         let grant = scope.grant(request).await.ok();
         let cluster = request_status::cluster(&scope.platform, request).await;
@@ -29,15 +31,16 @@ pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFutu
 /// Deletes the request's access. Returns `false` if the user may not find or delete all of it.
 ///
 /// Until the garbage collector runs, this access would apply to a new cluster with the same name.
-async fn delete_access(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
-    let (all, mut is_complete) = match listing::all::<AccessRequest>(&scope.platform, Some(&scope.namespace)).await {
-        Ok(all) => (all, true),
-        // The requester's own access has the name of the request.
-        Err(ListError::Forbidden(_)) => {
-            (Vec::from_iter(scope.get::<AccessRequest>(&request.name_any()).await.ok().flatten()), false)
-        }
-        Err(ListError::Failed(error)) => return Err(error),
-    };
+async fn delete_access(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
+    let (all, mut is_complete) =
+        match listing::all::<ExtendedAccessRequest>(&scope.platform, Some(&scope.namespace)).await {
+            Ok(all) => (all, true),
+            // The requester's own access has the name of the request.
+            Err(ListError::Forbidden(_)) => {
+                (Vec::from_iter(scope.get::<ExtendedAccessRequest>(&request.name_any()).await.ok().flatten()), false)
+            }
+            Err(ListError::Failed(error)) => return Err(error),
+        };
     for access in all.iter().filter(|access| is_owned_by(access, request)) {
         is_complete &= delete_if_allowed(scope, access).await?;
     }
@@ -47,7 +50,7 @@ async fn delete_access(scope: &Scope, request: &ClusterRequest) -> anyhow::Resul
 /// Deletes the Cluster of a deleted request if its policy allows that, and describes the result.
 async fn release(
     scope: &Scope,
-    request: &ClusterRequest,
+    request: &ExtendedClusterRequest,
     grant: Option<ClusterRequestGrant>,
     cluster: Option<Cluster>,
 ) -> anyhow::Result<String> {
@@ -75,7 +78,7 @@ async fn release(
     {
         return Ok(format!("Deleted cluster {name}."));
     }
-    if waives_idle_grace(request) {
+    if waives_idle_grace(&request.clone().fold()) {
         return Ok(format!("Released cluster {name}. The platform deletes it as soon as it is idle.{caveat}"));
     }
     let grace = &resolved.idle_grace;
@@ -101,7 +104,7 @@ fn describe_shared(policy: Option<DeletionPolicy>, grace: &str, is_last: bool) -
 }
 
 /// Deletes the request's own Cluster without waiting for the idle period. Returns `false` if the user may not.
-async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ClusterRequest) -> anyhow::Result<bool> {
+async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
     // Only the Cluster can confirm that it belongs to this request.
     if !matches!(&cluster.spec.tenants[..], [tenant] if Some(&tenant.request_uid) == request.metadata.uid.as_ref()) {
         return Ok(false);

@@ -3,10 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use allotment_api::names;
-use allotment_api::requests::{
-    ClusterRequest, ClusterRequestStatus, ExtendedClusterRequest, ExtendedClusterRequestSpec, Extensions as _,
-    RequestExtensions,
-};
+use allotment_api::requests::{ClusterRequestStatus, ExtendedClusterRequest};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
@@ -65,10 +62,15 @@ pub fn ask_for_all_findings(manifest: &mut Value) {
 }
 
 /// Adds the findings that a request's status omits, as far as a dry run shows them to the user.
-pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterRequest) {
+pub async fn complete_findings(platform: &PlatformClient, request: &mut ExtendedClusterRequest) {
     let mut manifest = manifest_of(request);
     let is_current = |status: &&mut ClusterRequestStatus| status.observed_generation == request.metadata.generation;
-    let Some(status) = request.status.as_mut().filter(is_current).filter(|status| status.findings_omitted > Some(0))
+    let Some(status) = request
+        .status
+        .as_mut()
+        .map(|status| &mut status.base)
+        .filter(is_current)
+        .filter(|status| status.findings_omitted > Some(0))
     else {
         return;
     };
@@ -82,11 +84,9 @@ pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterR
     }
 }
 
-/// Returns an unnamed manifest with the whole spec of a folded request.
-fn manifest_of(request: &ClusterRequest) -> Value {
-    let mut spec = ExtendedClusterRequestSpec::default();
-    (spec.base, spec.extensions) = (request.spec.clone(), RequestExtensions::of(request));
-    json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": spec})
+/// Returns an unnamed manifest with the whole spec of a request.
+pub(crate) fn manifest_of(request: &ExtendedClusterRequest) -> Value {
+    json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": request.spec})
 }
 
 pub fn collect_into(received: &Arc<Mutex<Vec<String>>>) -> OnWarning {
@@ -140,7 +140,8 @@ async fn send(
     name: Option<&str>,
     object: &Value,
 ) -> kube::Result<Value> {
-    let mut url = format!("/apis/{}/namespaces/{namespace}/{}", names::API_VERSION, ClusterRequest::plural(&()));
+    let mut url =
+        format!("/apis/{}/namespaces/{namespace}/{}", names::API_VERSION, ExtendedClusterRequest::plural(&()));
     if let Some(name) = name {
         url = format!("{url}/{name}");
     }
@@ -149,16 +150,4 @@ async fn send(
     let request =
         http::Request::builder().method(method).uri(url).header("content-type", "application/json").body(body);
     platform.client.request(request.map_err(kube::Error::HttpError)?).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn dry_run_of_a_stored_request_keeps_the_later_fields() {
-        let spec = json!({"purposes": ["mcp"], "nodes": 2, "lifetime": "2h", "snapshotRef": {"name": "golden"}});
-        let stored: ExtendedClusterRequest = serde_json::from_value(json!({"metadata": {}, "spec": spec})).unwrap();
-        assert_eq!(manifest_of(&stored.fold())["spec"], spec);
-    }
 }

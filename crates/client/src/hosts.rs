@@ -6,7 +6,7 @@ mod target;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{PLANES_NAMESPACE, SPARE};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, ObjectRef};
+use allotment_api::requests::{Cluster, ClusterRequestSpec, ExtendedClusterRequest, ObjectRef};
 use allotment_controllers::providers::host_role;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use anyhow::{anyhow, bail};
@@ -86,12 +86,15 @@ pub async fn advice(reader: &impl Reader, spec: &ClusterRequestSpec, reason: &st
 }
 
 /// Returns what the user can see of a request's host and quota, or of the hosts that could have served it.
-pub fn explain<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, HostDetails> {
+pub fn explain<'a>(
+    platform: &'a PlatformClient,
+    request: &'a ExtendedClusterRequest,
+) -> LocalBoxFuture<'a, HostDetails> {
     Box::pin(async move {
-        let reason = request.status.as_ref().map_or("", |status| &status.reason);
+        let reason = request.status.as_ref().map_or("", |status| &status.base.reason);
         let mut details =
-            HostDetails { advice: advice(platform, &request.spec, reason).await, ..HostDetails::default() };
-        let reference = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+            HostDetails { advice: advice(platform, &request.spec.base, reason).await, ..HostDetails::default() };
+        let reference = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
         let read = async |it: &ObjectRef| platform.get::<Cluster>(it.namespace.as_deref(), &it.name).await.ok();
         if let Some(reference) = reference
             && let Some(cluster) = read(reference).await

@@ -15,6 +15,8 @@ pub mod deletion;
 pub mod doctor;
 pub mod dry_run;
 pub mod errors;
+#[cfg(test)]
+mod field_tests;
 pub mod hosts;
 pub mod kind_provider;
 pub mod kubeconfig_file;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::{ClusterRequest, ExtendedPurpose, Extensions as _, RequestExtensions};
+use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose, RequestExtensions};
 use allotment_controllers::framework::{is_conflict, is_not_found};
 use allotment_core::lifetime::{self, Limits};
 use allotment_system::duration;
@@ -39,21 +39,21 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::Result<String> {
     loop {
         let missing = || format!("cluster {name} does not exist in namespace {}; it may have expired", scope.namespace);
-        let mut request = requests::get(scope, name).await?.with_context(missing)?;
+        let mut request: ExtendedClusterRequest = scope.get(name).await?.with_context(missing)?;
         ensure!(
             request.metadata.deletion_timestamp.is_none() && !lifetime::has_expired(&request.metadata),
             "cannot extend cluster {name}, because it is already being deleted; create a new one"
         );
-        let Some(current) = lifetime::of(&request) else {
+        let Some(current) = request.spec.extensions.lifetime.as_deref().and_then(lifetime::parse) else {
             bail!("cannot extend cluster {name}, because it has no lifetime and does not expire");
         };
-        let age = Duration::from_secs(lifetime::age(&request, Timestamp::now()).as_secs());
+        let age = Duration::from_secs(lifetime::age(&request.clone().fold(), Timestamp::now()).as_secs());
         let desired = match extension {
             Extension::By(length) => current.max(age).saturating_add(length),
             Extension::FromNow(length) => age.saturating_add(length),
             Extension::FromCreation(length) => length,
         };
-        let report = |request: &ClusterRequest, adverb: &str| {
+        let report = |request: &ExtendedClusterRequest, adverb: &str| {
             let deadline = allotment_views::lifetime::describe(request, Timestamp::now());
             format!("Cluster {name} {adverb} expires {}.", deadline.unwrap_or_default())
         };
@@ -64,11 +64,11 @@ pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::
         changes.lifetime = Some(lifetime::format(desired));
         match requests::update(scope, &request.metadata, &changes).await {
             Ok(()) => {
-                changes.attach(&mut request.metadata);
+                request.spec.extensions.lifetime = changes.lifetime;
                 return Ok(report(&request, "now"));
             }
             Err(error) if (is_conflict(&error) || is_not_found(&error)) && !scope.remaining().is_zero() => {}
-            Err(error) => return Err(scope.error::<ClusterRequest>(name, &error)),
+            Err(error) => return Err(scope.error::<ExtendedClusterRequest>(name, &error)),
         }
     }
 }

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_api::requests::{Cluster, ExtendedClusterRequest};
 use allotment_core::providers::node_pool::NodesSummary;
-use allotment_core::requests::requested_nodes;
 use allotment_system::exit::Failure;
 use anyhow::anyhow;
 use kube::ResourceExt;
@@ -19,14 +18,14 @@ const ADD_ON_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until a granted request's Cluster has its nodes, and briefly for its add-ons. Does nothing if the user cannot
 /// read the Cluster.
-pub async fn wait(scope: &Scope, request: &ClusterRequest) -> Result<(), Failure> {
+pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(), Failure> {
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let (api, name) = (scope.with_namespace(&cluster.namespace().unwrap_or_default()).api(), cluster.name_any());
     let pending = |subject: &str, problem: Option<String>| {
         problem.map_or(WaitStatus::Done, |problem| WaitStatus::Pending(format!("waiting for the {subject}: {problem}")))
     };
     let has_nodes = |cluster: &Cluster| {
-        let current = NodesSummary::of(cluster).filter(|pool| pool.requested == requested_nodes(&request.metadata));
+        let current = NodesSummary::of(cluster).filter(|pool| pool.requested == request.spec.extensions.nodes);
         pending(
             "nodes",
             current.map_or_else(|| Some("the NodePool is missing or outdated".to_owned()), |pool| pool.problem),

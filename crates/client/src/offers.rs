@@ -1,9 +1,9 @@
-//! Reads the clusters that the user can request in a namespace, and the cluster that a request got (ADR 82).
+//! Reads the clusters that the user can request in a namespace (ADR 82).
 
 use std::collections::BTreeMap;
 
 use allotment_api::requests::{
-    ClusterRequest, ClusterRequestSpec, ExtendedClusterRequest, ExtendedPurpose, GrantedCluster, OFFERS_ANNOTATION,
+    ClusterRequestSpec, ExtendedClusterRequest, ExtendedClusterRequestSpec, ExtendedPurpose, OFFERS_ANNOTATION,
     OfferReview,
 };
 use allotment_views::offer::PurposeOffer;
@@ -45,12 +45,6 @@ pub async fn list(reader: &impl Reader, namespace: &str) -> Result<Vec<PurposeOf
     Ok(purposes.into_iter().map(describe).collect())
 }
 
-/// Reads `status.granted` of a request that was read as the released type.
-pub async fn granted(reader: &impl Reader, request: &ClusterRequest) -> Option<GrantedCluster> {
-    let (namespace, name) = (request.metadata.namespace.as_deref(), request.name_any());
-    reader.get::<ExtendedClusterRequest>(namespace, &name).await.ok()?.status?.extensions.granted
-}
-
 /// Asks admission for the user's offers, by Purpose.
 fn review<'a>(
     platform: &'a PlatformClient,
@@ -58,13 +52,13 @@ fn review<'a>(
 ) -> LocalBoxFuture<'a, Result<BTreeMap<String, OfferReview>, String>> {
     Box::pin(async move {
         let spec = ClusterRequestSpec { purposes: vec![PLACEHOLDER.to_owned()], ..ClusterRequestSpec::default() };
-        let mut request = ClusterRequest::new(PLACEHOLDER, spec);
+        let mut request = ExtendedClusterRequest::new(PLACEHOLDER, ExtendedClusterRequestSpec::from_base(spec));
         request.metadata.generate_name = request.metadata.name.take();
         request.annotations_mut().insert(OFFERS_ANNOTATION.to_owned(), String::new());
         // This connection keeps the placeholder's warnings from the user.
         let client = DryRun::new(platform).map_err(|error| errors::describe(&error))?.platform.client;
         let params = PostParams { dry_run: true, ..PostParams::default() };
-        let admitted = Api::<ClusterRequest>::namespaced(client, namespace).create(&params, &request).await;
+        let admitted = Api::<ExtendedClusterRequest>::namespaced(client, namespace).create(&params, &request).await;
         let admitted = admitted.map_err(|error| errors::explain(&error))?;
         let reviews = admitted.annotations().get(OFFERS_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
         reviews.ok_or_else(|| "the platform is starting, or runs an earlier version".to_owned())

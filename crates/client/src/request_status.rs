@@ -4,19 +4,22 @@ use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus};
+use allotment_api::requests::{
+    Cluster, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus, ExtendedClusterRequest,
+};
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::has_local_nodes;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::denial::Denial;
+use allotment_views::request::granted;
 use allotment_views::snapshot::copy_notes;
 use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
+use crate::hosts;
 use crate::wait::{WaitStatus, until_with};
-use crate::{hosts, offers};
 
 pub const LOCAL_FINALIZER: &str = allotment_api::names::LOCAL_FINALIZER;
 
@@ -26,12 +29,13 @@ pub fn wait<'a>(
     namespace: &'a str,
     name: &'a str,
     timeout: Duration,
-    give_up: fn(&ClusterRequest) -> bool,
-) -> LocalBoxFuture<'a, Result<ClusterRequest, Failure>> {
+    give_up: fn(&ExtendedClusterRequest) -> bool,
+) -> LocalBoxFuture<'a, Result<ExtendedClusterRequest, Failure>> {
     Box::pin(async move {
-        let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
-        let check = |request: &ClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
-        let inspect = async |request: &ClusterRequest| {
+        let api = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
+        let check =
+            |request: &ExtendedClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
+        let inspect = async |request: &ExtendedClusterRequest| {
             let cluster = cluster(platform, request).await?;
             let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
             let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
@@ -46,8 +50,8 @@ pub fn wait<'a>(
 }
 
 /// Returns the status if it denies the current spec, or says that waiting does not help.
-pub fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> {
-    let status = request.status.as_ref()?;
+pub fn denial(request: &ExtendedClusterRequest) -> Option<&ClusterRequestStatus> {
+    let status = &request.status.as_ref()?.base;
     let is_refused = status.status == Some(Verdict::Denied) || status.is_blocked() || is_failed_copy(status);
     (is_refused && status.observed_generation == request.metadata.generation).then_some(status)
 }
@@ -58,19 +62,22 @@ fn is_failed_copy(status: &ClusterRequestStatus) -> bool {
 }
 
 /// Fails with [`Code::Denied`] and the reason if the request is denied or blocked.
-pub fn check_not_denied(request: &ClusterRequest) -> Outcome {
+pub fn check_not_denied(request: &ExtendedClusterRequest) -> Outcome {
     check(request, &[])
 }
 
 /// Works like [`check_not_denied`]. If the request needs Pods, the next step says what is wrong with the hosts.
-pub fn check_with_advice<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Outcome> {
+pub fn check_with_advice<'a>(
+    platform: &'a PlatformClient,
+    request: &'a ExtendedClusterRequest,
+) -> LocalBoxFuture<'a, Outcome> {
     Box::pin(async move {
         let Some(status) = denial(request) else { return Ok(()) };
-        check(request, &hosts::advice(platform, &request.spec, &status.reason).await)
+        check(request, &hosts::advice(platform, &request.spec.base, &status.reason).await)
     })
 }
 
-fn check(request: &ClusterRequest, advice: &[String]) -> Outcome {
+fn check(request: &ExtendedClusterRequest, advice: &[String]) -> Outcome {
     let Some(status) = denial(request) else { return Ok(()) };
     let subject = format!("ClusterRequest {}/{} is", request.namespace().unwrap_or_default(), request.name_any());
     let message = match Denial::of(status) {
@@ -94,9 +101,9 @@ pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desire
 }
 
 /// Returns what a user must know about a granted request: its caveats, its prefix and whether it runs Pods.
-pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Vec<String>> {
+pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterRequest) -> LocalBoxFuture<'a, Vec<String>> {
     Box::pin(async move {
-        let Some(status) = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted)) else {
+        let Some(status) = request.status.as_ref().filter(|status| status.base.status == Some(Verdict::Granted)) else {
             return Vec::new();
         };
         let caveats = [
@@ -107,7 +114,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
         let mut notes: Vec<String> = caveats
             .into_iter()
             .filter_map(|(kind, value)| {
-                conditions::find(&status.conditions, kind).filter(|found| found.status == value)
+                conditions::find(&status.base.conditions, kind).filter(|found| found.status == value)
             })
             .map(|condition| format!("warning: {}", condition.message))
             .collect();
@@ -121,7 +128,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
                 grant.spec.prefix
             ));
         }
-        let granted = offers::granted(platform, request).await.unwrap_or_default();
+        let granted = granted(request).cloned().unwrap_or_default();
         if let Some(snapshot) = &granted.copy_of {
             notes.extend(copy_notes(snapshot, granted.runs_pods == Some(true)));
         }
@@ -154,9 +161,12 @@ fn node_notes(cluster: &Cluster, namespace: &str) -> Vec<String> {
 }
 
 /// Returns the Cluster that the request is bound to.
-pub fn cluster<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Option<Cluster>> {
+pub fn cluster<'a>(
+    platform: &'a PlatformClient,
+    request: &'a ExtendedClusterRequest,
+) -> LocalBoxFuture<'a, Option<Cluster>> {
     Box::pin(async move {
-        let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
+        let reference = request.status.as_ref()?.base.cluster_ref.as_ref()?;
         Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
     })
 }
@@ -172,16 +182,16 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
 }
 
 /// Returns whether a granted request's cluster is known to run no Pods.
-pub async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> bool {
-    match offers::granted(platform, request).await {
+pub async fn is_workerless(platform: &PlatformClient, request: &ExtendedClusterRequest) -> bool {
+    match granted(request) {
         Some(granted) => granted.runs_pods == Some(false),
         // A platform of version 0.2 does not report it.
         None => cluster(platform, request).await.is_some_and(|cluster| is_logical(&cluster) && !is_virtual(&cluster)),
     }
 }
 
-fn readiness(request: &ClusterRequest) -> WaitStatus {
-    let status = request.status.clone().unwrap_or_default();
+fn readiness(request: &ExtendedClusterRequest) -> WaitStatus {
+    let status = request.status.clone().unwrap_or_default().base;
     if status.observed_generation != request.metadata.generation {
         return WaitStatus::Pending("waiting for a decision".to_owned());
     }

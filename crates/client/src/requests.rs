@@ -1,7 +1,7 @@
-//! Creates and updates ClusterRequests, including the fields that the released type lacks.
+//! Creates and updates ClusterRequests.
 
 use allotment_api::nodes::names::{MAY_USE_LOCAL_NODES, REQUESTED_NODES};
-use allotment_api::requests::{ClusterRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec, RequestExtensions};
+use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_controllers::framework::is_conflict;
 use anyhow::{bail, ensure};
 use kube::ResourceExt;
@@ -11,23 +11,16 @@ use serde_json::json;
 use crate::request_status;
 use crate::scope::{Scope, post_params};
 
-/// Returns a folded request, whose later fields `RequestExtensions::of` reads.
-pub async fn get(scope: &Scope, name: &str) -> anyhow::Result<Option<ClusterRequest>> {
-    Ok(scope.get(name).await?.map(ExtendedClusterRequest::fold))
-}
-
 /// Creates a request, unless one with its name and spec exists.
-pub async fn create(scope: &Scope, request: &ClusterRequest, extensions: &RequestExtensions) -> anyhow::Result<()> {
-    let (api, name) = (scope.api::<ExtendedClusterRequest>(), request.name_any());
-    let mut desired = ExtendedClusterRequest::new(&name, ExtendedClusterRequestSpec::default());
-    desired.metadata = request.metadata.clone();
-    (desired.spec.base, desired.spec.extensions) = (request.spec.clone(), extensions.clone());
-    if let Some(nodes) = extensions.nodes {
+pub async fn create(scope: &Scope, mut desired: ExtendedClusterRequest) -> anyhow::Result<()> {
+    let (api, name) = (scope.api::<ExtendedClusterRequest>(), desired.name_any());
+    if let Some(nodes) = desired.spec.extensions.nodes {
         // Admission sets both, except for a user who shares the controllers' identity in external mode.
         let annotations = [(REQUESTED_NODES, nodes.to_string()), (MAY_USE_LOCAL_NODES, "true".to_owned())];
         desired.annotations_mut().extend(annotations.map(|(key, value)| (key.to_owned(), value)));
     }
-    let failed = |error: kube::Error| scope.error::<ClusterRequest>(&name, &error);
+    let (base, extensions) = (&desired.spec.base, &desired.spec.extensions);
+    let failed = |error: kube::Error| scope.error::<ExtendedClusterRequest>(&name, &error);
     match api.create(&post_params(), &desired).await {
         Ok(created) => {
             if let Some(field) = first_difference(extensions, &created.spec.extensions) {
@@ -37,8 +30,8 @@ pub async fn create(scope: &Scope, request: &ClusterRequest, extensions: &Reques
         }
         Err(error) if is_conflict(&error) => {
             let stored = api.get(&name).await.map_err(failed)?.spec;
-            let is_same = stored.base == request.spec && first_difference(extensions, &stored.extensions).is_none();
-            ensure!(is_same, request_status::conflict(&scope.namespace, &name, &stored.base, &request.spec));
+            let is_same = stored.base == *base && first_difference(extensions, &stored.extensions).is_none();
+            ensure!(is_same, request_status::conflict(&scope.namespace, &name, &stored.base, base));
         }
         Err(error) => return Err(failed(error)),
     }
@@ -57,17 +50,21 @@ pub async fn update(scope: &Scope, request: &ObjectMeta, changes: &RequestExtens
     let patch = Patch::Merge(json!({"metadata": metadata, "spec": changes}));
     let (field_manager, field_validation) = (post_params().field_manager, Some(ValidationDirective::Strict));
     let params = PatchParams { field_manager, field_validation, ..PatchParams::default() };
-    scope.api::<ClusterRequest>().patch(request.name.as_deref().unwrap_or_default(), &params, &patch).await.map(drop)
+    scope
+        .api::<ExtendedClusterRequest>()
+        .patch(request.name.as_deref().unwrap_or_default(), &params, &patch)
+        .await
+        .map(drop)
 }
 
 /// Changes the `spec.nodes` of a request that has the field.
-pub async fn scale(scope: &Scope, request: &ClusterRequest, nodes: i32) -> anyhow::Result<()> {
+pub async fn scale(scope: &Scope, request: &ExtendedClusterRequest, nodes: i32) -> anyhow::Result<()> {
     let mut changes = RequestExtensions::default();
     changes.nodes = Some(nodes);
     let any_version = ObjectMeta { resource_version: None, ..request.metadata.clone() };
     update(scope, &any_version, &changes)
         .await
-        .map_err(|error| scope.error::<ClusterRequest>(&request.name_any(), &error))
+        .map_err(|error| scope.error::<ExtendedClusterRequest>(&request.name_any(), &error))
 }
 
 /// Returns the first field that is set in `desired`, and has another value in `stored`.

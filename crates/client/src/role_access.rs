@@ -5,8 +5,8 @@ use std::time::Duration;
 use allotment_api::names::{GRANTED_AT, LIVE_IN, access_secret};
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{
-    AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ExtendedAccessRequest,
-    ExtendedAccessRequestSpec, ObjectRef, Purpose,
+    AccessRequestSpec, AccessType, ClusterRequestGrant, ExtendedAccessRequest, ExtendedAccessRequestSpec,
+    ExtendedClusterRequest, ExtendedPurpose, ObjectRef,
 };
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -36,7 +36,7 @@ const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The requested access. An unset role or TTL keeps its current value, so that repeating a command never widens it.
 pub struct RoleAccess<'a> {
     pub name: &'a str,
-    pub request: &'a ClusterRequest,
+    pub request: &'a ExtendedClusterRequest,
     pub role: Option<Role>,
     pub default_role: Role,
     pub ttl: Option<Ttl>,
@@ -51,11 +51,11 @@ pub enum Ttl {
 
 /// Access that is ready to use.
 pub struct Granted {
-    pub access: AccessRequest,
+    pub access: ExtendedAccessRequest,
     pub grant: ClusterRequestGrant,
     pub secret: Secret,
     /// The AccessRequest that had this name before the command.
-    pub previous: Option<AccessRequest>,
+    pub previous: Option<ExtendedAccessRequest>,
 }
 
 impl RoleAccess<'_> {
@@ -63,7 +63,7 @@ impl RoleAccess<'_> {
     pub fn submit<'a>(
         &'a self,
         scope: &'a Scope,
-    ) -> LocalBoxFuture<'a, anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)>> {
+    ) -> LocalBoxFuture<'a, anyhow::Result<(ClusterRequestGrant, Option<ExtendedAccessRequest>)>> {
         Box::pin(self.submit_in(scope, &[]))
     }
 
@@ -71,12 +71,13 @@ impl RoleAccess<'_> {
         &self,
         scope: &Scope,
         added: &[String],
-    ) -> anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)> {
+    ) -> anyhow::Result<(ClusterRequestGrant, Option<ExtendedAccessRequest>)> {
         let grant = scope.grant(self.request).await?;
         let prefix = grant.spec.prefix.as_str();
         // Read first, because admission checks a create and charges it to a quota even if the name is taken.
-        let previous = scope.get::<AccessRequest>(self.name).await.ok().flatten();
-        let current = previous.as_ref().filter(|it| !self.is_obsolete(it)).map(|it| it.spec.permissions.as_slice());
+        let previous = scope.get::<ExtendedAccessRequest>(self.name).await.ok().flatten();
+        let current =
+            previous.as_ref().filter(|it| !self.is_obsolete(it)).map(|it| it.spec.base.permissions.as_slice());
         let current_role = current.and_then(|permissions| roles::role_of(permissions, prefix));
         let added: &[String] = if prefix.is_empty() { &[] } else { added };
         let access = RoleAccess { role: self.role.or(current_role), ..*self };
@@ -85,7 +86,7 @@ impl RoleAccess<'_> {
         }
         let mut desired = access.desired(scope, &grant).await;
         let kept = roles::namespaces(current_role.and(current).unwrap_or_default());
-        roles::add_namespaces(&mut desired.spec.permissions, prefix, kept.chain(added.iter().cloned()));
+        roles::add_namespaces(&mut desired.spec.base.permissions, prefix, kept.chain(added.iter().cloned()));
         let existing = match previous.clone() {
             Some(existing) => existing,
             None => scope.ensure(&desired).await?,
@@ -132,7 +133,7 @@ impl RoleAccess<'_> {
         })
     }
 
-    async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {
+    async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> ExtendedAccessRequest {
         let role = self.role.unwrap_or(self.default_role);
         let spec = AccessRequestSpec {
             request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
@@ -143,7 +144,7 @@ impl RoleAccess<'_> {
             },
             ..AccessRequestSpec::default()
         };
-        let mut access = AccessRequest::new(self.name, spec);
+        let mut access = ExtendedAccessRequest::new(self.name, ExtendedAccessRequestSpec::from_base(spec));
         access.owner_references_mut().extend(self.request.owner_ref(&()));
         access
     }
@@ -151,11 +152,11 @@ impl RoleAccess<'_> {
     async fn apply(
         &self,
         scope: &Scope,
-        existing: AccessRequest,
-        mut desired: AccessRequest,
+        existing: ExtendedAccessRequest,
+        mut desired: ExtendedAccessRequest,
         prefix: &str,
     ) -> anyhow::Result<()> {
-        if !refers_to(&existing, self.request) || existing.spec.type_ == Some(AccessType::Oidc) {
+        if !refers_to(&existing, self.request) || existing.spec.base.type_ == Some(AccessType::Oidc) {
             bail!(
                 "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
                 scope.namespace,
@@ -163,10 +164,11 @@ impl RoleAccess<'_> {
             );
         }
         let is_obsolete = self.is_obsolete(&existing);
-        let spec = &mut desired.spec;
+        let spec = &mut desired.spec.base;
         if !is_obsolete {
+            desired.spec.extensions.clone_from(&existing.spec.extensions);
             if self.role.is_none() {
-                spec.permissions.clone_from(&existing.spec.permissions);
+                spec.permissions.clone_from(&existing.spec.base.permissions);
             }
             if self.ttl.is_none() {
                 spec.ttl = requested_ttl(&existing).map(str::to_owned);
@@ -180,18 +182,13 @@ impl RoleAccess<'_> {
         if !is_obsolete && self.role.is_none() && roles::name_of(&spec.permissions, prefix) == "custom" {
             return Err(self.custom_permissions_error(scope));
         }
-        let mut renewed = ExtendedAccessRequest::new(self.name, ExtendedAccessRequestSpec::default());
-        (renewed.metadata, renewed.spec.base) = (desired.metadata, desired.spec);
-        if !is_obsolete && let Some(stored) = scope.get::<ExtendedAccessRequest>(self.name).await? {
-            renewed.spec.extensions = stored.spec.extensions;
-        }
         scope.delete(&existing).await?;
-        scope.ensure(&renewed).await.map(drop)
+        scope.ensure(&desired).await.map(drop)
     }
 
     /// Returns whether the access is ending, or belongs to an earlier cluster with this name.
-    fn is_obsolete(&self, access: &AccessRequest) -> bool {
-        let has_owner = access.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()));
+    fn is_obsolete(&self, access: &ExtendedAccessRequest) -> bool {
+        let has_owner = access.owner_references().iter().any(|owner| owner.kind == ExtendedClusterRequest::kind(&()));
         (has_owner && !is_owned_by(access, self.request)) || access.metadata.deletion_timestamp.is_some()
     }
 
@@ -200,9 +197,14 @@ impl RoleAccess<'_> {
     }
 
     /// Changes access that may be in use. It keeps its identity, and so its tokens.
-    async fn update(&self, scope: &Scope, existing: &AccessRequest, desired: &AccessRequestSpec) -> anyhow::Result<()> {
+    async fn update(
+        &self,
+        scope: &Scope,
+        existing: &ExtendedAccessRequest,
+        desired: &AccessRequestSpec,
+    ) -> anyhow::Result<()> {
         let mut patch = json!({});
-        if desired.permissions != existing.spec.permissions {
+        if desired.permissions != existing.spec.base.permissions {
             patch["spec"]["permissions"] = json!(desired.permissions);
         }
         if let Some(ttl) = self.ttl.filter(|_| desired.ttl.as_deref() != requested_ttl(existing)) {
@@ -221,10 +223,11 @@ impl RoleAccess<'_> {
         }
         patch["metadata"]["uid"] = json!(existing.uid());
         let patch = Patch::Merge(patch);
-        let unchanged = |error| scope.error::<AccessRequest>(self.name, &error).context("the access was not changed");
+        let unchanged =
+            |error| scope.error::<ExtendedAccessRequest>(self.name, &error).context("the access was not changed");
         if existing.annotations().contains_key(LIVE_IN) {
             let preview = DryRun::new(&scope.platform)?;
-            let api = Api::<AccessRequest>::namespaced(preview.platform.client.clone(), &scope.namespace);
+            let api = Api::<ExtendedAccessRequest>::namespaced(preview.platform.client.clone(), &scope.namespace);
             api.patch(self.name, &PatchParams::default().dry_run(), &patch).await.map_err(unchanged)?;
             let warnings = preview.received.lock().ignore_poison();
             if let Some(denial) = warnings.iter().find(|warning| warning.starts_with("would be denied: ")) {
@@ -233,7 +236,7 @@ impl RoleAccess<'_> {
             }
         }
         scope
-            .api::<AccessRequest>()
+            .api::<ExtendedAccessRequest>()
             .patch(self.name, &PatchParams::default(), &patch)
             .await
             .map(drop)
@@ -242,7 +245,7 @@ impl RoleAccess<'_> {
 }
 
 /// Returns whether the Secret predates a move of the local platform that serves the cluster.
-pub(crate) async fn has_old_address(scope: &Scope, request: &ClusterRequest, secret: &Secret) -> bool {
+pub(crate) async fn has_old_address(scope: &Scope, request: &ExtendedClusterRequest, secret: &Secret) -> bool {
     let platform = &scope.platform;
     access::text(secret, access_secret::HOST).is_ok_and(|host| !host.starts_with(&format!("{}/", platform.server)))
         && Daemon::of_kubeconfig(&platform.kubeconfig).is_some()
@@ -256,17 +259,18 @@ struct DeniedChange(String);
 
 impl Granted {
     pub fn role(&self) -> &'static str {
-        roles::name_of(&self.access.spec.permissions, &self.grant.spec.prefix)
+        roles::name_of(&self.access.spec.base.permissions, &self.grant.spec.prefix)
     }
 
     /// Returns the earlier AccessRequest, if it had ended and this one replaces it.
-    pub fn replaced(&self) -> Option<&AccessRequest> {
+    pub fn replaced(&self) -> Option<&ExtendedAccessRequest> {
         self.previous.as_ref().filter(|previous| previous.uid() != self.access.uid())
     }
 
     /// Returns whether the command changed the access to a role that may have fewer permissions.
     pub fn is_lowered(&self) -> bool {
-        let role = |access: &AccessRequest| roles::role_of(&access.spec.permissions, &self.grant.spec.prefix);
+        let role =
+            |access: &ExtendedAccessRequest| roles::role_of(&access.spec.base.permissions, &self.grant.spec.prefix);
         let previous = self.previous.as_ref().filter(|previous| previous.uid() == self.access.uid());
         previous.zip(role(&self.access)).is_some_and(|(previous, new)| role(previous).is_none_or(|old| new < old))
     }
@@ -287,12 +291,12 @@ impl Granted {
 
     /// Returns all namespaces in the target cluster that the access names.
     pub fn namespaces(&self) -> Vec<String> {
-        roles::namespaces(&self.access.spec.permissions).collect()
+        roles::namespaces(&self.access.spec.base.permissions).collect()
     }
 
     /// Returns the namespace in the target cluster, unless the access is only cluster-wide.
     pub fn namespace(&self) -> Option<String> {
-        self.access.spec.permissions.iter().find_map(|permission| permission.namespace.clone())
+        self.access.spec.base.permissions.iter().find_map(|permission| permission.namespace.clone())
     }
 
     pub fn kubeconfig(&self, scope: &Scope, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
@@ -302,34 +306,34 @@ impl Granted {
 }
 
 /// Returns the TTL that the user asked for. After a change, `spec.ttl` also includes the time before the change.
-fn requested_ttl(access: &AccessRequest) -> Option<&str> {
-    let total = access.spec.ttl.as_deref()?;
+fn requested_ttl(access: &ExtendedAccessRequest) -> Option<&str> {
+    let total = access.spec.base.ttl.as_deref()?;
     let recorded = access.annotations().get(REQUESTED_TTL).and_then(|text| text.split_once('/'));
     Some(recorded.filter(|(_, recorded)| *recorded == total).map_or(total, |(requested, _)| requested))
 }
 
 /// Returns the whole seconds since the access was granted, which is when `spec.ttl` started.
-fn elapsed(access: &AccessRequest, now: Timestamp) -> Duration {
+fn elapsed(access: &ExtendedAccessRequest, now: Timestamp) -> Duration {
     let granted = access.annotations().get(GRANTED_AT).and_then(|text| text.parse::<Timestamp>().ok());
     let seconds = granted.map_or(0, |granted| now.as_second() - granted.as_second());
     Duration::from_secs(seconds.try_into().unwrap_or(0))
 }
 
-pub(crate) fn is_owned_by(access: &AccessRequest, request: &ClusterRequest) -> bool {
+pub(crate) fn is_owned_by(access: &ExtendedAccessRequest, request: &ExtendedClusterRequest) -> bool {
     access.owner_references().iter().any(|owner| Some(&owner.uid) == request.metadata.uid.as_ref())
 }
 
-pub fn refers_to(access: &AccessRequest, request: &ClusterRequest) -> bool {
-    access.spec.request_ref.as_ref().is_some_and(|target| {
+pub fn refers_to(access: &ExtendedAccessRequest, request: &ExtendedClusterRequest) -> bool {
+    access.spec.base.request_ref.as_ref().is_some_and(|target| {
         target.name == request.name_any() && (target.namespace.is_none() || target.namespace == request.namespace())
     })
 }
 
 /// Returns whether a Purpose limits permissions. Even a ceiling that allows all resources rarely lists URLs.
 async fn has_ceiling(scope: &Scope, grant: &ClusterRequestGrant) -> bool {
-    let api = Api::<Purpose>::all(scope.platform.client.clone());
+    let api = Api::<ExtendedPurpose>::all(scope.platform.client.clone());
     let purposes = futures::future::join_all(grant.spec.resolved.purposes.iter().map(|name| api.get(name))).await;
-    purposes.iter().flatten().any(|purpose| purpose.spec.permission_ceiling.is_some())
+    purposes.iter().flatten().any(|purpose| purpose.spec.base.permission_ceiling.is_some())
 }
 
 fn go_duration(duration: Duration) -> String {
@@ -356,7 +360,7 @@ mod tests {
 
     #[test]
     fn changed_ttl_counts_from_the_change() {
-        let access = |ttl: &str| -> AccessRequest {
+        let access = |ttl: &str| -> ExtendedAccessRequest {
             let annotations = json!({GRANTED_AT: "2027-01-01T00:00:00Z", REQUESTED_TTL: "1h/4h"});
             serde_json::from_value(json!({"metadata": {"annotations": annotations}, "spec": {"ttl": ttl}})).unwrap()
         };

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use allotment_api::reasons::LifetimeReason;
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_controllers::framework::is_conflict;
 use allotment_system::progress::Progress;
 use anyhow::{Context as _, bail};
@@ -108,7 +108,10 @@ impl Scope {
     }
 
     /// Returns the Grant of a granted request.
-    pub fn grant<'a>(&'a self, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
+    pub fn grant<'a>(
+        &'a self,
+        request: &'a ExtendedClusterRequest,
+    ) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
         Box::pin(async move {
             let name = request.name_any();
             let hint =

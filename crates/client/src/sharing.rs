@@ -1,12 +1,13 @@
 //! Manages the ServiceAccount through which a shared kubeconfig renews its token.
 
 use allotment_api::names::{GROUP, access_secret};
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_api::traits::VIRTUAL;
 use allotment_machinery::yaml;
 use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Failure;
 use allotment_views::format;
+use allotment_views::request::granted;
 use anyhow::anyhow;
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
@@ -19,7 +20,7 @@ use crate::connection::INLINE_KUBECONFIG;
 use crate::role_access::{Granted, refers_to};
 use crate::scope::{Object, Scope};
 use crate::wait::{self, WaitStatus};
-use crate::{access, offers, request_status, roles};
+use crate::{access, request_status, roles};
 
 /// What a user keeps in a virtual cluster after a revocation or a lowered role, and how to end it.
 pub const REMAINING_IN_PODS: [&str; 2] = [
@@ -39,14 +40,14 @@ pub struct ClusterType {
 
 impl ClusterType {
     /// Reads the Cluster. For a user who cannot, uses the granted traits and the address of the user's own access.
-    pub async fn of(scope: &Scope, request: &ClusterRequest) -> Self {
+    pub async fn of(scope: &Scope, request: &ExtendedClusterRequest) -> Self {
         if let Some(cluster) = request_status::cluster(&scope.platform, request).await {
             return ClusterType {
                 is_logical: request_status::is_logical(&cluster),
                 may_be_virtual: request_status::is_virtual(&cluster),
             };
         }
-        let traits = offers::granted(&scope.platform, request).await.unwrap_or_default().traits;
+        let traits = granted(request).cloned().unwrap_or_default().traits;
         let has = |name: &str| traits.iter().any(|granted| granted == name);
         // Any provider can publish these traits, so the address must confirm them.
         let is_logical = (has("infrastructure/vendor/local") || has(VIRTUAL))
@@ -55,14 +56,15 @@ impl ClusterType {
     }
 }
 
-async fn address(scope: &Scope, request: &ClusterRequest) -> Option<String> {
-    let own = scope.get::<AccessRequest>(&request.name_any()).await.ok()?.filter(|own| refers_to(own, request))?;
+async fn address(scope: &Scope, request: &ExtendedClusterRequest) -> Option<String> {
+    let own =
+        scope.get::<ExtendedAccessRequest>(&request.name_any()).await.ok()?.filter(|own| refers_to(own, request))?;
     let secret = access::fetch_secret(&scope.platform, &own, &scope.namespace).await.ok()?;
     access::text(&secret, access_secret::HOST).ok()
 }
 
 /// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
-pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+pub fn revoke<'a>(scope: &'a Scope, access: &'a ExtendedAccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
         scope.delete(access).await?;
         delete_account(scope, access).await
@@ -72,14 +74,14 @@ pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture
 /// Describes what the holder of revoked access can still use, and how to end it.
 pub fn remaining_access<'a>(
     scope: &'a Scope,
-    request: &'a ClusterRequest,
-    access: &'a AccessRequest,
+    request: &'a ExtendedClusterRequest,
+    access: &'a ExtendedAccessRequest,
 ) -> LocalBoxFuture<'a, Vec<&'static str>> {
     Box::pin(async move {
         let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
         // Changed access may have had a higher role before.
-        let role =
-            Some(roles::name_of(&access.spec.permissions, &prefix)).filter(|_| access.metadata.generation == Some(1));
+        let role = Some(roles::name_of(&access.spec.base.permissions, &prefix))
+            .filter(|_| access.metadata.generation == Some(1));
         let ClusterType { is_logical, may_be_virtual } = ClusterType::of(scope, request).await;
         let mut lines = describe_remaining(is_logical, role, prefix.is_empty());
         if role != Some("view") && may_be_virtual {
@@ -119,12 +121,15 @@ fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) 
     lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
 }
 
-fn account_name(access: &AccessRequest) -> String {
+fn account_name(access: &ExtendedAccessRequest) -> String {
     format!("{}{}", allotment_admission::tenancy::SHARE_ACCOUNT_PREFIX, access.uid().unwrap_or_default())
 }
 
 /// Deletes the ServiceAccount ahead of the garbage collector, because it could read a new request with the same name.
-pub fn delete_account<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+pub fn delete_account<'a>(
+    scope: &'a Scope,
+    access: &'a ExtendedAccessRequest,
+) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
         let name = account_name(access);
         match scope.api::<ServiceAccount>().get_opt(&name).await {

@@ -1,7 +1,7 @@
 //! Lists, takes and deletes ClusterSnapshots.
 
 use allotment_api::reasons::SnapshotReason;
-use allotment_api::requests::{ClusterRequest, ClusterSnapshot, ObjectRef, SnapshotContent};
+use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequest, ObjectRef, SnapshotContent};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::requests::named_snapshot;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
@@ -34,10 +34,11 @@ pub async fn get(reader: &impl Reader, namespace: &str, name: &str) -> anyhow::R
     }
 }
 
-/// Returns whether a folded request names this snapshot, with or without its namespace.
-pub fn is_named_by(request: &ClusterRequest, snapshot: &ObjectRef) -> bool {
+/// Returns whether a request names this snapshot, with or without its namespace.
+pub fn is_named_by(request: &ExtendedClusterRequest, snapshot: &ObjectRef) -> bool {
     let namespace = snapshot.namespace.as_ref().or(request.metadata.namespace.as_ref());
-    named_snapshot(request).is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
+    named_snapshot(&request.clone().fold())
+        .is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
 }
 
 /// Parses `NAME` or `NAMESPACE/NAME`.

@@ -7,7 +7,7 @@ mod requests;
 
 use std::time::Duration;
 
-use allotment_api::requests::{AccessRequest, ClusterSnapshot};
+use allotment_api::requests::{ClusterSnapshot, ExtendedAccessRequest};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, sharing};
 use kube::ResourceExt as _;
@@ -27,7 +27,7 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
     let scope = Scope::new(console.platform.clone(), Some(form.get("namespace")), ACTION_TIMEOUT);
     match action {
         "preview-request" => Ok(Reply::html(requests::preview(console, &cx, form).await)),
-        "request" if form.get("role").is_empty() => requests::request(&scope, form).await,
+        "request" if form.get("role").is_empty() => requests::request(&cx, &scope, form).await,
         "request" => requests::create_cluster(&cx, &scope, form).await,
         "extend" => requests::extend(&scope, &form.object(&cx).await?, form).await,
         "copy" => requests::copy(&scope, &form.object(&cx).await?, form).await,
@@ -40,7 +40,7 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
         "share" => access::share(&scope, &form.object(&cx).await?, form).await,
         "download" => access::download(&scope, &form.object(&cx).await?).await,
         "revoke" => {
-            let access: AccessRequest = form.object(&cx).await?;
+            let access: ExtendedAccessRequest = form.object(&cx).await?;
             sharing::revoke(&scope, &access).await?;
             Ok(Reply::message(format!("Revoked access {}.", access.name_any())))
         }

@@ -5,7 +5,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
 use allotment_api::placement::Seed;
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterSnapshot};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterSnapshot, ExtendedClusterRequest};
 use futures::future::LocalBoxFuture;
 use kube::Resource;
 use kube::api::ApiResource;
@@ -38,7 +38,7 @@ fn route(cx: &Context) -> LocalBoxFuture<'_, View> {
         ["overview"] => Box::pin(overview::show(cx)),
         ["requests"] => Box::pin(requests::list(cx)),
         ["requests", "new"] => Box::pin(request_form::show(cx)),
-        ["requests", ns, name] => tabs::<ClusterRequest>(cx, ns, name, request::show(cx, ns, name)),
+        ["requests", ns, name] => tabs::<ExtendedClusterRequest>(cx, ns, name, request::show(cx, ns, name)),
         ["requests", ns, name, "edit"] => Box::pin(request_form::edit(cx, ns, name)),
         ["clusters"] => Box::pin(clusters::list(cx)),
         ["clusters", ns, name] => tabs::<Cluster>(cx, ns, name, cluster::show(cx, ns, name)),

@@ -1,13 +1,12 @@
 //! The explanation of a ClusterRequest: its decision, its cluster and the rejected candidates.
 
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, Extensions as _, RequestStatusExtensions};
-use allotment_core::lifetime::deadline;
+use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, GrantedCluster};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::json;
 
 use crate::denial::Denial;
-use crate::lifetime::describe;
+use crate::lifetime::{deadline, describe};
 use crate::offer::granted_lines;
 use crate::rejection::Rejections;
 
@@ -20,8 +19,8 @@ pub enum GrantLookup {
 
 impl GrantLookup {
     /// Returns the Cluster reference from the Grant, or from the request's status if reading the Grant is forbidden.
-    fn cluster(&self, request: &ClusterRequest) -> serde_json::Value {
-        let from_status = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+    fn cluster(&self, request: &ExtendedClusterRequest) -> serde_json::Value {
+        let from_status = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
         match self {
             GrantLookup::Found(grant) => json!(grant.spec.cluster_ref),
             GrantLookup::Forbidden => json!(from_status),
@@ -37,8 +36,13 @@ impl GrantLookup {
     }
 }
 
-pub fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Value {
-    let status = request.status.clone().unwrap_or_default();
+/// Returns a request's `status.granted`.
+pub fn granted(request: &ExtendedClusterRequest) -> Option<&GrantedCluster> {
+    request.status.as_ref()?.extensions.granted.as_ref()
+}
+
+pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_json::Value {
+    let status = request.status.clone().unwrap_or_default().base;
     json!({
         "namespace": request.namespace(),
         "name": request.name_any(),
@@ -50,7 +54,7 @@ pub fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Va
         "cluster": grant.cluster(request),
         "prefix": grant.grant().map(|grant| &grant.spec.prefix),
         "resolved": grant.grant().map(|grant| &grant.spec.resolved),
-        "granted": RequestStatusExtensions::of(request).granted,
+        "granted": granted(request),
         "expiresAt": deadline(request),
         "conditions": status.conditions,
         "findings": status.findings,
@@ -58,10 +62,16 @@ pub fn as_value(request: &ClusterRequest, grant: &GrantLookup) -> serde_json::Va
     })
 }
 
-pub fn as_text(request: &ClusterRequest, grant: &GrantLookup, advice: &[String], wide: bool, now: Timestamp) -> String {
-    let status = request.status.clone().unwrap_or_default();
+pub fn as_text(
+    request: &ExtendedClusterRequest,
+    grant: &GrantLookup,
+    advice: &[String],
+    wide: bool,
+    now: Timestamp,
+) -> String {
+    let status = request.status.clone().unwrap_or_default().base;
     let mut lines = vec![format!("ClusterRequest {}/{}", request.namespace().unwrap_or_default(), request.name_any())];
-    lines.push(format!("  purposes   {}", request.spec.purposes.join(", ")));
+    lines.push(format!("  purposes   {}", request.spec.base.purposes.join(", ")));
     let verdict = status.status.map_or("not decided yet", |verdict| verdict.as_str());
     match (status.reason.as_str(), Denial::of(&status)) {
         ("", _) => lines.push(format!("  status     {verdict}")),
@@ -90,7 +100,7 @@ pub fn as_text(request: &ClusterRequest, grant: &GrantLookup, advice: &[String],
         }
         GrantLookup::NotFound => {}
     }
-    lines.extend(RequestStatusExtensions::of(request).granted.iter().flat_map(granted_lines));
+    lines.extend(granted(request).into_iter().flat_map(granted_lines));
     lines.extend(describe(request, now).map(|deadline| format!("  expires    {deadline}")));
     for condition in &status.conditions {
         let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);

@@ -4,7 +4,7 @@
 //! Secret.
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_client::access::{
     cluster_kubeconfig, fetch_secret, is_oidc, issued_kubeconfig, plugin, wait_for_decision,
 };
@@ -29,12 +29,12 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
-    let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
+    let requests = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), &namespace);
     let hint =
         format!("hint: to request access and get a kubeconfig, run `allot create cluster {name} -n {namespace}`");
     let request = match requests.get(name).await {
         Err(kube::Error::Api(status)) if status.code == 404 && arguments.waiting.wait => {
-            if Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace).get(name).await.is_ok() {
+            if Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), &namespace).get(name).await.is_ok() {
                 output::note(&hint);
             }
             wait_for_decision(&platform, &namespace, name, arguments.waiting.timeout).await?

@@ -24,7 +24,7 @@ mod transfer;
 use std::time::Duration;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, Verdict};
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
+use allotment_api::requests::{Cluster, ClusterProvider, ExtendedClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::errors;
 use allotment_client::request_status;
@@ -157,8 +157,9 @@ impl Steps<'_> {
         self.landscape.apply(&writer, &other_requests).await?;
         for Key { namespace, name, .. } in other_requests.into_iter().map(Key::of) {
             // A pending request moves as it is, but the creation of a cluster should not be interrupted.
-            let is_pending =
-                |it: &ClusterRequest| it.status.as_ref().and_then(|it| it.status) == Some(Verdict::Pending);
+            let is_pending = |it: &ExtendedClusterRequest| {
+                it.status.as_ref().and_then(|it| it.base.status) == Some(Verdict::Pending)
+            };
             request_status::wait(&admin, &namespace, &name, self.arguments.timeout, is_pending).await?;
         }
         let transfer = self.wait_for_deletions().await?;
@@ -362,7 +363,7 @@ impl Steps<'_> {
 
 /// Waits until the request's Cluster reports that its cluster belongs to another one. Returns the message.
 async fn wait_for_refusal(admin: &connection::PlatformClient, namespace: &str, name: &str) -> String {
-    let requests = Api::<ClusterRequest>::namespaced(admin.client.clone(), namespace);
+    let requests = Api::<ExtendedClusterRequest>::namespaced(admin.client.clone(), namespace);
     let refusal = async || {
         let cluster = request_status::cluster(admin, &requests.get(name).await.ok()?).await?;
         let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;

@@ -46,8 +46,7 @@ pub(super) async fn explain_existing(
         );
     }
     let mut request = request
-        .map_err(|error| anyhow!("{}{hint}", errors::about(&format!("ClusterRequest {namespace}/{name}"), &error)))?
-        .fold();
+        .map_err(|error| anyhow!("{}{hint}", errors::about(&format!("ClusterRequest {namespace}/{name}"), &error)))?;
     // The request's status is useful even if the user cannot read the Grant.
     let grant = match grant {
         Err(kube::Error::Api(status)) if status.code == 403 => {

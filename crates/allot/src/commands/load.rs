@@ -5,7 +5,7 @@ use std::path::Path;
 use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
-use allotment_api::requests::ClusterRequest;
+use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::explain;
 use allotment_client::request_status;
@@ -69,7 +69,7 @@ async fn find_local_nodes(platform: &PlatformClient, namespace: &str, name: &str
 /// Returns the Shoot of the request `name`, or else the Shoot with that name. The platform may not serve Shoots.
 async fn find_shoot(platform: &PlatformClient, namespace: &str, name: &str) -> Option<Shoot> {
     let client = || platform.client.clone();
-    let Some(request) = Api::<ClusterRequest>::namespaced(client(), namespace).get_opt(name).await.ok()? else {
+    let Some(request) = Api::<ExtendedClusterRequest>::namespaced(client(), namespace).get_opt(name).await.ok()? else {
         return Api::<Shoot>::namespaced(client(), namespace).get(name).await.ok();
     };
     let uid = request_status::cluster(platform, &request).await?.uid()?;
@@ -85,7 +85,7 @@ pub(super) async fn find_control_plane(
     name: &str,
 ) -> Result<Option<NestedControlPlane>> {
     let planes = |namespace| Api::<NestedControlPlane>::namespaced(platform.client.clone(), namespace);
-    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
     let Some(request) = requests.get_opt(name).await.map_err(explain)? else {
         return planes(namespace).get_opt(name).await.map_err(explain)?.map(Some).with_context(|| {
             format!("there is no cluster or NestedControlPlane {namespace}/{name}; `allot tree` lists those that exist")

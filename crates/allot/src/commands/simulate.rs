@@ -11,7 +11,7 @@ use allotment_api::names;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
     Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest, ExtendedClusterRequestSpec,
-    ExtendedPurpose, Purpose, TraitEquivalence,
+    ExtendedPurpose, TraitEquivalence,
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
@@ -90,7 +90,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     })
 }
 
-fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
+fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<ExtendedPurpose>> {
     let mut purposes = Vec::new();
     for path in &arguments.purpose_file {
         let sources = Input::read(&[path], arguments.read.recursive, &[(names::GROUP, "Purpose")])?.strict();
@@ -100,7 +100,7 @@ fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
             let (document, name) = (source.validated()?, source.text(&["metadata", "name"]));
             ensure!(!name.is_empty(), source.error(&["metadata.name: Required value".to_owned()]));
             run_admission("Purpose", name, "", &document, None).map_err(|errors| source.error(&errors))?;
-            let purpose = serde_json::from_value(document).map(ExtendedPurpose::fold);
+            let purpose = serde_json::from_value(document);
             purposes.push(purpose.map_err(|error| source.error(&[decode_error(&error)]))?);
         }
     }
@@ -271,9 +271,9 @@ fn with_permission_hint(error: ListError) -> anyhow::Error {
     }
 }
 
-fn apply_changes(simulation: &mut WhatIf, arguments: &Simulate, purposes: Vec<Purpose>) -> anyhow::Result<()> {
+fn apply_changes(simulation: &mut WhatIf, arguments: &Simulate, purposes: Vec<ExtendedPurpose>) -> anyhow::Result<()> {
     for purpose in purposes {
-        simulation.put(Object::Purpose(Arc::new(purpose)));
+        simulation.put(Object::Purpose(Arc::new(purpose.fold())));
     }
     for cluster in &arguments.drain {
         let exists = ObjectKey::parse(cluster).is_some_and(|key| simulation.drain(&key));

@@ -200,7 +200,7 @@ async fn lost_cluster_is_reported_and_refuses_its_clients_after_a_restart() {
     request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
     let kubeconfig = grant_access(&admin, "a", "r", everything(None)).await;
     strip_finalizers(&env).await;
-    wait_for(&Api::<ClusterRequest>::namespaced(admin, "team"), "r", allotment_views::tree::is_lost).await;
+    wait_for(&Api::namespaced(admin, "team"), "r", allotment_views::tree::is_lost).await;
     check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), "delete cluster r -n team", 0, "was already lost");
 
     server.interrupt().await;

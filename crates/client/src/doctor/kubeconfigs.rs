@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, slice};
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_controllers::client::{Context, Kubeconfig, Section};
 use allotment_machinery::names;
 use allotment_machinery::printable::counted;
@@ -96,27 +96,30 @@ impl<'a> Issued<'a> {
     async fn problem(&self, path: &Path, is_merged: bool) -> Option<Finding> {
         let (file, context) = (quote_path(path), self.context.name);
         let create = format!("allot create cluster {} -n {}", self.cluster, self.scope.namespace);
-        let (status, cause, command) = if matches!(self.scope.get::<ClusterRequest>(self.cluster).await, Ok(None)) {
-            let remove = if is_merged {
-                format!("kubectl --kubeconfig {file} config delete-context {context}")
+        let (status, cause, command) =
+            if matches!(self.scope.get::<ExtendedClusterRequest>(self.cluster).await, Ok(None)) {
+                let remove = if is_merged {
+                    format!("kubectl --kubeconfig {file} config delete-context {context}")
+                } else {
+                    format!("rm {file}")
+                };
+                (Status::Warning, "its cluster was deleted".to_owned(), remove)
             } else {
-                format!("rm {file}")
+                let refresh =
+                    if is_merged { format!("{create} --merge") } else { format!("{create} --write-kubeconfig {file}") };
+                (Status::Failed, errors::describe(&self.verify().await.err()?), refresh)
             };
-            (Status::Warning, "its cluster was deleted".to_owned(), remove)
-        } else {
-            let refresh =
-                if is_merged { format!("{create} --merge") } else { format!("{create} --write-kubeconfig {file}") };
-            (Status::Failed, errors::describe(&self.verify().await.err()?), refresh)
-        };
         Some(status.of(CHECK, format!("{context} in {file}: {cause}")).with_fix(format!("run `{command}`")))
     }
 
     async fn verify(&self) -> anyhow::Result<()> {
         let Issued { scope, cluster, context } = self;
-        let Some(request) = scope.get::<AccessRequest>(cluster).await? else { anyhow::bail!("its access was deleted") };
+        let Some(request) = scope.get::<ExtendedAccessRequest>(cluster).await? else {
+            anyhow::bail!("its access was deleted")
+        };
         let secret = access::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
         let server = access::text(&secret, access_secret::HOST)?;
-        let has_moved = match scope.get::<ClusterRequest>(cluster).await {
+        let has_moved = match scope.get::<ExtendedClusterRequest>(cluster).await {
             Ok(Some(request)) => has_old_address(scope, &request, &secret).await,
             _ => false,
         };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::scope::Scope;
 use allotment_client::{access, person, sharing};
@@ -22,7 +22,7 @@ const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Creates or changes the AccessRequest `name`, without waiting for the decision.
 pub(super) async fn submit(
     scope: &Scope,
-    request: &ClusterRequest,
+    request: &ExtendedClusterRequest,
     name: &str,
     terms: AccessTerms,
 ) -> Result<Reply, Problem> {
@@ -30,7 +30,7 @@ pub(super) async fn submit(
     let (_, previous) = RoleAccess { name, request, role: Some(role), default_role: role, ttl }.submit(scope).await?;
     // A shared kubeconfig for access that has ended must not read its successor.
     if let Some(previous) = previous
-        && scope.get::<AccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())
+        && scope.get::<ExtendedAccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())
     {
         sharing::delete_account(scope, &previous).await?;
     }
@@ -40,7 +40,7 @@ pub(super) async fn submit(
 /// Submits the AccessRequest `name`, and returns its kubeconfig if that is issued soon.
 pub(super) async fn grant(
     scope: &Scope,
-    request: &ClusterRequest,
+    request: &ExtendedClusterRequest,
     name: &str,
     terms: AccessTerms,
 ) -> Result<Reply, Problem> {
@@ -52,24 +52,24 @@ pub(super) async fn grant(
 }
 
 /// Gives a colleague separate access, with the name that `allot share cluster` uses.
-pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let colleague = person::parse(form.get("with")).map_err(|cause| invalid("Colleague", &cause))?;
     let name = format!("{}.{}", request.name_any(), person::encode(&colleague));
     // A change would also apply to the files that were sent earlier, perhaps to someone else with this name.
-    if scope.get::<AccessRequest>(&name).await?.is_some_and(|it| is_current(&it) && refers_to(&it, request)) {
+    if scope.get::<ExtendedAccessRequest>(&name).await?.is_some_and(|it| is_current(&it) && refers_to(&it, request)) {
         let cause = format!("{colleague} already has access. Download its kubeconfig again, or revoke it first.");
         return Err(invalid("Colleague", &cause));
     }
     grant(scope, request, &name, form.access_terms()?).await
 }
 
-fn is_current(access: &AccessRequest) -> bool {
+fn is_current(access: &ExtendedAccessRequest) -> bool {
     access.status.as_ref().is_none_or(|status| status.status != Some(Verdict::Denied))
 }
 
 /// Fails if a new cluster with this name would find the name of its access taken.
 pub(super) async fn check_name(cx: &Context, namespace: &str, name: &str) -> Result<(), Problem> {
-    match cx.fetch::<AccessRequest>(namespace, name).await {
+    match cx.fetch::<ExtendedAccessRequest>(namespace, name).await {
         // The access of an earlier cluster with this name is replaced.
         Ok(access) if access.owner_references().iter().all(|owner| owner.name != name) => {
             Err(invalid("Name", "other access has this name. Choose another, or search for that access and revoke it."))
@@ -78,7 +78,7 @@ pub(super) async fn check_name(cx: &Context, namespace: &str, name: &str) -> Res
     }
 }
 
-pub(super) async fn download(scope: &Scope, request: &AccessRequest) -> Result<Reply, Problem> {
+pub(super) async fn download(scope: &Scope, request: &ExtendedAccessRequest) -> Result<Reply, Problem> {
     let secret = access::fetch_secret(&scope.platform, request, &scope.namespace).await?;
     let name = format!("{}.kubeconfig", request.name_any());
     let expires = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref());

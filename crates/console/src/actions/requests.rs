@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{ClusterRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec};
+use allotment_api::requests::{ExtendedClusterRequest, ExtendedClusterRequestSpec};
 use allotment_client::lifetime::{self, Extension};
 use allotment_client::scope::{Scope, post_params};
 use allotment_client::{request_spec, request_status, snapshots};
@@ -45,9 +45,9 @@ pub(super) async fn preview(console: &Console, cx: &Context, form: &Form) -> Mar
 }
 
 /// Creates only the request.
-pub(super) async fn request(scope: &Scope, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn request(cx: &Context, scope: &Scope, form: &Form) -> Result<Reply, Problem> {
     let (namespace, name) = (form.namespace()?, form.name()?);
-    scope.api::<ClusterRequest>().create(&post_params(), &ClusterRequest::new(name, form.spec()?)).await?;
+    scope.api::<ExtendedClusterRequest>().create(&post_params(), &desired(cx, form, None)?).await?;
     Ok(Reply::message(format!("Requested cluster {name}.")).open(url(&["requests", namespace, name], &[])))
 }
 
@@ -60,7 +60,7 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
         Some(_) => api.replace(name, &post_params(), &desired).await?,
         None => api.create(&post_params(), &desired).await?,
     };
-    let is_pending = |request: &ClusterRequest| verdict(request) == Some(Verdict::Pending);
+    let is_pending = |request: &ExtendedClusterRequest| verdict(request) == Some(Verdict::Pending);
     let request = match request_status::wait(&scope.platform, namespace, name, READY_TIMEOUT, is_pending).await {
         Ok(request) => request,
         Err(_) => cx.fetch(namespace, name).await?,
@@ -75,17 +75,17 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
     Ok(reply.unwrap_or_else(without_access).open(url(&path, &[])))
 }
 
-pub(super) async fn extend(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn extend(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let length = lifetime::parse(form.get("by")).map_err(|cause| invalid("Extend by", &cause))?;
     Ok(Reply::message(lifetime::extend(scope, &request.name_any(), Extension::By(length)).await?))
 }
 
 /// Takes a snapshot, and opens the form that requests its copy.
-pub(super) async fn copy(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn copy(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let (snapshot, source) = (form.object_name("snapshot", "Snapshot name")?, request.name_any());
     snapshots::create(scope, snapshot, &source).await.map_err(|failure| failure.error)?;
     let (from, name) = (format!("{}/{snapshot}", scope.namespace), format!("{source}-copy"));
-    let purposes = request.spec.purposes.join(",");
+    let purposes = request.spec.base.purposes.join(",");
     let query = [("namespace", &*scope.namespace), ("from", &*from), ("name", &*name), ("purpose", &*purposes)];
     Ok(Reply::message(format!("Took snapshot {snapshot}.")).open(url(&["requests", "new"], &query)))
 }
@@ -102,7 +102,7 @@ async fn correctable(cx: &Context, form: &Form) -> Result<Option<ExtendedCluster
         };
     }
     match cx.fetch::<ExtendedClusterRequest>(form.namespace()?, form.name()?).await {
-        Ok(existing) if verdict(&existing.clone().fold()) == Some(Verdict::Denied) => Ok(Some(existing)),
+        Ok(existing) if verdict(&existing) == Some(Verdict::Denied) => Ok(Some(existing)),
         Ok(_) => Err(Problem::Invalid("A cluster with this name exists. Choose another name.".to_owned())),
         Err(Problem::NotFound(_) | Problem::Forbidden(_)) => {
             access::check_name(cx, form.namespace()?, form.name()?).await.map(|()| None)
@@ -130,6 +130,6 @@ fn desired(
 }
 
 /// Returns the verdict for the current spec.
-fn verdict(request: &ClusterRequest) -> Option<Verdict> {
-    request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation)?.status
+fn verdict(request: &ExtendedClusterRequest) -> Option<Verdict> {
+    request.status.as_ref().filter(|status| status.base.observed_generation == request.metadata.generation)?.base.status
 }

@@ -1,7 +1,7 @@
 //! One ClusterRequest: the decision, the cluster that it got, and the access to that cluster.
 
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest};
+use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_api::traits::LOCAL_NODES;
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
@@ -49,7 +49,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let hint =
         if offers_access { "Request access to get a kubeconfig." } else { "Your roles do not let you request access." };
 
-    let notices = notices(cx, &request.clone().fold(), &row.state).await;
+    let notices = notices(cx, &request, &row.state).await;
     let pods = if row.state == "Ready" {
         pods::card(cx, row.runs_pods, &rows).await
     } else {
@@ -107,13 +107,14 @@ async fn list_access(cx: &Context, namespace: &str) -> Result<Objects<AccessRow>
 }
 
 /// Renders what needs the user's attention. For a ready cluster, that is usually nothing.
-async fn notices(cx: &Context, request: &ClusterRequest, state: &str) -> Markup {
-    let Some(status) = request.status.as_ref().filter(|it| it.observed_generation == request.metadata.generation)
+async fn notices(cx: &Context, request: &ExtendedClusterRequest, state: &str) -> Markup {
+    let Some(status) =
+        request.status.as_ref().map(|it| &it.base).filter(|it| it.observed_generation == request.metadata.generation)
     else {
         return ui::notice(Tone::Info, "Waiting for a decision", "The latest spec has not been scheduled yet.");
     };
     if let Some(denial) = Denial::of(status) {
-        return decision::denial(cx, denial, &request.spec, "is").await;
+        return decision::denial(cx, denial, &request.spec.base, "is").await;
     }
     let caveats = CAVEATS
         .into_iter()

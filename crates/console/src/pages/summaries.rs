@@ -4,7 +4,7 @@ use allotment_api::catalog::CloudProfile;
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
 use allotment_api::requests::{
-    AccessRequest, AccessType, Cluster, DeletionPolicy, ExtendedClusterRequest, ObjectRef, Purpose,
+    AccessType, Cluster, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, ObjectRef,
 };
 use allotment_api::traits::TraitEntry;
 use allotment_client::roles;
@@ -78,15 +78,14 @@ impl Cached for RequestRow {
 
     fn from_object(request: ExtendedClusterRequest) -> Self {
         let granted = request.status.as_ref().and_then(|status| status.extensions.granted.clone()).unwrap_or_default();
-        let request = request.fold();
-        let cluster = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+        let cluster = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
         RequestRow {
             uid: request.uid().unwrap_or_default(),
             state: overview::request_state(&request).to_owned(),
-            purposes: request.spec.purposes.clone(),
+            purposes: request.spec.base.purposes.clone(),
             cluster: cluster.map(|cluster| resolve(cluster, request.namespace())),
             created: request.creation_timestamp().map(|time| time.0),
-            deadline: lifetime::deadline(&request),
+            deadline: lifetime::deadline_of(&request.metadata, &request.spec.extensions),
             version: granted.version,
             runs_pods: granted.runs_pods,
             not_granted: RequestSummary::new(request).map(Box::new),
@@ -141,12 +140,12 @@ pub(super) struct AccessRow {
 }
 
 impl Cached for AccessRow {
-    type Object = AccessRequest;
+    type Object = ExtendedAccessRequest;
 
-    fn from_object(access: AccessRequest) -> Self {
+    fn from_object(access: ExtendedAccessRequest) -> Self {
         let annotation = |name: &str| access.annotations().get(name);
         let target = |target: &ObjectRef| resolve(target, access.namespace());
-        let (spec, status) = (&access.spec, access.status.clone().unwrap_or_default());
+        let (spec, status) = (&access.spec.base, access.status.clone().unwrap_or_default());
         let namespaces: Vec<_> = spec.permissions.iter().map(|permission| permission.namespace.clone()).collect();
         // On a shared Cluster, a default role applies in the namespace `PREFIX-default`.
         let prefix = namespaces.iter().flatten().find_map(|namespace| namespace.strip_suffix("default"));
@@ -210,7 +209,7 @@ pub(super) async fn purposes(
     cx: &Context,
     clusters: Option<&Objects<ClusterRow>>,
 ) -> Result<Vec<PurposeSummary>, Problem> {
-    let purposes: Vec<Purpose> = cx.list::<Purpose>().await?.iter().cloned().collect();
+    let purposes: Vec<ExtendedPurpose> = cx.list::<ExtendedPurpose>().await?.iter().cloned().collect();
     let counts = async {
         let clusters = clusters.filter(|clusters| clusters.is_complete)?;
         let counted = ClusterCounts::new(clusters.iter().map(|cluster| &cluster.summary));
@@ -271,7 +270,7 @@ mod tests {
 
     #[test]
     fn expired_access_is_not_shown_as_denied() {
-        let mut access = AccessRequest::new("dev", Default::default());
+        let mut access = ExtendedAccessRequest::new("dev", Default::default());
         access.status = from_value(json!({"status": "Denied", "reason": "Expired", "message": "update"})).unwrap();
         let row = AccessRow::from_object(access);
         assert_eq!((row.state, row.cause), ("Expired", None));

@@ -1,6 +1,6 @@
 //! Finds the namespaces of a user who has no kubeconfig. Kubernetes has no API that lists them.
 
-use allotment_api::requests::ClusterRequest;
+use allotment_api::requests::ExtendedClusterRequest;
 use allotment_api::tenancy::Project;
 use allotment_client::connection::PlatformClient;
 use allotment_client::teams;
@@ -39,7 +39,7 @@ pub(super) async fn check(client: &Client, namespace: &str) -> Result<(), Proble
     list_one(Api::namespaced(client.clone(), namespace)).await
 }
 
-async fn list_one(requests: Api<ClusterRequest>) -> Result<(), Problem> {
+async fn list_one(requests: Api<ExtendedClusterRequest>) -> Result<(), Problem> {
     requests.list(&ListParams::default().limit(1)).await?;
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::{ClusterRequest, RequestExtensions};
+use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_until_ready};
 use allotment_client::kubeconfig_file::{self, is_stdout};
@@ -13,13 +13,13 @@ use allotment_client::merge;
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{access, kind_provider, local_nodes, request_status, requests, simulated_rollouts};
+use allotment_client::{access, kind_provider, local_nodes, request_status, simulated_rollouts};
 use allotment_core::lifetime;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
-use allotment_views::lifetime::describe;
+use allotment_views::lifetime::{deadline, describe};
 use anyhow::bail;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -50,7 +50,8 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
     let request = wait_until_ready(&scope, name, is_submitted).await?;
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
-    let (access, stored) = tokio::join!(ensure_access(&scope, &request, flags), requests::get(&scope, name));
+    let (access, stored) =
+        tokio::join!(ensure_access(&scope, &request, flags), scope.get::<ExtendedClusterRequest>(name));
     let (granted, notes) = access?;
     let path = write_kubeconfig(&scope, &arguments, &granted)?;
 
@@ -83,7 +84,8 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         let extend = format!("allot extend cluster {}", scope.arguments(name));
         note(&format!("It expires {deadline}. To keep it longer, run `{extend}`."));
     }
-    if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored.as_ref().and_then(lifetime::of) {
+    let stored_lifetime = stored.as_ref().and_then(|it| lifetime::parse(it.spec.extensions.lifetime.as_ref()?));
+    if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored_lifetime {
         note("warning: --lifetime applies only to a new cluster, so it has no effect.");
     }
     let release = install(&scope, installation, &request, &granted).await?;
@@ -99,7 +101,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     if let Some(release) = release {
         result["release"] = release;
     }
-    if let Some(deadline) = stored.as_ref().and_then(lifetime::deadline) {
+    if let Some(deadline) = stored.as_ref().and_then(deadline) {
         result["expiresAt"] = json!(deadline);
     }
     output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
@@ -147,7 +149,7 @@ pub(super) async fn submit(
 /// Waits for a granted request's nodes and for access. Also returns the notes about the cluster.
 pub(super) async fn ensure_access(
     scope: &Scope,
-    request: &ClusterRequest,
+    request: &ExtendedClusterRequest,
     flags: &ClusterFlags,
 ) -> Result<(Granted, Vec<String>), Failure> {
     if flags.nodes.is_some() {
@@ -170,7 +172,7 @@ pub(super) async fn ensure_access(
 pub(super) async fn install(
     scope: &Scope,
     installation: Option<Installation>,
-    request: &ClusterRequest,
+    request: &ExtendedClusterRequest,
     granted: &Granted,
 ) -> Result<Option<serde_json::Value>, Failure> {
     let Some(mut installation) = installation else { return Ok(None) };

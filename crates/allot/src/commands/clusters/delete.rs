@@ -1,6 +1,6 @@
 //! `allot delete cluster`: deletes a ClusterRequest with its access, its dedicated Cluster and its kubeconfig.
 
-use allotment_api::requests::ClusterRequest;
+use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::{self, Target};
 use allotment_client::deletion::delete;
 use allotment_client::errors;
@@ -17,7 +17,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     for name in &arguments.names {
-        match scope.get::<ClusterRequest>(name).await? {
+        match scope.get::<ExtendedClusterRequest>(name).await? {
             Some(request) => note(&delete(&scope, &request).await?),
             None => note(&format!("warning: {}", scope.describe_missing(name).await)),
         }

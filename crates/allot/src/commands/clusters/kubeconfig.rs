@@ -1,7 +1,7 @@
 //! `allot get kubeconfig`: prints the kubeconfig that `allot create cluster` wrote, without changing the access.
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_client::access;
 use allotment_client::connection::{self, Target};
 use allotment_client::role_access::{Granted, refers_to};
@@ -18,11 +18,11 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let (scope, name) =
         (Scope::new(platform, arguments.object.namespace.as_deref(), STARTUP_TIMEOUT), &arguments.object.name);
-    let Some(request) = scope.get::<ClusterRequest>(name).await? else {
+    let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else {
         return Err(anyhow!(scope.describe_missing(name).await).into());
     };
     let grant = scope.grant(&request).await?;
-    let access = scope.get::<AccessRequest>(name).await?.filter(|access| refers_to(access, &request));
+    let access = scope.get::<ExtendedAccessRequest>(name).await?.filter(|access| refers_to(access, &request));
     let access = access.with_context(|| {
         format!("cluster {name} has no access yet; run `allot create cluster {}`", scope.arguments(name))
     })?;

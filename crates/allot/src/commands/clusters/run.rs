@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use allotment_api::requests::ClusterRequest;
+use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::Target;
 use allotment_client::creation::wait_with_hint;
 use allotment_client::lifetime::{Extension, extend, limits};
@@ -142,7 +142,7 @@ impl TemporaryCluster {
     async fn delete(&self, signals: &mut StopSignals) -> anyhow::Result<()> {
         let scope = self.scope_for(CLEANUP_TIMEOUT);
         let delete = async {
-            if let Some(request) = scope.get::<ClusterRequest>(&self.name).await? {
+            if let Some(request) = scope.get::<ExtendedClusterRequest>(&self.name).await? {
                 note(&deletion::delete(&scope, &request).await?);
             }
             anyhow::Ok(())

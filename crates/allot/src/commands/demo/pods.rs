@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::ClusterRequest;
+use allotment_api::requests::ExtendedClusterRequest;
 use allotment_api::traits::COMPUTE;
 use allotment_client::access;
 use allotment_client::connection::{self, PlatformClient, Target};
@@ -43,7 +43,7 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
     add_host(&scope, steps).await?;
     let spec = json!({"purposes": ["mcp"], "traits": [{"trait": COMPUTE}]});
     request_cluster(&scope.platform.client, steps, serde_json::from_value(spec)?).await?;
-    let request = &scope.api::<ClusterRequest>().get("build").await?;
+    let request = &scope.api::<ExtendedClusterRequest>().get("build").await?;
     let desired = RoleAccess { name: "build", request, role: None, default_role: Role::ClusterAdmin, ttl: None };
     let kubeconfig = access::text(&desired.ensure(&scope).await?.secret, access_secret::KUBECONFIG)?;
     steps.done("granted access to this virtual cluster, whose Pods run on the host");

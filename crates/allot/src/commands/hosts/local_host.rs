@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::CLUSTERS_NAMESPACE;
-use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, ObjectRef, RequestExtensions};
+use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, ObjectRef, RequestExtensions};
 use allotment_client::creation::{ensure_request, wait_until_ready};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
-use allotment_core::requests::requested_nodes;
 use allotment_processes::nodes::{ProgramImage, load_image};
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Failure;
@@ -36,19 +35,19 @@ pub(super) fn selector() -> String {
 /// Requests the Cluster unless it exists, and waits for its node.
 pub(crate) async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
-    let existing = scope.get::<ClusterRequest>(REQUEST).await?;
+    let existing = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
     let is_foreign = |host: &HostConfig| host.name_any() == NAME && !existing.as_ref().is_some_and(|it| uses(host, it));
     if list_hosts(&scope).await?.iter().any(is_foreign) {
         return Err(
             anyhow!("host {NAME} uses another cluster; to replace it, run `allot host remove {NAME}` first").into()
         );
     }
-    let nodes = existing.and_then(|request| requested_nodes(&request.metadata)).unwrap_or(1);
+    let nodes = existing.and_then(|request| request.spec.extensions.nodes).unwrap_or(1);
     let mut extensions = RequestExtensions::default();
     extensions.nodes = Some(nodes);
     let is_new = ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions, &[]).await?;
     let request = wait_until_ready(&scope, REQUEST, is_new).await?;
-    Ok(request.status.and_then(|status| status.cluster_ref).context("the granted request names no Cluster")?)
+    Ok(request.status.and_then(|status| status.base.cluster_ref).context("the granted request names no Cluster")?)
 }
 
 /// Returns this machine's BusyBox.
@@ -72,8 +71,8 @@ pub(crate) async fn load_busybox(scope: &Scope) -> Result<(), Failure> {
 /// Deletes the Cluster unless a host uses it, and describes the result. Returns `None` if it does not exist.
 pub(super) async fn delete_cluster(scope: &Scope) -> anyhow::Result<Option<String>> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
-    let request = scope.get::<ClusterRequest>(REQUEST).await?;
-    let Some(request) = request.filter(|request| requested_nodes(&request.metadata).is_some()) else { return Ok(None) };
+    let request = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
+    let Some(request) = request.filter(|request| request.spec.extensions.nodes.is_some()) else { return Ok(None) };
     Ok(Some(match list_hosts(&scope).await?.iter().find(|host| uses(host, &request)) {
         Some(host) => {
             format!("Cluster {CLUSTERS_NAMESPACE}/{REQUEST} remains, because host {} uses it.", host.name_any())
@@ -82,8 +81,8 @@ pub(super) async fn delete_cluster(scope: &Scope) -> anyhow::Result<Option<Strin
     }))
 }
 
-fn uses(host: &HostConfig, request: &ClusterRequest) -> bool {
-    let cluster = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
+fn uses(host: &HostConfig, request: &ExtendedClusterRequest) -> bool {
+    let cluster = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
     cluster.is_some() && host.spec.host.cluster_ref.as_ref() == cluster
 }
 
