@@ -73,6 +73,7 @@ impl Policy<'_> {
             findings.forbid(&path.child("containers"), format!("a Pod can have {MAX_CONTAINERS} containers; split it"));
         }
         check_security_context(spec, &path, findings);
+        self.check_resources(spec, &path, findings);
         check_scheduling(spec, &path, findings);
         for (path, container) in CONTAINER_LISTS.iter().flat_map(|list| items(spec, &path, list)) {
             self.check_container(container, &path, findings);
@@ -86,7 +87,12 @@ impl Policy<'_> {
         findings.allow_only(container, path, &[CONTAINER_FIELDS], |_| UNSUPPORTED);
         check_name(container, path, findings);
         check_security_context(container, path, findings);
-        let (resources, path) = (container.field("resources"), path.child("resources"));
+        self.check_resources(container, path, findings);
+    }
+
+    /// Checks the resources of a container, or those of a whole Pod, which can include huge pages.
+    fn check_resources(&self, holder: &Value, path: &Path, findings: &mut Findings) {
+        let (resources, path) = (holder.field("resources"), path.child("resources"));
         findings.allow_only(resources, &path, &[&["limits", "requests"]], |_| UNSUPPORTED);
         for list in ["limits", "requests"] {
             for (name, _) in entries(resources, list).filter(|(name, _)| !BASIC_RESOURCES.contains(name)) {
