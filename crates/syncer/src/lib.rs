@@ -16,6 +16,8 @@ mod provider;
 mod relay;
 mod replica;
 mod settings;
+#[cfg(test)]
+mod strict;
 mod sync;
 mod translate;
 mod webhook_pods;

@@ -19,6 +19,7 @@ use tracing::warn;
 use crate::connections::{Connection, Problem, has_passed};
 use crate::host_namespace::HostNamespace;
 use crate::names::{NAMESPACE_PREFIX, PLATFORM, VirtualCluster, digest};
+use crate::settings::Settings;
 use crate::sync::Leader;
 use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring, platform_rule, port};
 use crate::translate::pod::unprivileged;
@@ -115,19 +116,12 @@ async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wir
         problem => problem,
     };
     host.ensure_access(&connection.settings, &wiring.user).await.map_err(rejected)?;
-    let ports = |numbers: [u16; 2]| numbers.map(|number| port(number, "TCP")).to_vec();
-    let to_target = json!({"to": [{"podSelector": {}}], "ports": (ports([OPEN, DENIED_INGRESS]))});
-    let policies = [
-        ("target", json!({"policyTypes": ["Ingress"], "ingress": [{"ports": (ports([OPEN, DENIED_EGRESS]))}]})),
-        ("client", json!({"policyTypes": ["Egress"], "egress": [to_target, (platform_rule(wiring))]})),
-    ];
-    for (name, mut spec) in policies {
-        spec.set("podSelector.matchLabels.probe", name);
-        let mut policy = host.cluster.object(name);
-        policy.set("spec", spec);
+    for policy in policies(host.cluster, wiring) {
         host.create(Kind::NetworkPolicy, policy).await.map_err(rejected)?;
     }
-    host.create(Kind::Pod, pod(host.cluster, connection, "target", TARGET_SCRIPT, &[])).await.map_err(rejected)?;
+    host.create(Kind::Pod, pod(host.cluster, &connection.settings, "target", TARGET_SCRIPT, &[]))
+        .await
+        .map_err(rejected)?;
     let target = wait(host, "target", |pod| pod.has("status.podIP")).await?;
     let was_isolated = has_passed(&connection.config, HostCondition::NetworkIsolated);
     let timeout = if was_isolated { ISOLATED_POLICY_TIMEOUT } else { POLICY_TIMEOUT };
@@ -137,7 +131,7 @@ async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wir
         ("PLATFORM_IP", wiring.platform.ip().to_string()),
         ("PLATFORM_PORT", wiring.platform.port().to_string()),
     ];
-    host.create(Kind::Pod, pod(host.cluster, connection, "client", CLIENT_SCRIPT, &variables))
+    host.create(Kind::Pod, pod(host.cluster, &connection.settings, "client", CLIENT_SCRIPT, &variables))
         .await
         .map_err(rejected)?;
     let client = wait(host, "client", is_finished).await?;
@@ -150,7 +144,22 @@ async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wir
     }
 }
 
-fn pod(cluster: &VirtualCluster, host: &Connection, name: &str, script: &str, variables: &[(&str, String)]) -> Value {
+fn policies(cluster: &VirtualCluster, wiring: &Wiring) -> [Value; 2] {
+    let ports = |numbers: [u16; 2]| numbers.map(|number| port(number, "TCP")).to_vec();
+    let to_target = json!({"to": [{"podSelector": {}}], "ports": (ports([OPEN, DENIED_INGRESS]))});
+    let policies = [
+        ("target", json!({"policyTypes": ["Ingress"], "ingress": [{"ports": (ports([OPEN, DENIED_EGRESS]))}]})),
+        ("client", json!({"policyTypes": ["Egress"], "egress": [to_target, (platform_rule(wiring))]})),
+    ];
+    policies.map(|(name, mut spec)| {
+        spec.set("podSelector.matchLabels.probe", name);
+        let mut policy = cluster.object(name);
+        policy.set("spec", spec);
+        policy
+    })
+}
+
+fn pod(cluster: &VirtualCluster, settings: &Settings, name: &str, script: &str, variables: &[(&str, String)]) -> Value {
     let env: Vec<Value> =
         variables.iter().map(|(name, value)| json!({"name": (*name), "value": (value.as_str())})).collect();
     let mut pod = cluster.object(name);
@@ -162,17 +171,17 @@ fn pod(cluster: &VirtualCluster, host: &Connection, name: &str, script: &str, va
         "restartPolicy": "Never",
         "activeDeadlineSeconds": 600_i64,
         "terminationGracePeriodSeconds": 1_i64,
-        "tolerations": (host.settings.tolerations.clone()),
+        "tolerations": (settings.tolerations.clone()),
         "containers": [{
             "name": "probe",
-            "image": (host.settings.busybox_image.as_str()),
+            "image": (settings.busybox_image.as_str()),
             "command": ["busybox", "sh", "-c", script],
             "env": env,
             "resources": {"requests": {"cpu": "10m", "memory": "8Mi"}, "limits": {"memory": "32Mi"}},
             "securityContext": (unprivileged()),
         }],
     });
-    place(&mut spec, &host.settings);
+    place(&mut spec, settings);
     pod.set("spec", spec);
     pod
 }
@@ -242,10 +251,24 @@ fn failed(message: String) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::strict::strict;
+    use crate::translate::tests::{cluster, settings, wiring};
+
+    #[test]
+    fn each_policy_selects_its_pod() {
+        for policy in policies(&cluster(), &wiring()).map(|policy| strict(Kind::NetworkPolicy, policy)) {
+            let (name, variables) = (policy.text("metadata.name"), [("A", "b".to_owned())]);
+            let pod = strict(Kind::Pod, pod(&cluster(), &settings(""), name, "true", &variables));
+            assert_eq!(
+                [policy.text("spec.podSelector.matchLabels.probe"), pod.text("metadata.labels.probe")],
+                [name; 2]
+            );
+        }
+    }
 
     #[test]
     fn counts_a_denied_connection_only_if_the_open_port_works() {
-        let wiring = crate::translate::tests::wiring();
+        let wiring = wiring();
         let check = |report: &str| {
             let Findings { reachable, isolated, .. } = interpret(report, &wiring);
             [reachable, isolated].map(|result| result.err().map_or(HostReason::Passed, |problem| problem.reason))

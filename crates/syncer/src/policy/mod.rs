@@ -24,6 +24,9 @@ const MAX_OBJECT_BYTES: usize = 256 << 10;
 pub(crate) struct Findings {
     pub(crate) errors: Vec<FieldError>,
     pub(crate) warnings: Vec<String>,
+    /// The code that reported each error. A test requires a rejected case for each call of `forbid` and `allow_only`.
+    #[cfg(test)]
+    rules: Vec<&'static std::panic::Location<'static>>,
 }
 
 /// The rules of one cluster.
@@ -100,8 +103,11 @@ impl Findings {
         (!errors.is_empty()).then(|| errors.join("; "))
     }
 
+    #[cfg_attr(test, track_caller)]
     fn forbid(&mut self, path: &Path, detail: impl Into<String>) {
         self.errors.push(FieldError::forbidden(path, detail));
+        #[cfg(test)]
+        self.rules.push(std::panic::Location::caller());
     }
 
     fn warn(&mut self, path: &Path, detail: &str) {
@@ -109,6 +115,7 @@ impl Findings {
     }
 
     /// Rejects the fields of `object` that are set and are in none of the lists. `reason` explains a rejected field.
+    #[cfg_attr(test, track_caller)]
     fn allow_only(&mut self, object: &Value, path: &Path, lists: &[&[&str]], reason: fn(&str) -> &'static str) {
         for (field, _) in entries(object, "").filter(|(_, value)| !is_unset(value)) {
             if !lists.iter().any(|list| list.contains(&field)) {

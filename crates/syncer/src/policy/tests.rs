@@ -1,42 +1,112 @@
 //! Tests in which a tenant tries each setting that could affect the host or another tenant.
 
+use std::collections::BTreeSet;
+use std::fs;
+
+use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind};
 
-use super::Policy;
-use crate::translate::tests::{cluster, object, settings};
+use super::{Findings, Policy};
+use crate::translate::tests::{cluster, object, parse, settings};
 
 const INGRESS: &str = "ingress: {classes: [public], domain: apps.example.com, namespaces: [ingress]}";
 
-/// Checks the paths of the findings. Those of warnings start with `~`.
-#[track_caller]
-fn check_with(config: &str, kind: Kind, fields: &str, expected: &[&str]) {
-    let classes = ["standard".to_owned()];
-    let policy = Policy { cluster: &cluster(), settings: &settings(config), storage_classes: Some(&classes) };
-    let findings = policy.check(kind, &object(fields));
-    let warnings = findings.warnings.iter().map(|warning| format!("~{}", warning.split(':').next().unwrap()));
-    let paths: Vec<String> = findings.errors.iter().map(|error| error.path.to_string()).chain(warnings).collect();
-    assert_eq!(paths, expected, "{fields}");
-}
-
-#[track_caller]
-fn check(kind: Kind, spec: &str, expected: &[&str]) {
-    check_with(INGRESS, kind, &format!("spec: {{{spec}}}"), expected);
-}
+const GROUPS: &[fn(&mut Cases)] = &[
+    pods,
+    fields_of_later_versions,
+    large_objects,
+    volumes,
+    extended_resources_need_a_quota,
+    no_pod_runs_beside_the_platforms_identities,
+    templates,
+    services,
+    claims,
+    ingresses,
+    network_policies_warn,
+];
 
 #[test]
-fn pods() {
-    let pod = |spec: &str, expected: &[&str]| check(Kind::Pod, spec, expected);
-    pod("containers: [{name: a, image: b}], hostNetwork: false, schedulerName: default-scheduler, nodeName: n", &[]);
+fn cases_get_their_findings_and_every_rule_rejects_one() {
+    let mut cases = Cases::default();
+    GROUPS.iter().for_each(|group| group(&mut cases));
+    let rules = rules();
+    let untested: Vec<_> = rules.difference(&cases.applied_rules).collect();
+    assert!(untested.is_empty(), "add a case that each of these rules rejects: {untested:?}");
+    assert_eq!(rules, cases.applied_rules, "the search for rules misses some");
+}
+
+/// Returns `FILE:LINE` of each call that can reject an object.
+fn rules() -> BTreeSet<String> {
+    let is_rule = |line: &str| {
+        [".forbid(", ".allow_only("].iter().any(|call| line.contains(call)) && !line.contains("self.forbid(")
+    };
+    let mut rules = BTreeSet::new();
+    let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/policy")).unwrap().map(Result::unwrap);
+    for file in files.filter(|file| file.file_name() != "tests.rs") {
+        let text = fs::read_to_string(file.path()).unwrap();
+        let calls = text.lines().zip(1..).filter(|(line, _)| is_rule(line));
+        rules.extend(calls.map(|(_, number)| format!("{}:{number}", file.file_name().display())));
+    }
+    rules
+}
+
+/// Checks cases, and records the rules that reject them.
+#[derive(Default)]
+struct Cases {
+    applied_rules: BTreeSet<String>,
+}
+
+impl Cases {
+    #[track_caller]
+    fn check(&mut self, kind: Kind, spec: &str, expected: &[&str]) {
+        self.check_with(INGRESS, kind, &format!("spec: {{{spec}}}"), expected);
+    }
+
+    #[track_caller]
+    fn check_with(&mut self, config: &str, kind: Kind, fields: &str, expected: &[&str]) {
+        self.check_object(config, Some(&["standard".to_owned()]), kind, &object(kind, fields), expected);
+    }
+
+    /// Checks the paths of the findings. Those of warnings start with `~`.
+    #[track_caller]
+    fn check_object(
+        &mut self,
+        config: &str,
+        storage_classes: Option<&[String]>,
+        kind: Kind,
+        object: &Value,
+        expected: &[&str],
+    ) -> Findings {
+        let findings = Policy { cluster: &cluster(), settings: &settings(config), storage_classes }.check(kind, object);
+        let warnings = findings.warnings.iter().map(|warning| format!("~{}", warning.split(':').next().unwrap()));
+        let paths: Vec<String> = findings.errors.iter().map(|error| error.path.to_string()).chain(warnings).collect();
+        assert_eq!(paths, expected, "{object}");
+        for rule in &findings.rules {
+            self.applied_rules.insert(format!("{}:{}", rule.file().rsplit('/').next().unwrap(), rule.line()));
+        }
+        findings
+    }
+}
+
+fn pods(cases: &mut Cases) {
+    let mut pod = |spec: &str, expected: &[&str]| cases.check(Kind::Pod, spec, expected);
+    pod("containers: [{name: a, image: b}], hostNetwork: false, schedulerName: default-scheduler, nodeName: n1", &[]);
     pod("containers: [{name: a, securityContext: {privileged: true}}]", &["spec"]);
     pod("containers: [{name: a, ports: [{containerPort: 80, hostPort: 80}]}]", &["spec"]);
     pod("ephemeralContainers: [{name: a, securityContext: {capabilities: {add: [SYS_ADMIN]}}}]", &["spec"]);
     pod("hostPID: true", &["spec", "spec.hostPID"]);
+    pod("hostIPC: true", &["spec", "spec.hostIPC"]);
+    pod("hostNetwork: true", &["spec", "spec.hostNetwork"]);
+    pod("overhead: {cpu: '1'}", &["spec.overhead"]);
     pod("runtimeClassName: runc", &["spec.runtimeClassName"]);
     pod("schedulerName: mine", &["spec.schedulerName"]);
     pod("resourceClaims: [{name: gpu}]", &["spec.resourceClaims"]);
-    pod("futureField: {a: b}", &["spec.futureField"]);
-    pod("containers: [{name: a, futureField: 1}]", &["spec.containers[0].futureField"]);
     pod("containers: [{name: allot-hosts}]", &["spec.containers[0].name"]);
+    pod("volumes: [{name: allot-hosts, emptyDir: {}}]", &["spec.volumes[0].name"]);
+    pod("containers: [{name: a, resources: {claims: [{name: gpu}]}}]", &["spec.containers[0].resources.claims"]);
+    let windows = "securityContext: {windowsOptions: {gmsaCredentialSpecName: a}}";
+    pod(windows, &["spec.securityContext.windowsOptions"]);
+    pod(&format!("initContainers: [{{{windows}}}]"), &["spec.initContainers[0].securityContext.windowsOptions"]);
     pod("terminationGracePeriodSeconds: 86400", &["spec.terminationGracePeriodSeconds"]);
     pod("priorityClassName: system-node-critical, priority: 2000001000", &["~spec.priorityClassName"]);
     pod(
@@ -48,19 +118,37 @@ fn pods() {
         "affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{namespaceSelector: {matchLabels: {a: b}}}]}}",
         &[term],
     );
-    check_with("podSecurity: restricted", Kind::Pod, "spec: {containers: [{name: a}]}", &["spec"]);
+    let list = "preferredDuringSchedulingIgnoredDuringExecution";
+    let term = "{podAffinityTerm: {namespaceSelector: {matchExpressions: [{key: a, operator: Exists}]}}}";
+    pod(
+        &format!("affinity: {{podAntiAffinity: {{{list}: [{term}]}}}}"),
+        &[&format!("spec.affinity.podAntiAffinity.{list}[0].podAffinityTerm.namespaceSelector")],
+    );
+    cases.check_with("podSecurity: restricted", Kind::Pod, "spec: {containers: [{name: a}]}", &["spec"]);
 }
 
-#[test]
-fn large_objects() {
-    check(Kind::Pod, &format!("containers: [{}]", "{name: a},".repeat(101)), &["spec.containers"]);
-    check(Kind::Job, &format!("template: {{metadata: {{annotations: {{a: {}}}}}}}", "x".repeat(256 << 10)), &["spec"]);
+fn fields_of_later_versions(cases: &mut Cases) {
+    for (pod, path) in [
+        ("{spec: {futureField: {a: b}}}", "spec.futureField"),
+        ("{spec: {containers: [{name: a, futureField: 1}]}}", "spec.containers[0].futureField"),
+    ] {
+        cases.check_object("", None, Kind::Pod, &parse(pod), &[path]);
+    }
 }
 
-#[test]
-fn volumes() {
-    let volume =
-        |source: &str, expected: &[&str]| check(Kind::Pod, &format!("volumes: [{{name: v, {source}}}]"), expected);
+fn large_objects(cases: &mut Cases) {
+    cases.check(Kind::Pod, &format!("containers: [{}]", "{name: a},".repeat(101)), &["spec.containers"]);
+    cases.check(
+        Kind::Job,
+        &format!("template: {{metadata: {{annotations: {{a: {}}}}}}}", "x".repeat(256 << 10)),
+        &["spec"],
+    );
+}
+
+fn volumes(cases: &mut Cases) {
+    let mut volume = |source: &str, expected: &[&str]| {
+        cases.check(Kind::Pod, &format!("volumes: [{{name: v, {source}}}]"), expected)
+    };
     volume("emptyDir: {}", &[]);
     volume("hostPath: {path: /}", &["spec", "spec.volumes[0].hostPath"]);
     volume("csi: {driver: d}", &["spec.volumes[0].csi"]);
@@ -73,70 +161,73 @@ fn volumes() {
     volume("ephemeral: {volumeClaimTemplate: {spec: {storageClassName: private}}}", &[class]);
 }
 
-#[test]
-fn extended_resources_need_a_quota() {
+fn extended_resources_need_a_quota(cases: &mut Cases) {
     let spec = "spec: {containers: [{name: a, resources: {limits: {example.com/gpu: 1, cpu: 1}}}]}";
-    check_with("", Kind::Pod, spec, &["spec.containers[0].resources.limits[example.com/gpu]"]);
-    check_with("quota: {requests.example.com/gpu: 2}", Kind::Pod, spec, &[]);
+    cases.check_with("", Kind::Pod, spec, &["spec.containers[0].resources.limits[example.com/gpu]"]);
+    cases.check_with("quota: {requests.example.com/gpu: 2}", Kind::Pod, spec, &[]);
+    let spec = "spec: {resources: {limits: {hugepages-2Mi: 1Gi, memory: 1Gi}}}";
+    cases.check_with("", Kind::Pod, spec, &["spec.resources.limits[hugepages-2Mi]"]);
+    cases.check_with("quota: {requests.hugepages-2Mi: 1Gi}", Kind::Pod, spec, &[]);
 }
 
-#[test]
-fn no_pod_runs_beside_the_platforms_identities() {
-    let mut pod = object("spec: {}").to_value();
+fn no_pod_runs_beside_the_platforms_identities(cases: &mut Cases) {
+    let mut pod = object(Kind::Pod, "spec: {}").to_value();
     pod.set("metadata.namespace", "allot-access");
-    let findings =
-        Policy { cluster: &cluster(), settings: &settings(""), storage_classes: None }.check(Kind::Pod, &pod);
+    let findings = cases.check_object("", None, Kind::Pod, &pod, &["metadata.namespace"]);
     assert!(findings.message().unwrap().starts_with("metadata.namespace: Forbidden: no Pod can run in allot-access"));
 }
 
-#[test]
-fn templates() {
-    check(Kind::Deployment, "template: {spec: {runtimeClassName: r}}", &["spec.template.spec.runtimeClassName"]);
+fn templates(cases: &mut Cases) {
+    for kind in
+        [Kind::DaemonSet, Kind::Deployment, Kind::Job, Kind::ReplicaSet, Kind::ReplicationController, Kind::StatefulSet]
+    {
+        cases.check(kind, "template: {spec: {runtimeClassName: r}}", &["spec.template.spec.runtimeClassName"]);
+    }
     let path = "spec.jobTemplate.spec.template.spec.runtimeClassName";
-    check(Kind::CronJob, "jobTemplate: {spec: {template: {spec: {runtimeClassName: r}}}}", &[path]);
-    check(
+    cases.check(Kind::CronJob, "jobTemplate: {spec: {template: {spec: {runtimeClassName: r}}}}", &[path]);
+    cases.check(
         Kind::StatefulSet,
         "volumeClaimTemplates: [{spec: {volumeName: v}}]",
         &["spec.volumeClaimTemplates[0].spec.volumeName"],
     );
 }
 
-#[test]
-fn services() {
-    let service = |spec: &str, expected: &[&str]| check(Kind::Service, spec, expected);
+fn services(cases: &mut Cases) {
+    let mut service = |spec: &str, expected: &[&str]| cases.check(Kind::Service, spec, expected);
     service("type: ClusterIP, selector: {a: b}, ports: [{port: 80}]", &[]);
     service("type: ExternalName, externalName: example.com", &[]);
     service("type: NodePort", &["spec.type"]);
-    let exposed = |fields: &str, expected: &[&str]| {
-        check_with("quota: {services.loadbalancers: 1}", Kind::Service, fields, expected);
-    };
-    exposed("spec: {type: NodePort, selector: {a: b}}", &["spec.type"]);
-    exposed("spec: {type: LoadBalancer, selector: {a: b}, externalTrafficPolicy: Local}", &[]);
-    exposed("spec: {type: LoadBalancer, loadBalancerIP: 192.0.2.1}", &["spec.selector", "spec.loadBalancerIP"]);
-    exposed(
-        "metadata: {annotations: {a: b}}, spec: {type: LoadBalancer, selector: {a: b}}",
-        &["~metadata.annotations[a]"],
-    );
     service("type: LoadBalancer", &["spec.type"]);
     service("selector: {a: b}, externalIPs: [192.0.2.1]", &["spec.externalIPs"]);
     service("type: ClusterIP", &["~spec.selector"]);
     service("type: ClusterIP, clusterIP: None", &[]);
+    let mut exposed = |fields: &str, expected: &[&str]| {
+        cases.check_with("quota: {services.loadbalancers: 1}", Kind::Service, fields, expected);
+    };
+    exposed("spec: {type: NodePort, selector: {a: b}}", &["spec.type"]);
+    exposed("spec: {type: LoadBalancer, selector: {a: b}, externalTrafficPolicy: Local}", &[]);
+    exposed("spec: {type: LoadBalancer, loadBalancerIP: 192.0.2.1}", &["spec.selector", "spec.loadBalancerIP"]);
+    exposed("spec: {type: LoadBalancer, selector: {a: b}, loadBalancerClass: c}", &["spec.loadBalancerClass"]);
+    exposed(
+        "metadata: {annotations: {a: b}}, spec: {type: LoadBalancer, selector: {a: b}}",
+        &["~metadata.annotations[a]"],
+    );
 }
 
-#[test]
-fn claims() {
-    let claim = |spec: &str, expected: &[&str]| check(Kind::PersistentVolumeClaim, spec, expected);
+fn claims(cases: &mut Cases) {
+    let mut claim = |spec: &str, expected: &[&str]| cases.check(Kind::PersistentVolumeClaim, spec, expected);
     claim("storageClassName: standard, accessModes: [ReadWriteOnce]", &[]);
     claim("storageClassName: private", &["spec.storageClassName"]);
     claim("storageClassName: ''", &["spec.storageClassName"]);
     claim("volumeName: neighbor", &["spec.volumeName"]);
     claim("selector: {}", &["spec.selector"]);
     claim("dataSourceRef: {name: a, namespace: b}", &["spec.dataSourceRef"]);
+    let kind = Kind::PersistentVolumeClaim;
+    cases.check_object("", Some(&[]), kind, &object(kind, "spec: {}"), &["spec.storageClassName"]);
 }
 
-#[test]
-fn ingresses() {
-    let ingress = |spec: &str, expected: &[&str]| check(Kind::Ingress, spec, expected);
+fn ingresses(cases: &mut Cases) {
+    let mut ingress = |spec: &str, expected: &[&str]| cases.check(Kind::Ingress, spec, expected);
     let own = "dev-0123.apps.example.com";
     ingress(&format!("rules: [{{host: {own}}}, {{host: '*.{own}'}}], tls: [{{hosts: [a.{own}]}}]"), &[]);
     for other in ["''", "'*.apps.example.com'", "xdev-0123.apps.example.com", "example.org"] {
@@ -151,11 +242,14 @@ fn ingresses() {
     ingress(&route("path: '/a; b'"), &["spec.rules[0].http.paths[0].path"]);
     ingress(&route("backend: {resource: {name: a}}"), &["spec.rules[0].http.paths[0].backend.resource"]);
     let annotated = "metadata: {annotations: {example.com/snippet: x, meta.helm.sh/release-name: r}}";
-    check_with(INGRESS, Kind::Ingress, annotated, &["~metadata.annotations[example.com/snippet]"]);
-    check_with("", Kind::Ingress, "spec: {}", &["spec"]);
+    cases.check_with(INGRESS, Kind::Ingress, annotated, &["~metadata.annotations[example.com/snippet]"]);
+    cases.check_with("", Kind::Ingress, "spec: {}", &["spec"]);
 }
 
-#[test]
-fn network_policies_warn() {
-    check(Kind::NetworkPolicy, "podSelector: {}", &["~a virtual cluster does not enforce its own NetworkPolicies"]);
+fn network_policies_warn(cases: &mut Cases) {
+    cases.check(
+        Kind::NetworkPolicy,
+        "podSelector: {}",
+        &["~a virtual cluster does not enforce its own NetworkPolicies"],
+    );
 }

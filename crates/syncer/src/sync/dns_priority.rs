@@ -121,7 +121,7 @@ mod tests {
             ("quota: {limits.memory: 2Gi}", "containers: [{}, {}, {}, {}]", false),
             ("runtimeClassName: kata", "containers: [{}]", false),
         ] {
-            let pod = object(&format!("spec: {{{spec}}}"));
+            let pod = object(Kind::Pod, &format!("spec: {{{spec}}}"));
             assert_eq!(leaves_room_for_dns(&pod, &settings(config)), expected, "{config}; {spec}");
         }
     }

@@ -26,6 +26,7 @@ use tower::ServiceExt as _;
 
 use super::*;
 use crate::replica::Directory;
+use crate::strict;
 use crate::translate::tests::{cluster, wiring};
 
 /// The rate at which kube-controller-manager creates or deletes Pods by default.
@@ -106,7 +107,7 @@ fn client(server: &ApiServer, id: &str, deny: impl Fn(&Request<Body>) -> Option<
         request.extensions_mut().insert(ConnectionTenant(tenant.clone()));
         request.extensions_mut().insert(UserInfo::in_process("system:test", &[GROUP_MASTERS]));
         async move {
-            let Some(message) = denial else { return service.oneshot(request).await };
+            let Some(message) = denial else { return service.oneshot(request).await.inspect(strict::record) };
             let status = json!({"kind": "Status", "status": "Failure", "code": 403_i64, "message": message});
             Ok::<_, Infallible>(Response::builder().status(403).body(ResponseBody::full(status.to_vec())).unwrap())
         }
@@ -135,6 +136,12 @@ struct Fixture {
     server: ApiServer,
     syncer: Arc<Syncer>,
     traffic: Arc<Mutex<Traffic>>,
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        strict::assert_no_dropped_fields();
+    }
 }
 
 fn namespace(id: &str) -> String {
@@ -577,4 +584,11 @@ async fn first_pod_waits_for_coredns_only_if_it_could_take_its_quota() {
             "{pods} Pods, {cpu} CPUs"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "the API server dropped fields")]
+async fn write_of_an_unknown_field_fails_the_test() {
+    let namespace = json!({"metadata": {"name": "a"}, "labels": {}});
+    Fixture::without_clusters(1 << 30, "1").await.api("host").create(Kind::Namespace, namespace).await.unwrap();
 }

@@ -294,7 +294,9 @@ mod tests {
 
     #[test]
     fn rejected_pod_does_not_wake_itself() {
-        let quota = |hard: &str, used: &str| object(&format!("status: {{hard: {{pods: '{hard}'}}, used: {{{used}}}}}"));
+        let quota = |hard: &str, used: &str| {
+            object(Kind::ResourceQuota, &format!("status: {{hard: {{pods: '{hard}'}}, used: {{{used}}}}}"))
+        };
         let before = quota("2", "requests.cpu: '1', secrets: '3'");
         assert!(!has_more_room(&before, &quota("2", "requests.cpu: '1', secrets: '2'")));
         assert!(!has_more_room(&before, &quota("2", "requests.cpu: 1500m, secrets: '3'")));

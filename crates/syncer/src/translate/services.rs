@@ -151,18 +151,23 @@ fn slice_of(cluster: &VirtualCluster, service: &Source, pod: &Object) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::strict::strict;
     use crate::translate::tests::{cluster, object};
 
     #[test]
     fn endpoints_lead_only_to_running_pods_of_the_cluster() {
         let pod = |name: &str, address: &str, phase: &str| {
-            Object::new(json!({"metadata": {"name": name, "uid": name}, "status": {"podIP": address, "phase": phase}}))
+            let status = json!({"podIP": address, "phase": phase});
+            Object::new(strict(Kind::Pod, json!({"metadata": {"name": name, "uid": name}, "status": status})))
         };
         let slice = |service: &str, port: &str, endpoints: &str| {
             let metadata = format!("namespace: shop, labels: {{{SERVICE_NAME}: {service}}}");
-            object(&format!(
-                "metadata: {{{metadata}}}, addressType: IPv4, ports: [{{name: {port}}}], endpoints: [{endpoints}]"
-            ))
+            object(
+                Kind::EndpointSlice,
+                &format!(
+                    "metadata: {{{metadata}}}, addressType: IPv4, ports: [{{name: {port}}}], endpoints: [{endpoints}]"
+                ),
+            )
         };
         let pods = [pod("a", "10.0.0.1", "Running"), pod("b", "10.0.0.2", "Failed"), pod("c", "10.0.0.3", "Running")];
         let pods: Vec<Object> = pods.iter().filter_map(backend).collect();
@@ -173,6 +178,7 @@ mod tests {
         ];
         let db = Source::new(Kind::Service, "shop", "db");
         let [copy] = &endpoints(&cluster(), std::slice::from_ref(&db), &slices, &pods)[..] else { panic!("one slice") };
+        let copy = strict(Kind::EndpointSlice, copy.clone());
         assert_eq!(copy.list("endpoints")[0].field("addresses"), &json!(["10.0.0.1"]));
         assert_eq!(copy.field("ports"), &json!([{"name": "sql"}, {"name": "admin"}]));
         assert_eq!(copy.list("metadata.ownerReferences")[0].text("name"), "a");
@@ -181,13 +187,15 @@ mod tests {
 
     #[test]
     fn host_allocates_only_the_new_node_ports() {
-        let old = object("spec: {ports: [{nodePort: 30001}]}");
-        let new = object("spec: {ports: [{nodePort: 30002}, {nodePort: 30001}], healthCheckNodePort: 30003}");
+        let old = object(Kind::Service, "spec: {ports: [{nodePort: 30001}]}");
+        let new =
+            object(Kind::Service, "spec: {ports: [{nodePort: 30002}, {nodePort: 30001}], healthCheckNodePort: 30003}");
         let added = new_node_ports(&new, &old);
         let (mut request, mut stored) = (new.to_value(), new.to_value());
         replace_node_ports(&mut request, &added, &Value::Null);
         assert_eq!(request.field("spec"), &json!({"ports": [{}, {"nodePort": 30001_i64}]}));
-        let host = object("spec: {ports: [{nodePort: 31000}, {nodePort: 30001}], healthCheckNodePort: 32000}");
+        let host =
+            object(Kind::Service, "spec: {ports: [{nodePort: 31000}, {nodePort: 30001}], healthCheckNodePort: 32000}");
         replace_node_ports(&mut stored, &added, &host);
         assert_eq!(stored.field("spec"), host.field("spec"));
     }
@@ -196,11 +204,14 @@ mod tests {
     fn exposure_opens_only_the_target_ports_of_the_selected_pods() {
         let policy = |spec: &str| {
             let ports = "ports: [{port: 80, targetPort: http, protocol: TCP}]";
-            exposure(&cluster(), &object(&format!("metadata: {{namespace: shop}}, spec: {{{ports}, {spec}}}")))
+            exposure(
+                &cluster(),
+                &object(Kind::Service, &format!("metadata: {{namespace: shop}}, spec: {{{ports}, {spec}}}")),
+            )
         };
         assert_eq!(policy("type: ClusterIP, selector: {app: web}"), None);
         assert_eq!(policy("type: NodePort"), None);
-        let policy = policy("type: LoadBalancer, selector: {app: web}").unwrap();
+        let policy = strict(Kind::NetworkPolicy, policy("type: LoadBalancer, selector: {app: web}").unwrap());
         assert_eq!(policy.field("spec.ingress"), &json!([{"ports": [{"port": "http", "protocol": "TCP"}]}]));
         assert_eq!(entries(&policy, "spec.podSelector.matchLabels").count(), 2);
     }

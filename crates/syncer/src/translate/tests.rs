@@ -10,9 +10,10 @@ use allotment_workloads::{Fields as _, Kind, Object};
 use super::environment::Network;
 use super::namespace::{self, Wiring};
 use super::pod::{Inputs, References, host_pod};
-use super::{entries, mirror, objects, status, update};
+use super::{dns, entries, mirror, objects, status, update};
 use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
 use crate::settings::Settings;
+use crate::strict::strict;
 
 pub(crate) fn cluster() -> VirtualCluster {
     VirtualCluster {
@@ -40,22 +41,27 @@ pub(crate) fn parse(text: &str) -> Value {
     yaml::parse_stream(text).unwrap().remove(0).value
 }
 
-/// Returns the object `shop/web` with these fields.
-pub(crate) fn object(fields: &str) -> Object {
+/// Returns the object `shop/web` with these fields, which the kind must have.
+#[track_caller]
+pub(crate) fn object(kind: Kind, fields: &str) -> Object {
     let mut object = parse(&format!("{{{fields}}}"));
     for (field, value) in [("name", "web"), ("namespace", "shop"), ("uid", "web-uid")] {
         object.field_mut("metadata").set(field, value);
     }
-    Object::new(object)
+    Object::new(strict(kind, object))
 }
 
 fn translate_with(pod: &Object, settings: &Settings, services: &[Object]) -> Value {
     let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services };
-    host_pod(pod, &Inputs { cluster: &cluster(), settings, network }).unwrap()
+    strict(Kind::Pod, host_pod(pod, &Inputs { cluster: &cluster(), settings, network }).unwrap())
 }
 
 fn translate(fields: &str) -> Value {
-    translate_with(&object(fields), &settings(""), &[])
+    translate_with(&object(Kind::Pod, fields), &settings(""), &[])
+}
+
+fn strict_status(status: Value) -> Value {
+    strict(Kind::Pod, json!({"status": status})).take("status")
 }
 
 fn host_name(kind: Kind, name: &str) -> String {
@@ -66,7 +72,7 @@ fn host_name(kind: Kind, name: &str) -> String {
 fn pod_gets_no_host_credential_and_no_tenant_metadata() {
     let pod = translate(
         "metadata: {labels: {sidecar.istio.io/inject: 'true'}, annotations: {iam.amazonaws.com/role: admin},
-           finalizers: [example.com/hold], ownerReferences: [{kind: Node, name: n}]},
+           finalizers: [example.com/hold], ownerReferences: [{kind: Node, name: n1}]},
          spec: {serviceAccountName: builder, priority: 1000, containers: [{name: main}]}",
     );
     let keys = ["metadata.labels", "metadata.annotations"].into_iter().flat_map(|path| entries(&pod, path));
@@ -80,6 +86,7 @@ fn pod_gets_no_host_credential_and_no_tenant_metadata() {
 #[test]
 fn renames_every_reference_and_moves_tokens_to_a_secret() {
     let source = object(
+        Kind::Pod,
         "spec: {imagePullSecrets: [{name: pull}],
           initContainers: [{name: init, envFrom: [{configMapRef: {name: a}}, {secretRef: {name: b}}]}],
           containers: [{name: main, env: [{name: C, valueFrom: {configMapKeyRef: {name: c}}}]}],
@@ -126,9 +133,10 @@ fn downward_api_shows_the_tenants_values() {
 
 #[test]
 fn service_variables_yield_to_the_containers_own() {
-    let services = [object("spec: {clusterIP: 10.96.3.4, ports: [{name: http-alt, port: 80, protocol: TCP}]}")];
+    let services =
+        [object(Kind::Service, "spec: {clusterIP: 10.96.3.4, ports: [{name: http-alt, port: 80, protocol: TCP}]}")];
     let variables = |spec: &str| {
-        let pod = translate_with(&object(&format!("spec: {{{spec}}}")), &settings(""), &services);
+        let pod = translate_with(&object(Kind::Pod, &format!("spec: {{{spec}}}")), &settings(""), &services);
         let env = pod.list("spec.containers")[0].list("env").iter();
         env.map(|it| format!("{}={}", it.text("name"), it.text("value"))).collect::<Vec<_>>()
     };
@@ -148,10 +156,10 @@ fn service_variables_yield_to_the_containers_own() {
 
 #[test]
 fn service_variables_have_a_limit() {
-    let services = vec![object("spec: {clusterIP: 10.96.3.4, ports: [{port: 80}]}"); 501];
+    let services = vec![object(Kind::Service, "spec: {clusterIP: 10.96.3.4, ports: [{port: 80}]}"); 501];
     let fits = |spec: &str| {
         let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services: &services };
-        host_pod(&object(spec), &Inputs { cluster: &cluster(), settings: &settings(""), network }).is_ok()
+        host_pod(&object(Kind::Pod, spec), &Inputs { cluster: &cluster(), settings: &settings(""), network }).is_ok()
     };
     assert!(fits("spec: {containers: [{name: a}]}"));
     assert!(!fits("spec: {containers: [{name: a}, {name: b}]}"));
@@ -173,6 +181,7 @@ fn dns_uses_the_clusters_server_and_keeps_the_pods_options() {
 #[test]
 fn scheduling_constraints_cannot_leave_the_operators_nodes() {
     let source = object(
+        Kind::Pod,
         "spec: {nodeName: n1, nodeSelector: {pool: system, kubernetes.io/os: linux},
          tolerations: [{operator: Exists}, {key: node.kubernetes.io/not-ready, effect: NoExecute}]}",
     );
@@ -228,20 +237,23 @@ fn large_request_raises_the_default_limit() {
 #[test]
 fn status_hides_the_host_and_keeps_the_tenants_fields() {
     let pod = object(
+        Kind::Pod,
         "metadata: {generation: 3}, spec: {containers: [{name: main}], readinessGates: [{conditionType: example.com/lb}]},
          status: {qosClass: BestEffort, conditions: [{type: DisruptionTarget, status: 'True'},
            {type: example.com/lb, status: 'True'}, {type: PodScheduled, status: 'False'}]}",
     );
     let host = object(
-        "metadata: {generation: 1}, status: {phase: Pending, qosClass: Burstable, observedGeneration: 1, nominatedNodeName: n,
+        Kind::Pod,
+        "metadata: {generation: 1}, status: {phase: Pending, qosClass: Burstable, observedGeneration: 1, nominatedNodeName: n1,
            conditions: [{type: Ready, status: 'False', message: host}], initContainerStatuses: [{name: allot-hosts}],
            containerStatuses: [{name: main, volumeMounts: [{name: allot-hosts}]}, {name: injected}]}",
     );
     let expected = "{phase: Pending, qosClass: BestEffort, observedGeneration: 3, containerStatuses: [{name: main}],
         conditions: [{type: Ready, status: 'False', message: tenant}, {type: DisruptionTarget, status: 'True'},
           {type: example.com/lb, status: 'True'}]}";
-    assert_eq!(status::of_running(&pod, &host, true, &|message| message.replace("host", "tenant")), parse(expected));
-    let opened = Object::new(status::with_gates(&pod, &host).unwrap());
+    let status = status::of_running(&pod, &host, true, &|message| message.replace("host", "tenant"));
+    assert_eq!(strict_status(status), parse(expected));
+    let opened = Object::new(strict(Kind::Pod, status::with_gates(&pod, &host).unwrap()));
     assert!(opened.is("example.com/lb"));
     assert_eq!(status::with_gates(&pod, &opened), None);
 }
@@ -250,9 +262,12 @@ fn status_hides_the_host_and_keeps_the_tenants_fields() {
 fn later_disruption_condition_counts_until_the_host_pod_ends() {
     let pod = |phase: &str, status: &str, minute: u8| {
         let since = format!("lastTransitionTime: '2026-01-01T00:0{minute}:00Z'");
-        object(&format!(
-            "status: {{phase: {phase}, conditions: [{{type: DisruptionTarget, status: '{status}', {since}}}]}}"
-        ))
+        object(
+            Kind::Pod,
+            &format!(
+                "status: {{phase: {phase}, conditions: [{{type: DisruptionTarget, status: '{status}', {since}}}]}}"
+            ),
+        )
     };
     for (own, host, expect) in [
         (pod("Running", "False", 2), pod("Running", "True", 0), "False"),
@@ -267,9 +282,10 @@ fn later_disruption_condition_counts_until_the_host_pod_ends() {
 #[test]
 fn secret_copy_cannot_become_a_host_token() {
     let source = object(
+        Kind::Secret,
         "metadata: {annotations: {kubernetes.io/service-account.name: default}}, type: kubernetes.io/service-account-token",
     );
-    let copy = objects::data(&cluster(), Kind::Secret, &source);
+    let copy = strict(Kind::Secret, objects::data(&cluster(), Kind::Secret, &source));
     assert_eq!(
         (copy.text("type"), copy.entry("metadata.annotations", "kubernetes.io/service-account.name")),
         ("Opaque", None)
@@ -278,28 +294,31 @@ fn secret_copy_cannot_become_a_host_token() {
 
 #[test]
 fn default_resources_appear_only_when_they_kill_a_container() {
-    let pod = object("spec: {containers: [{name: main, resources: {requests: {cpu: '1'}}}]}");
+    let pod = object(Kind::Pod, "spec: {containers: [{name: main, resources: {requests: {cpu: '1'}}}]}");
     let resources = "resources: {requests: {cpu: '1', memory: 32Mi}, limits: {memory: 512Mi}}";
-    let host = object(&format!(
-        "spec: {{containers: [{{name: main, {resources}}}]}},
+    let host = object(
+        Kind::Pod,
+        &format!(
+            "spec: {{containers: [{{name: main, {resources}}}]}},
          status: {{containerStatuses: [{{name: main, {resources}, state: {{terminated: {{reason: OOMKilled}}}}}}]}}"
-    ));
+        ),
+    );
     let mut reported = pod.to_value();
     reported.set("status", status::of_running(&pod, &host, true, &str::to_owned));
     assert_eq!(reported.list("status.containerStatuses")[0].field("resources"), &parse("{requests: {cpu: '1'}}"));
     let message = "container main exceeded the default memory limit of 512Mi; set resources.limits.memory";
     assert_eq!(status::killed_by_default_limit(&pod, &host), [message]);
-    assert!(status::killed_by_default_limit(&Object::new(reported), &host).is_empty());
+    assert!(status::killed_by_default_limit(&Object::new(strict(Kind::Pod, reported)), &host).is_empty());
 }
 
 #[test]
 fn reverts_edits_but_accepts_the_hosts_defaults() {
     let service = super::services::service(
         &cluster(),
-        &object("spec: {type: ClusterIP, selector: {app: web}, ports: [{port: 80}]}"),
+        &object(Kind::Service, "spec: {type: ClusterIP, selector: {app: web}, ports: [{port: 80}]}"),
     )
     .unwrap();
-    let desired = update::with_digest(service);
+    let desired = strict(Kind::Service, update::with_digest(service));
     let after = |edit: fn(&mut Value)| {
         let mut current = desired.clone();
         edit(&mut current);
@@ -316,7 +335,8 @@ fn reverts_edits_but_accepts_the_hosts_defaults() {
 fn updates_a_pod_through_the_right_subresource() {
     let current = Object::new(translate("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}]}"));
     let check = |fields: &str, expected: Option<&str>| {
-        assert_eq!(update::pod(&current, &translate(fields)).map(|(subresource, _)| subresource), expected, "{fields}");
+        let update = update::pod(&current, &translate(fields)).map(|(name, pod)| (name, strict(Kind::Pod, pod)));
+        assert_eq!(update.map(|(subresource, _)| subresource), expected, "{fields}");
     };
     check("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}]}", None);
     check("spec: {containers: [{name: main, image: a}]}", Some(""));
@@ -334,15 +354,15 @@ fn updates_a_pod_through_the_right_subresource() {
 #[test]
 fn node_copy_hides_private_metadata_and_heartbeats() {
     let node = |heartbeat: &str| {
-        object(&format!(
+        object(Kind::Node, &format!(
             "metadata: {{labels: {{kubernetes.io/os: linux, team: secret}}, annotations: {{note: secret}}, resourceVersion: '{heartbeat}'}},
              spec: {{providerID: secret, taints: [{{key: secret, effect: NoSchedule}}]}},
              status: {{images: [{{names: [secret]}}], nodeInfo: {{machineID: secret}},
-               conditions: [{{type: Ready, status: 'True', lastHeartbeatTime: '{heartbeat}'}}]}}"
+               conditions: [{{type: Ready, status: 'True', lastHeartbeatTime: '2026-01-01T00:00:0{heartbeat}Z'}}]}}"
         ))
     };
     assert_eq!(mirror::node(&node("1")), mirror::node(&node("2")));
-    assert!(!mirror::node(&node("1")).to_string().contains("secret"));
+    assert!(!strict(Kind::Node, mirror::node(&node("1"))).to_string().contains("secret"));
     assert!(!mirror::is_permitted(&node("1"), &settings("")));
     assert!(mirror::is_permitted(&node("1"), &settings("tolerations: [{key: secret, operator: Exists}]")));
     assert!(!mirror::is_permitted(
@@ -367,4 +387,101 @@ fn network_policy_admits_no_private_address_by_default() {
         assert!(!admits(private), "{private}");
     }
     assert_eq!(policy.field("spec.ingress"), &parse("[{from: [{podSelector: {}}]}]"));
+}
+
+#[test]
+fn objects_of_a_new_cluster_decode_strictly() {
+    let settings = settings("ingress: {classes: [public], domain: example.com, namespaces: [ingress]}");
+    let wiring =
+        Wiring { platform_namespace: Some("allot".into()), nameservers: vec![[192, 0, 2, 53].into()], ..wiring() };
+    let access = namespace::access(&cluster(), &settings, "syncer");
+    let guards = namespace::guards(&cluster(), &settings, &wiring);
+    for (kind, object) in access.into_iter().chain(guards).chain(dns::objects("coredns")) {
+        strict(kind, object);
+    }
+}
+
+#[test]
+fn preferences_and_spread_constraints_use_no_host_label() {
+    let term = "topologyKey: private, labelSelector: {matchExpressions: [{key: private}]}, matchLabelKeys: [private]";
+    let preferred = "preferredDuringSchedulingIgnoredDuringExecution";
+    let pod = translate(&format!(
+        "metadata: {{labels: {{private: a}}}}, spec: {{topologySpreadConstraints: [{{{term}}}], affinity: {{
+           nodeAffinity: {{{preferred}: [{{preference: {{matchExpressions: [{{key: private}}]}}}}]}},
+           podAffinity: {{{preferred}: [{{podAffinityTerm: {{{term}}}}}]}}}}}}"
+    ));
+    let spec = pod.field("spec").to_string();
+    assert_eq!((spec.matches(&tenant_key("private")).count(), spec.contains("\"private\"")), (7, false), "{spec}");
+}
+
+#[test]
+fn pod_gets_its_hosts_file_and_the_operators_runtime_class() {
+    let source = object(Kind::Pod, "spec: {subdomain: db, containers: [{name: main}]}");
+    let pod = translate_with(&source, &settings("runtimeClassName: kata"), &[]);
+    assert_eq!(pod.list("spec.containers")[0].list("volumeMounts")[0].text("mountPath"), "/etc/hosts");
+    assert_eq!(pod.text("spec.runtimeClassName"), "kata");
+}
+
+#[test]
+fn pod_without_a_host_pod_waits_or_fails() {
+    let pod = object(Kind::Pod, "status: {conditions: [{type: Ready, status: 'True'}]}");
+    let waiting = strict_status(status::of_waiting(&pod, "no quota", jiff::Timestamp::UNIX_EPOCH));
+    assert_eq!(waiting.list("conditions")[1].text("message"), "no quota");
+    let ended = strict_status(status::of_ended(&pod, jiff::Timestamp::UNIX_EPOCH));
+    assert_eq!((ended.text("phase"), ended.list("conditions")[0].text("status")), ("Failed", "False"));
+}
+
+#[test]
+fn config_map_copy_has_both_kinds_of_data() {
+    let source = object(Kind::ConfigMap, "data: {a: b}, binaryData: {c: ZA==}");
+    let copy = strict(Kind::ConfigMap, objects::data(&cluster(), Kind::ConfigMap, &source));
+    assert_eq!((copy.text("data.a"), copy.text("binaryData.c")), ("b", "ZA=="));
+}
+
+#[test]
+fn ingress_copy_refers_to_copies() {
+    let spec = "spec: {rules: [{http: {paths: [{backend: {service: {name: a}}}]}}], tls: [{secretName: b}]}";
+    let copy = strict(Kind::Ingress, objects::ingress(&cluster(), &object(Kind::Ingress, spec), "public").0);
+    let route = &copy.list("spec.rules")[0].list("http.paths")[0];
+    assert_eq!(route.text("backend.service.name"), host_name(Kind::Service, "a"));
+    assert_eq!(copy.list("spec.tls")[0].text("secretName"), host_name(Kind::Secret, "b"));
+    assert_eq!(copy.text("spec.ingressClassName"), "public");
+}
+
+#[test]
+fn claim_copy_names_no_volume_and_volume_copy_names_the_claim() {
+    let kind = Kind::PersistentVolumeClaim;
+    let claim = object(
+        kind,
+        "spec: {volumeName: pv, volumeMode: Block, storageClassName: fast},
+         status: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}}",
+    );
+    for copy in [objects::claim(&cluster(), &claim, "fast"), objects::source_claim(&Source::of(kind, &claim), &claim)] {
+        assert_eq!(strict(kind, copy).take("spec"), parse("{volumeMode: Block, storageClassName: fast}"));
+    }
+    let volume = strict(Kind::PersistentVolume, mirror::volume(&claim, &claim, "Delete"));
+    assert_eq!((volume.text("spec.claimRef.uid"), volume.text("spec.capacity.storage")), ("web-uid", "1Gi"));
+}
+
+#[test]
+fn class_copies_hide_their_parameters() {
+    for (kind, fields, kept) in [
+        (Kind::StorageClass, "reclaimPolicy: Retain, provisioner: secret, parameters: {a: secret}", "Retain"),
+        (Kind::IngressClass, "spec: {controller: nginx, parameters: {name: secret}}", "nginx"),
+    ] {
+        let copy = strict(kind, mirror::class(kind, &object(kind, fields), true)).to_string();
+        assert!(copy.contains(kept) && !copy.contains("secret"), "{copy}");
+    }
+}
+
+#[test]
+fn event_copy_reads_the_fields_of_the_newer_api() {
+    let host = object(
+        Kind::Event,
+        "eventTime: '2026-01-01T00:00:00.000000Z', series: {count: 3}, reportingComponent: scheduler,
+         involvedObject: {fieldPath: spec}",
+    );
+    let copy = strict(Kind::Event, mirror::event(&host, Kind::Pod, &object(Kind::Pod, ""), "no node fits"));
+    assert_eq!((copy.int("count"), copy.text("source.component")), (Some(3), "scheduler"));
+    assert_eq!(copy.text("lastTimestamp"), "2026-01-01T00:00:00Z");
 }
