@@ -51,11 +51,15 @@ fn decode(kind: Kind, object: &Value) -> Vec<String> {
     decoded.map_or_else(|error| vec![error.message], |decoded| decoded.unknown)
 }
 
-#[test]
-fn finds_wrong_parents_and_wrong_types() {
-    let check = |text: &str| problems(Kind::Pod, &crate::translate::tests::parse(text));
-    assert_eq!(check("{spec: {hostname: a}}"), [""; 0]);
-    assert_eq!(check("{spec: {containers: [{hostname: a}]}}"), ["spec.containers[0].hostname"]);
-    assert_eq!(check("{metadata: {hostname: a}}"), ["metadata.hostname"]);
-    assert_eq!(check("{spec: {hostname: 1}}").len(), 1);
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_wrong_parents_and_wrong_types() {
+        let check = |text: &str| problems(Kind::Pod, &crate::translate::tests::parse(text));
+        assert_eq!(check("{spec: {hostname: a}}"), [""; 0]);
+        assert_eq!(check("{spec: {containers: [{hostname: a}]}}"), ["spec.containers[0].hostname"]);
+        assert_eq!(check("{metadata: {hostname: a}}"), ["metadata.hostname"]);
+        assert_eq!(check("{spec: {hostname: 1}}").len(), 1);
+    }
 }
