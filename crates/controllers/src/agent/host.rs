@@ -10,6 +10,7 @@ use allotment_api::controlplanes::{self, ComponentKind, ComponentSpec, NestedCon
 use allotment_api::nodes::{self, NodePool};
 use allotment_core::agent::Record;
 use allotment_machinery::sync::IgnorePoison;
+use allotment_machinery::version::Version;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -25,6 +26,9 @@ use crate::framework::{Env, ObjectKey, Operation, Queue, Synced, Tasks, is_confl
 
 /// CRD annotation with the UID of the `kube-system` namespace of the platform that runs the controllers.
 const OPERATED_BY: &str = "agent.allotment.dev/operated-by";
+/// CRD annotation with the version of that platform.
+const INSTALLED_BY: &str = "agent.allotment.dev/installed-by";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The dependencies that all hosts share.
 pub(super) struct HostContext {
@@ -165,11 +169,18 @@ impl Host {
         let platform = platform.uid().unwrap_or_default();
         let crds = Api::<CustomResourceDefinition>::all(self.client.clone());
         let existing = crds.get_metadata_opt(NestedControlPlane::crd_name()).await?;
-        if existing.is_some_and(|existing| existing.annotations().get(OPERATED_BY) != Some(&platform)) {
+        if existing.as_ref().is_some_and(|existing| existing.annotations().get(OPERATED_BY) != Some(&platform)) {
             return Ok(false);
         }
+        let installed_by = existing.and_then(|crd| crd.annotations().get(INSTALLED_BY)?.parse::<Version>().ok());
+        let is_newer = installed_by > VERSION.parse().ok();
         let of_nodes = if needs.nodes { nodes::crds() } else { Vec::new() };
         for mut crd in controlplanes::crds().into_iter().chain(of_nodes).filter(|crd| crd.spec.group == names::GROUP) {
+            // Downgrading a CRD would drop stored fields.
+            if is_newer && crds.get_metadata_opt(&crd.name_any()).await?.is_some() {
+                continue;
+            }
+            crd.annotations_mut().insert(INSTALLED_BY.to_owned(), VERSION.to_owned());
             crd.annotations_mut().insert(OPERATED_BY.to_owned(), platform.clone());
             let (key, body) = (ObjectKey::of(&crd.metadata), json!(crd).to_string());
             Operation::Apply(&body).send::<CustomResourceDefinition>(&self.client, FIELD_MANAGER, &key).await?;

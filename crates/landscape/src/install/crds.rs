@@ -7,6 +7,7 @@ use std::time::Duration;
 use allotment_controllers::framework::{is_not_found, watch_json};
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::metadata_mut;
+use allotment_machinery::version::Version;
 use futures::TryStreamExt;
 use futures::future::ready;
 use kube::Client;
@@ -81,9 +82,8 @@ pub(super) fn is_established(crd: &Value) -> bool {
 /// Returns whether `existing` needs no write. That includes the CRD of a newer version, because downgrading it would
 /// drop stored fields.
 pub(super) fn is_up_to_date(existing: &Value, desired: &Value) -> bool {
-    let numbers = |version: &str| version.split('.').map(|part| part.parse().unwrap_or(0)).collect::<Vec<u64>>();
     installed_by(existing).is_some_and(|version| {
-        numbers(version) > numbers(VERSION) || (version == VERSION && covers_spec(existing, desired))
+        version.parse::<Version>().ok() > VERSION.parse().ok() || (version == VERSION && covers_spec(existing, desired))
     })
 }
 
@@ -150,10 +150,12 @@ mod tests {
     #[test]
     fn detects_crds_of_newer_versions() {
         let desired = crd(None, json!("same"));
+        let candidate = Version { pre_release: "0.1".to_owned(), ..VERSION.parse().expect("a version") }.to_string();
         let is_kept = |version| ["same", "other"].map(|spec| is_up_to_date(&crd(version, json!(spec)), &desired));
         assert_eq!(is_kept(Some("999.0.0")), [true, true]);
         assert_eq!(is_kept(Some(VERSION)), [true, false]);
         assert_eq!(is_kept(Some("0.0.9")), [false, false]);
+        assert_eq!(is_kept(Some(&candidate)), [false, false]);
         assert_eq!(is_kept(None), [false, false]);
     }
 
